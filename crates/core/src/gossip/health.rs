@@ -1,5 +1,4 @@
-//! How far this node trusts its own suspicions (Dadgar et al., "Lifeguard", 2018). A node that gets its time late, or that
-//! reaches nobody, is more likely at fault than all the others: it waits longer before it suspects them.
+//! Local health awareness (Dadgar et al., "Lifeguard", 2018): how far this node trusts its own suspicions. A node that is scheduled late, or that reaches nobody, is more likely at fault than all the others, so it waits longer before it suspects them.
 
 /// The worst score.
 const SCORE_MAX: u32 = 4;
@@ -20,13 +19,13 @@ impl LocalHealth {
         1.0 + f64::from(self.score)
     }
 
-    /// This node stood still.
+    /// This node was paused.
     pub fn on_paused(&mut self) {
         self.score = SCORE_MAX;
         self.calm = 0;
     }
 
-    /// A period is over: of so many other members, so many did not answer their probe in it.
+    /// A period is over, in which `unanswered` of the `others` did not answer their probe.
     pub fn on_period(&mut self, others: usize, unanswered: usize) {
         if unanswered >= 2 && 2 * unanswered > others {
             self.score = (self.score + 1).min(SCORE_MAX);

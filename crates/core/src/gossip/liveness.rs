@@ -1,6 +1,6 @@
-//! What this node believes of a peer: heard of, not heard of for too long, or gone by the word of two.
+//! A peer's liveness, as this node's failure detector sees it: alive, suspect, or declared dead by two members.
 
-/// A peer's state as this node sees it. It steers whom to ask; nothing irreversible follows from it.
+/// A peer's state as this node sees it. It steers routing; nothing irreversible follows from it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Liveness {
     /// Its heartbeats rise.

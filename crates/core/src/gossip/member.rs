@@ -1,19 +1,17 @@
-//! What gossip says of a member, and which of two sayings is the newer: the incarnation decides, then a death, then the
-//! heartbeat. A death is final for its incarnation; only the member itself makes another, by refuting it or by starting.
+//! A member's gossiped state, and the order of its versions: the incarnation decides, then a death, then the heartbeat. A death is final for its incarnation; only the member itself starts another, by refuting the death or by restarting.
 
 use crate::base::id::NodeId;
 
-/// One stretch of a member's life in gossip: its boot, and how often it has refuted its death since.
+/// A member's incarnation, as in SWIM: its boot, and how often it has refuted its death since.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Incarnation {
     /// The boot number; 0 if nothing was heard of the member yet.
     pub boot: u64,
-    /// How often it has said since that it is not dead.
+    /// How often it has refuted its death since that boot.
     pub refutation: u32,
 }
 
 impl Incarnation {
-    /// The one after it.
     #[must_use]
     pub fn next(self) -> Self {
         match self.refutation.checked_add(1) {
@@ -26,10 +24,9 @@ impl Incarnation {
     }
 }
 
-/// How new a saying is. The greater one is the newer.
+/// The version of a member's state. The greater one is the newer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Freshness {
-    /// Of which incarnation.
     pub incarnation: Incarnation,
     /// Two members failed to reach it.
     pub is_dead: bool,
@@ -37,7 +34,7 @@ pub struct Freshness {
     pub heartbeat: u64,
 }
 
-/// What a member says of how busy it is.
+/// The load that a member reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Load {
     /// Operations that it coordinates.
@@ -59,7 +56,7 @@ pub struct Usage {
     pub disk_percent: u8,
     /// Bytes that it holds, on disk and in memory buckets.
     pub data_bytes: u64,
-    /// Bytes that its disk has room for.
+    /// Free space on its disk, in bytes.
     pub room_bytes: u64,
     /// How fast it has lately received partitions that move.
     pub copied_bytes_per_second: u64,
@@ -67,26 +64,24 @@ pub struct Usage {
     pub is_ready: bool,
 }
 
-/// Who failed to reach a member before it was called dead: two different members, so that one broken link is no death.
+/// The two different members that failed to reach a member before it was declared dead. It takes two, so that one broken link is no death.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Witnesses {
-    /// The one that called it dead.
+    /// The one that declared it dead.
     pub first: NodeId,
-    /// The one that it had asked.
+    /// The one that probed it indirectly.
     pub second: NodeId,
 }
 
-/// What gossip says of a member.
+/// The gossiped state of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberState {
     pub node: NodeId,
-    /// Its incarnation.
     pub incarnation: Incarnation,
-    /// Its heartbeat counter.
     pub heartbeat: u64,
     /// As of that heartbeat.
     pub load: Load,
-    /// Set if it was called dead in this incarnation.
+    /// Set if it was declared dead in this incarnation.
     pub death: Option<Witnesses>,
 }
 
@@ -103,7 +98,6 @@ impl MemberState {
         }
     }
 
-    /// How new this is.
     #[must_use]
     pub fn version(&self) -> Freshness {
         Freshness {

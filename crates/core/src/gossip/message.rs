@@ -1,4 +1,4 @@
-//! What nodes say to one another about who is there.
+//! Gossip messages: a push-pull exchange of digests and deltas, and direct and indirect probes.
 
 use crate::base::id::NodeId;
 use crate::gossip::member::{Freshness, MemberState};
@@ -6,23 +6,23 @@ use crate::gossip::member::{Freshness, MemberState};
 /// The messages of gossip. All may be lost, repeated or late.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GossipMessage {
-    /// This is what I am, and how new what I know of these members is.
+    /// The sender's own state, and the versions that it has of some other members.
     Digest {
         /// The sender.
         own: MemberState,
         /// Others, at most [`crate::gossip::table::DIGEST_MEMBERS_MAX`].
         members: Vec<(NodeId, Freshness)>,
     },
-    /// This is newer than what you know.
+    /// States that are newer than the receiver's.
     Delta {
         /// The sender first, if this answers a digest.
         states: Vec<MemberState>,
-        /// Of these you know more than I do: tell me.
+        /// Members of which the receiver has newer states, which it is to send.
         wanted: Vec<NodeId>,
     },
-    /// Are you there?
+    /// A direct probe.
     Probe {
-        /// Given back.
+        /// Echoed in the reply.
         nonce: u64,
     },
     ProbeReply {
@@ -31,13 +31,13 @@ pub enum GossipMessage {
         /// The sender.
         own: MemberState,
     },
-    /// I can't reach this member: can you?
+    /// An indirect probe: the sender can't reach this member, and asks the receiver to try.
     ProbeFor {
         node: NodeId,
-        /// Given back.
+        /// Echoed in the report.
         nonce: u64,
     },
-    /// Whether I could: the sender's own probe was answered, or failed.
+    /// The result of an indirect probe: the sender's own probe was answered, or failed.
     ProbeReport {
         node: NodeId,
         /// Of the request.

@@ -1,7 +1,4 @@
-//! Who is there, by gossip. Every period a node raises its own heartbeat, compares what it has
-//! heard of the members with a few of them, drawn at random, and judges each by how long its heartbeat has stood still.
-//! Suspects are probed, by this node and by others that it asks; one that two of them fail to reach is called dead, and
-//! the word spreads. Steers routing alone: nothing irreversible follows from it, and it never says who owns what.
+//! Failure detection by gossip. Every period a node raises its own heartbeat, exchanges member states with a few random peers, and judges each member by how long its heartbeat has not risen. Suspects are probed directly and through other nodes; one that two nodes fail to reach is declared dead, and gossip spreads that. It steers routing only: nothing irreversible follows from it, and it never decides who owns what.
 
 pub mod health;
 pub mod liveness;
@@ -34,15 +31,14 @@ use crate::gossip::watch::{FAILED_PROBES_MIN, Reason, Watch};
 
 /// How often a node raises its heartbeat, in milliseconds.
 pub const PERIOD_MS: u64 = 1_000;
-/// Members that get a digest in a period, and of how many members one more does: a digest tells of 64, so that without
-/// this what large clusters know of a member would be ever older.
+/// The least fanout of digests in a period, and the number of members for which it grows by one. A digest covers 64 members, so without that growth a larger cluster's knowledge of each member would be ever staler.
 const FANOUT_MIN: usize = 3;
 const MEMBERS_A_FANOUT: usize = 400;
 /// Members that are told at once of what can't wait for a period; the others hear of it by gossip.
 const ANNOUNCED_MAX: usize = 64;
-/// The share of comparisons that are expected to come to an end, although each takes three messages.
+/// The share of exchanges that are expected to complete, given that each takes three messages.
 const EXCHANGES_DONE: f64 = 0.65;
-/// A node whose period begins later than this stood still.
+/// A node whose period begins later than this was paused.
 const LATE_MS_MAX: u64 = PERIOD_MS / 2;
 /// An answer to a probe that takes longer comes too late.
 const PROBE_MS_MAX: u64 = PERIOD_MS - 100;
@@ -52,18 +48,14 @@ const EVIDENCE_PERIODS: u64 = 3;
 /// What gossip asks of the node.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Say this.
     Send {
-        /// To whom.
         to: SmallVec<[NodeId; 3]>,
         message: GossipMessage,
     },
-    /// Something else is believed of a member.
+    /// A member's liveness has changed.
     Liveness {
         node: NodeId,
-        /// Before.
         from: Liveness,
-        /// Now.
         to: Liveness,
         reason: Reason,
     },
@@ -91,7 +83,7 @@ pub struct Gossip {
     behind_max: u64,
     random: Random,
     next_at: Time,
-    /// Added to heartbeats to name questions, so that no answer to an earlier boot is taken for one to this.
+    /// Added to heartbeats to make probe nonces, so that no reply to an earlier boot is taken for one to this boot.
     salt: u64,
     next_nonce: u64,
     /// Where the search for members that were not heard directly goes on.
@@ -117,7 +109,7 @@ impl Gossip {
             behind_max: behind_max(count),
             salt: random.next_u64(),
             next_nonce: random.next_u64(),
-            // Nodes that started together do not speak together for ever.
+            // Jitter, so that nodes that started together do not gossip in lockstep for ever.
             next_at: now.plus_ms(random.below(PERIOD_MS / 4)),
             turn: 0,
             random,
@@ -125,7 +117,7 @@ impl Gossip {
         }
     }
 
-    /// The members are others from now on. What is known of those that stay is kept.
+    /// Replaces the member list. What is known of those that stay is kept.
     pub fn set_members(&mut self, members: impl Iterator<Item = NodeId>, now: Time) {
         fn carry<T: Clone>(values: &mut Vec<T>, were: &[Option<usize>], new: &T) {
             *values = were
@@ -152,13 +144,13 @@ impl Gossip {
         self.out.pop_front()
     }
 
-    /// What is said of a member; `None` of one that is none.
+    /// A member's gossiped state; `None` for a non-member.
     #[must_use]
     pub fn state(&self, node: NodeId) -> Option<&MemberState> {
         self.table.index_of(node).map(|index| self.table.state(index))
     }
 
-    /// What is believed of a member; `Dead` of one that is none.
+    /// A member's liveness; `Dead` for a non-member.
     #[must_use]
     pub fn liveness(&self, node: NodeId) -> Liveness {
         let index = self.table.index_of(node);
@@ -183,8 +175,7 @@ impl Gossip {
         self.health.patience()
     }
 
-    /// Must be called before everything else of a step: notices that this node stood still, in which time nobody was
-    /// silent but itself.
+    /// Must be called first in each step: detects that this node was paused, so that the pause does not count as the others' silence.
     pub fn enter(&mut self, now: Time) {
         let has_begun = self.table.state(self.table.own()).heartbeat > 0;
         if has_begun && now > self.next_at.plus_ms(LATE_MS_MAX) && !active(Mutant::PauseIsSilence) {
@@ -213,7 +204,7 @@ impl Gossip {
         }
     }
 
-    /// There is a connection that has been there for long: nothing is to be said at once.
+    /// Notes a long-standing connection, without sending anything at once.
     pub fn connect_quietly(&mut self, node: NodeId) {
         if let Some(index) = self.peer(node) {
             self.connected[index] = true;
@@ -226,7 +217,6 @@ impl Gossip {
         self.watch(index, |watch| watch.on_direct(now));
     }
 
-    /// A member says something about who is there.
     pub fn on_message(&mut self, from: NodeId, message: GossipMessage, now: Time) {
         let Some(index) = self.peer(from) else { return };
         match message {
@@ -288,7 +278,7 @@ impl Gossip {
         self.send_digests(now);
     }
 
-    /// Says at once how busy this node is, to those that it can.
+    /// Sends this node's load at once to the members that it can.
     pub fn announce(&mut self, load: Load, now: Time) {
         self.table.beat(load);
         let own = self.table.own();
@@ -299,7 +289,7 @@ impl Gossip {
         }
     }
 
-    /// Calls those dead that two failed to reach, or that nobody else can be asked about.
+    /// Declares dead those that two nodes failed to reach, or that nobody else can be asked about.
     fn judge_suspects(&mut self, now: Time) {
         let recent_ms = EVIDENCE_PERIODS * PERIOD_MS;
         for index in 0..self.watches.len() {
@@ -374,7 +364,7 @@ impl Gossip {
         }
     }
 
-    /// Changes what is known of a member, and says so if that changes what is believed.
+    /// Updates a member's watch, and reports a change of its liveness.
     fn watch(&mut self, index: usize, change: impl FnOnce(&mut Watch)) {
         let watch = &mut self.watches[index];
         let (before, was_reachable) = (watch.liveness(), watch.is_reachable());
@@ -395,7 +385,7 @@ impl Gossip {
         }
     }
 
-    /// Where another member is; `None` for this node and strangers.
+    /// The index of another member; `None` for this node and for non-members.
     fn peer(&self, node: NodeId) -> Option<usize> {
         self.table.index_of(node).filter(|&index| index != self.table.own())
     }
@@ -406,8 +396,7 @@ impl Gossip {
     }
 }
 
-/// The intervals to expect, and the chance that a period brings no news of a given member: in each a node compares its
-/// table with a few members that it draws and with about as many that draw it, and a digest tells of 64 in all.
+/// The intervals to expect, from the probability that a period brings no news of a given member. In each period a node exchanges digests with a few members that it draws and with about as many that draw it, and a digest covers 64 members.
 fn expected(members: usize) -> Phi {
     let missed = missed_share(members);
     let deviation = PERIOD_MS as f64 * missed.sqrt() / (1.0 - missed);

@@ -1,5 +1,4 @@
-//! How unlikely it is that a member that has been silent for so long is alive, from the intervals seen so far
-//! (Hayashibara et al., "The φ Accrual Failure Detector", 2004): φ = 8 means one in 10⁸.
+//! Phi accrual failure detector (Hayashibara et al., "The φ Accrual Failure Detector", 2004): how unlikely a live member's silence is, given the intervals seen so far. φ = 8 means one in 10⁸.
 //!
 //! The intervals of gossip are nearer to an exponential than to a normal distribution, whose thin tail would suspect a
 //! member of a lossy network every few minutes. So silence is taken to have an exponential tail with the mean and the
@@ -25,7 +24,7 @@ const LN_10: f64 = std::f64::consts::LN_10;
 pub struct Phi {
     mean_ms: f64,
     variance: f64,
-    /// Its root within bounds, kept because it is asked for far more often than it changes.
+    /// The square root of the variance, clamped. Cached, because it is read far more often than it changes.
     deviation_ms: f64,
 }
 

@@ -1,4 +1,4 @@
-//! Whom gossip speaks to: digests to members drawn at random, probes to those that are late, questions about suspects.
+//! Peer selection for gossip: digests go to random members, direct probes to those that are late, and indirect probes to suspects.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
@@ -13,15 +13,14 @@ const PROBES_A_PERIOD: usize = 32;
 /// Suspects that others are asked about in a period, and how many others.
 const SUSPECTS_ASKED_ABOUT: usize = 8;
 const HELPERS: usize = 3;
-/// A member that was not heard directly for so long is probed, at most so many in a period: others may hear it although
-/// this node can't. Idle nodes say something every five seconds.
+/// A member that was not heard directly for so long is probed, at most so many in a period: others may hear it although this node can't. Idle nodes send something every five seconds.
 const DIRECT_SILENCE_MS_MAX: u64 = 8_000;
 const DIRECT_PROBES: usize = 4;
-/// How often in a hundred periods one of the dead is told so, in case that it is not.
+/// In how many of a hundred periods a dead member is told of its death, so that it can refute it.
 const DEAD_TOLD_PERCENT: u64 = 50;
 
 impl Gossip {
-    /// Compares the table with a few members.
+    /// Sends a digest to a few random members.
     pub(super) fn send_digests(&mut self, now: Time) {
         let mut targets = self.draw(fanout(self.table.len()), |gossip, index| {
             gossip.watches[index].liveness() != Liveness::Dead && gossip.connected[index]
@@ -36,7 +35,6 @@ impl Gossip {
         }
     }
 
-    /// Sends a digest to members.
     pub(super) fn send_digest(&mut self, targets: &[usize], now: Time) {
         let mut members = self.table.digest(&mut self.random);
         let own = *self.table.state(self.table.own());
@@ -110,7 +108,7 @@ impl Gossip {
         self.send(&[asker], report);
     }
 
-    /// Takes the probes that were not answered; returns of how many members.
+    /// Removes the probes that have timed out; returns how many members they were for.
     pub(super) fn take_failed_probes(&mut self, now: Time) -> usize {
         let mut unanswered = 0;
         while let Some(Probe { node, asker, .. }) = self.probes.pop_failed(now) {

@@ -1,5 +1,4 @@
-//! What this node has heard of every member, itself included: merged entry by entry, the newer saying wins, so that any
-//! order and any repetition of messages ends in the same table. The members are those of the ring; nobody joins by gossip.
+//! The gossip table: the latest known state of every member, this node included. Entries merge by version, so any order and any repetition of messages converges on the same table. The members are those of the ring; nobody joins by gossip.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -16,15 +15,14 @@ const NEWS_MAX: usize = 16;
 pub enum EntryChange {
     /// Its heartbeat rose.
     Rose,
-    /// Its boot number did: it has started.
+    /// Its boot number rose: it has restarted.
     Started,
     /// It has refuted its death.
     Returned,
-    /// It was called dead, by somebody whose last news of it was so many heartbeats behind what this node had heard.
+    /// It was declared dead, by a node whose last news of it was so many heartbeats behind this node's.
     CalledDead {
         /// Who failed to reach it.
         witnesses: Witnesses,
-        /// How far.
         behind: u64,
     },
 }
@@ -32,7 +30,7 @@ pub enum EntryChange {
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     state: MemberState,
-    /// How many digests will still tell of it because it is news.
+    /// How many more digests will carry it as news.
     news: u8,
 }
 
@@ -43,7 +41,7 @@ pub struct Table {
     own: usize,
     /// Indices in an order that every digest shuffles a little further.
     order: Vec<u16>,
-    /// Digests that tell of a piece of news.
+    /// How many digests carry each piece of news.
     news_times: u8,
     has_news: bool,
 }
@@ -74,7 +72,7 @@ impl Table {
         }
     }
 
-    /// The members are others from now on. Says for each entry where it was before.
+    /// Replaces the member list. Returns each entry's previous index.
     pub fn set_members(&mut self, members: impl Iterator<Item = NodeId>) -> Vec<Option<usize>> {
         let mut next = Self::new(self.state(self.own).node, 0, members);
         let were: Vec<_> = next
@@ -114,13 +112,12 @@ impl Table {
         self.own
     }
 
-    /// An entry.
     #[must_use]
     pub fn state(&self, index: usize) -> &MemberState {
         &self.entries[index].state
     }
 
-    /// This node's next period begins.
+    /// Raises this node's heartbeat for a new period.
     pub fn beat(&mut self, load: Load) {
         let state = &mut self.entries[self.own].state;
         state.heartbeat += 1;
@@ -134,8 +131,7 @@ impl Table {
         }
     }
 
-    /// Takes what another node says of a member; `None` if it is nothing new. Of itself a node knows best: if the others
-    /// have heard that it is dead, or of an incarnation that it has not, it begins another.
+    /// Merges a member's state from another node; `None` if it is nothing new. A node is the authority on itself: if others think it dead, or know an incarnation that it does not, it starts a new incarnation.
     pub fn merge(&mut self, said: &MemberState) -> Option<EntryChange> {
         let index = self.index_of(said.node)?;
         if index == self.own {
@@ -173,20 +169,19 @@ impl Table {
         })
     }
 
-    /// Calls a member dead in the incarnation that is known of it.
+    /// Declares a member dead in its known incarnation.
     pub fn call_dead(&mut self, index: usize, witnesses: Witnesses) {
         self.entries[index].state.death = Some(witnesses);
         self.is_news(index);
     }
 
-    /// Begins another incarnation if somebody has heard of an end of this one.
+    /// Starts a new incarnation if another node has heard of an end of this one.
     pub fn refute(&mut self, said: Freshness) {
         if active(Mutant::NeverRefutes) {
             return;
         }
         let own = self.entries[self.own].state.version();
-        // Of a boot with the same number, before the directory was replaced by an older copy: next to its heartbeat, that of
-        // this boot would seem to stand still.
+        // An earlier boot had the same number, before the directory was restored from an older copy. Next to its heartbeat, that of this boot would seem not to rise.
         let has_spoken_before = said.incarnation == own.incarnation && said.heartbeat > own.heartbeat;
         let is_called_dead = said.is_dead && said.incarnation == own.incarnation;
         if is_called_dead || has_spoken_before || said.incarnation > own.incarnation {
@@ -194,8 +189,7 @@ impl Table {
         }
     }
 
-    /// The members to tell another node of, with how new what is known of them is: this node, the news, and members drawn
-    /// at random.
+    /// The members for a digest, with their versions: this node, the news, and members drawn at random.
     pub fn digest(&mut self, random: &mut Random) -> Vec<(NodeId, Freshness)> {
         let mut chosen = Vec::with_capacity(self.len().min(DIGEST_MEMBERS_MAX));
         chosen.push(self.own);
@@ -220,7 +214,7 @@ impl Table {
         chosen.iter().map(entry).collect()
     }
 
-    /// What answers a digest: what is newer here, with this node's own entry, and whom to ask for.
+    /// The reply to a digest: the states that are newer here, with this node's own, and the members to ask for.
     #[must_use]
     pub fn compare(&self, digest: &[(NodeId, Freshness)]) -> (Vec<MemberState>, Vec<NodeId>) {
         let (mut newer, mut wanted) = (Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! One node's gossip, told by hand what the others say.
+//! Tests of one node's gossip, with scripted messages from its peers.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
@@ -12,7 +12,7 @@ const OWN: NodeId = NodeId(1);
 const HELPER: NodeId = NodeId(2);
 const SUSPECT: NodeId = NodeId(3);
 
-/// Node 1 of three, with what it said and changed since last asked.
+/// Node 1 of three, with the messages and changes that it has put out since they were last taken.
 struct Play {
     gossip: Gossip,
     now: Time,
@@ -91,7 +91,7 @@ impl Play {
         panic!("nothing was heard of it for ten seconds and it is not suspected");
     }
 
-    /// The number of the last question to the helper about the suspect.
+    /// The nonce of the last indirect probe of the suspect through the helper.
     fn question(&self) -> u64 {
         let asked = self.said.iter().rev().find_map(|(to, message)| match message {
             GossipMessage::ProbeFor { node, nonce } if *node == SUSPECT && *to == HELPER => Some(*nonce),
@@ -215,7 +215,7 @@ fn a_death_that_others_tell_of_is_believed_unless_the_member_is_heard_here() {
             },
         );
         assert_eq!(play.gossip.liveness(SUSPECT), believed, "heard here: {is_heard}");
-        // Only it can say that it lives, and it has been told.
+        // Only the member itself can refute its death, and it has been told of it.
         let refuted = MemberState {
             incarnation: Incarnation { boot: 1, refutation: 1 },
             ..state(SUSPECT, 1, 70, None)

@@ -1,4 +1,4 @@
-//! One member as this node watches it; one that was suspected lately must be heard steadily for a while to come back.
+//! Failure detection for one member, with flap damping: a recent suspect must be heard steadily to come back.
 //!
 //! ```text
 //!            silence and failed probes              a second source, or nobody to ask
@@ -17,7 +17,7 @@ use crate::gossip::phi::Phi;
 const SUSPECT_EVIDENCE: f64 = 8.0;
 /// φ at which a member is late enough to be probed.
 const PROBE_PHI: f64 = 3.0;
-/// φ at which a member is late enough for the others' word that it is dead to be believed.
+/// φ at which a member is late enough for others' reports of its death to be believed.
 const LATE_PHI: f64 = 1.0;
 /// What a failed probe adds: with a fifth of all messages lost, one in 2.8 fails.
 const PROBE_EVIDENCE: f64 = 0.44;
@@ -27,7 +27,7 @@ pub const FAILED_PROBES_MIN: u32 = 3;
 const FIRST_PROBES_MIN: u32 = 8;
 /// Probes in a row without an answer after which a member can't be asked for anything, whatever others hear of it.
 const UNREACHED_PROBES: u32 = 4;
-/// A member that spoke to this node less than so long ago is not believed dead.
+/// A member that was heard directly less than so long ago is not believed dead.
 const DIRECT_MS_MIN: u64 = 2_000;
 /// How many suspicion times a member must be silent if there is nobody else to ask.
 const ALONE_SUSPICIONS: u64 = 3;
@@ -50,7 +50,7 @@ pub enum Reason {
     Heard,
     /// It is heard again.
     HeardAgain,
-    /// It has started anew, or says that it is not dead.
+    /// It has restarted, or has refuted its death.
     Returned,
     /// Nothing was heard for so many milliseconds, and so many probes failed.
     Silent {
@@ -74,7 +74,7 @@ pub struct Watch {
     liveness: Liveness,
     reason: Reason,
     was_heard: bool,
-    /// Called dead by this node alone: no other incarnation is needed to come back.
+    /// Declared dead by this node alone: it needs no new incarnation to come back.
     is_dead_alone: bool,
     /// In this suspicion.
     has_reconnected: bool,
@@ -82,7 +82,7 @@ pub struct Watch {
     heard_at: Time,
     /// When its heartbeat was last seen to rise.
     rose_at: Time,
-    /// When something came from itself.
+    /// When a message last came directly from it.
     direct_at: Time,
     /// When it was suspected, and after how long a silence.
     suspected_at: Time,
@@ -90,7 +90,7 @@ pub struct Watch {
     /// Since it was last heard.
     failed_probes: u32,
     failed_at: Time,
-    /// Since something came from itself.
+    /// Since a message last came directly from it.
     unreached_probes: u32,
     /// Another member's own probe failed, or succeeded.
     witness: Option<(NodeId, Time)>,
@@ -103,7 +103,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Of a member of which nothing was heard yet.
+    /// For a member of which nothing was heard yet.
     #[must_use]
     pub fn new(phi: Phi, now: Time) -> Self {
         Self {
@@ -129,7 +129,6 @@ impl Watch {
         }
     }
 
-    /// What is believed.
     #[must_use]
     pub fn liveness(&self) -> Liveness {
         self.liveness
@@ -140,7 +139,7 @@ impl Watch {
         self.reason
     }
 
-    /// When something came from itself.
+    /// When a message last came directly from it.
     #[must_use]
     pub fn direct_at(&self) -> Time {
         self.direct_at
@@ -158,7 +157,7 @@ impl Watch {
         self.liveness == Liveness::Suspect || self.unreached_probes > 0 || self.phi_at(now) >= PROBE_PHI
     }
 
-    /// This node stood still for so long: nobody's silence in that time counts.
+    /// This node was paused for so long: nobody's silence in that time counts.
     pub fn forgive(&mut self, gap_ms: u64, now: Time) {
         for time in [
             &mut self.heard_at,
@@ -194,7 +193,7 @@ impl Watch {
         self.note_heard(now, Reason::HeardAgain);
     }
 
-    /// It has started anew. That explains its silence: earlier suspicions say nothing of how steady it is now.
+    /// It has restarted. That explains its silence: earlier suspicions say nothing of how steady it is now.
     pub fn on_started(&mut self, now: Time) {
         self.flaps = 0;
         self.on_returned(now);
@@ -215,7 +214,7 @@ impl Watch {
         }
         let rose_at = self.rose_at;
         self.note_heard(now, Reason::HeardAgain);
-        // Its heartbeat may have stood still: that is another matter.
+        // Its heartbeat may not have risen: that is tracked separately.
         self.rose_at = rose_at;
     }
 
@@ -236,8 +235,7 @@ impl Watch {
         }
     }
 
-    /// It was called dead, by somebody who had last heard of it no earlier than this node, or who had not: then it is
-    /// believed once it is late here too. Whom this node hears itself is not dead.
+    /// Another node has declared it dead. If that node's news of it was older than this node's, the death is believed only once the member is late here too. A member that this node hears directly is not dead.
     pub fn on_called_dead(&mut self, witnesses: Witnesses, is_latest: bool, now: Time) {
         let is_late = is_latest || self.phi_at(now) >= LATE_PHI || !self.was_heard;
         if is_late && self.liveness != Liveness::Dead && self.direct_at.ms_until(now) >= DIRECT_MS_MIN {
@@ -302,7 +300,7 @@ impl Watch {
         self.heard_at.ms_until(now)
     }
 
-    /// It is dead, on the word of two or for want of a second.
+    /// Declares it dead, on the evidence of two nodes or because there is no second one to ask.
     pub fn die(&mut self, now: Time, reason: Reason) {
         self.is_dead_alone = matches!(reason, Reason::Alone { .. });
         self.turn(Liveness::Dead, reason, now);
@@ -421,7 +419,7 @@ mod tests {
         assert_eq!(watch.liveness(), Liveness::Alive, "old suspicions are forgotten");
     }
 
-    /// Of a node that was restarted twice within half a minute the others wanted nothing for four seconds.
+    /// Otherwise a node that is restarted twice within half a minute would get no requests for four seconds.
     #[test]
     fn a_member_that_has_started_anew_is_alive_at_once_however_often_it_was_suspected() {
         let (mut watch, mut now) = watched();
