@@ -1,5 +1,4 @@
-//! Which names a cluster's buckets have ever had, as far as one node has seen. A bucket that a configuration lists is created only
-//! under a name that is proven new, so one that was dropped stays dropped.
+//! Bucket name history: which names a cluster's buckets have ever had, as far as one node has seen. A bucket that a configuration lists is created only under a name that is proven new, so one that was dropped stays dropped.
 //!
 //! The cluster keeps no trace of a dropped bucket but its id, and gives ids in order. A node that has seen a name for every id
 //! knows all names. One that has missed an id can't tell, and leaves the list to the others. The command that creates a bucket is
@@ -13,12 +12,12 @@ use crate::cluster::Cluster;
 /// Bounds what a node keeps when buckets come and go for years.
 const NAMES_MAX: usize = 10_000;
 
-/// See the module. Any earlier state of it is safe to go on from.
+/// It is safe to resume from any earlier state of this.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BucketHistory {
     /// No bucket up to this id was missed.
     pub complete_to: u32,
-    /// Of the buckets that were seen.
+    /// The names of the buckets that were seen.
     pub names: BTreeSet<String>,
 }
 
@@ -45,7 +44,7 @@ impl BucketHistory {
         }
     }
 
-    /// Of a node that has just founded or joined this cluster.
+    /// The history of a node that has just founded or joined this cluster.
     #[must_use]
     pub fn of_joiner(cluster: &Cluster) -> Self {
         // Founding may skip ids.

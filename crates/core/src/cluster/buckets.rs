@@ -1,4 +1,4 @@
-//! Buckets come, go, and change their settings and their number of copies.
+//! Bucket lifecycle: validating, creating and dropping buckets, and changing their settings and replication factor.
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId};
@@ -15,7 +15,7 @@ use crate::model::quorum::{DcId, QuorumSize, Replica};
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Flaw {
-    /// The name stands in paths.
+    /// The name has to be usable in paths.
     #[error("a bucket's name has 1 to 64 of a-z, 0-9, '_' and '-'")]
     Name,
     /// A member of an older release would refuse the name.
@@ -24,13 +24,13 @@ pub enum Flaw {
     /// A setting, and the most that it can be.
     #[error("'{0}' can be 1 to {1}")]
     Range(&'static str, u64),
-    /// Copies by data centre.
+    /// The replica counts by data centre.
     #[error("a 'placement' has 1 to {REPLICAS_MAX} copies in all, and at least one in each data centre that it names")]
     Placement,
-    /// A quorum, and the copies that there are.
+    /// A quorum, and the number of replicas.
     #[error("'{0}' asks for more answers than there are copies ({1}); use a lower number, or a name such as quorum")]
     Quorum(&'static str, u8),
-    /// Numbers that overlap on the copies that are wanted, and not on those that there are.
+    /// Quorums that overlap on the desired number of replicas, but not on the current number.
     #[error(
         "until fewer than {0} copies are left, reads with these 'r' and 'w' could miss writes; use quorum for both, and set the numbers once the cluster has settled"
     )]
@@ -48,15 +48,15 @@ pub enum Flaw {
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
     )]
     Fixed(&'static str),
-    /// See [`BUCKETS_MAX`].
+    /// There would be more than [`BUCKETS_MAX`].
     #[error("a cluster can have {BUCKETS_MAX} buckets; drop one, or share one by prefixes of keys")]
     TooMany,
-    /// See [`PLACEMENTS_MAX`].
+    /// There would be more than [`PLACEMENTS_MAX`].
     #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
     TooManyPlacements,
 }
 
-/// What holds of every bucket.
+/// Checks what must hold for every bucket.
 fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     if !Bucket::is_name(&bucket.name) {
         return Err(Flaw::Name);
@@ -111,7 +111,7 @@ fn check_quorums(bucket: &Bucket, copies: u8) -> Result<(), Flaw> {
     Ok(())
 }
 
-/// True if every read meets every write where a partition has so many replicas.
+/// True if every read quorum overlaps every write quorum where a partition has this many replicas.
 fn overlap(bucket: &Bucket, copies: u8) -> bool {
     let dc = DcId::default();
     let replicas: Vec<Replica> = (0..copies.into()).map(|id| Replica { node: NodeId(id), dc }).collect();
@@ -147,14 +147,14 @@ impl Cluster {
         }
     }
 
-    /// The copies that a bucket wants.
+    /// A bucket's desired replication.
     #[must_use]
     pub fn wanted_by(&self, id: BucketId) -> Option<&Wanted> {
         let (_, placement) = self.buckets.get(&id)?;
         self.placements.get(placement).map(|placement| &placement.wanted)
     }
 
-    /// How many of them the members that stay can hold.
+    /// How many of those replicas the members that stay can hold.
     #[must_use]
     pub fn copies_possible(&self, id: BucketId) -> u8 {
         self.wanted_by(id).map_or(0, |wanted| wanted.placed(&self.holders()))
@@ -174,7 +174,7 @@ impl Cluster {
         }
     }
 
-    /// The command that gives the bucket of this id these settings and copies.
+    /// The command that gives the bucket of this id these settings and this replication.
     #[must_use]
     pub fn to_adjust(&self, mut bucket: Bucket, wanted: Wanted) -> Command {
         bucket.n = wanted.copies();
@@ -185,7 +185,7 @@ impl Cluster {
         }
     }
 
-    /// The command that changes only its copies; `None` if there is no such bucket.
+    /// The command that changes only its replication; `None` if there is no such bucket.
     #[must_use]
     pub fn to_resize(&self, id: BucketId, wanted: Wanted) -> Option<Command> {
         let (bucket, _) = self.buckets.get(&id)?;
@@ -197,7 +197,7 @@ impl Cluster {
         shared.map(|(id, _)| id)
     }
 
-    /// A plain number of copies may wait for nodes to join. Data centres must have them: a misspelt name would cost copies.
+    /// A plain replica count may wait for nodes to join. Named data centres must have their nodes: a misspelt name would cost replicas.
     fn has_nodes_for(&self, wanted: &Wanted) -> bool {
         matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
     }
@@ -280,7 +280,7 @@ impl Cluster {
         check_fixed(old, &bucket)?;
         check(&bucket, &wanted)?;
         if (old.r, old.w) != (bucket.r, bucket.w) {
-            // Copies that are yet to be made answer no request.
+            // Replicas that are yet to be made answer no request.
             let copies = placement.parts.iter().map(|part| part.replicas.len()).min();
             check_quorums(&bucket, copies.unwrap_or(0) as u8)?;
             let most = placement
@@ -317,7 +317,7 @@ impl Cluster {
         Ok(self.add_placement(Placement { wanted, ..old }))
     }
 
-    /// What no bucket uses any more is gone.
+    /// Drops the placements that no bucket uses any more.
     fn drop_placements(&mut self) {
         let buckets = &self.buckets;
         let is_used = |id: &PlacementId| buckets.values().any(|(_, placement)| placement == id);

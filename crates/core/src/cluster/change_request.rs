@@ -1,5 +1,4 @@
-//! What an operator asks of the members, by name. A change request is tried on a copy of the cluster: that shows what it would move and
-//! what it could lose, before anything is proposed.
+//! Change requests: an operator's changes to the membership, by node name. Each is first tried on a clone of the cluster state, which shows what it would move and what it could lose before anything is proposed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,10 +8,10 @@ use crate::base::limits::CLUSTER_MEMBERS_MAX;
 use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Phase, Plan, Refusal, Survey};
 use crate::model::bucket::Mode;
 
-/// See the module. An empty change request asks for a plan of what is left to do.
+/// An empty change request asks for a plan of what is left to do.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ChangeRequest {
-    /// Running nodes that hand over their copies and go.
+    /// Running nodes that hand over their replicas and go.
     pub leave: Vec<String>,
     /// Lost nodes that go at once.
     pub remove: Vec<String>,
@@ -30,8 +29,7 @@ pub struct ChangeRequest {
 /// What would come of a change request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Preview {
-    /// The command that makes it. If the change request asks for what is under way or done, the command changes nothing: a new change request would
-    /// begin the planner's plans and waits anew, and a script that repeats it would keep the change from ever ending.
+    /// The command that carries it out. If the request asks for what is under way or done, the command changes nothing: a new request would restart the planner's plans and waits, and a script that repeats it would keep the change from ever ending.
     pub command: Command,
     /// The cluster with the goals of the first plan, and with a made-up member for each successor that has yet to join.
     pub after: Cluster,
@@ -41,7 +39,7 @@ pub struct Preview {
     pub awaited: u32,
     /// The members that it removes at once.
     pub removed: Vec<NodeId>,
-    /// Why some lost copies can't be replaced yet.
+    /// Why some lost replicas can't be replaced yet.
     pub obstacle: Option<Obstacle>,
 }
 
@@ -50,9 +48,9 @@ pub struct Preview {
 pub enum Objection {
     /// No member has this name.
     NoMember(String),
-    /// The change request says two things of this member.
+    /// The request names this member twice.
     NamedTwice(String),
-    /// It is to be removed, but it answers, and could hand over its copies.
+    /// It is to be removed, but it answers, and could hand over its replicas.
     Running(String),
     /// It is to leave or to succeed another, but it does not answer.
     Away(String),
@@ -68,13 +66,13 @@ pub enum Objection {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Loss {
     pub bucket: Arc<str>,
-    /// The most copies that one partition loses. A write with no higher w may have had no others.
+    /// The most replicas that one partition loses. A write with no higher w may have reached no others.
     pub copies_max: usize,
-    /// Partitions that lose all their copies.
+    /// Partitions that lose all their replicas.
     pub partitions_lost: usize,
 }
 
-/// A change request by ids.
+/// A change request with names resolved to ids.
 #[derive(Default)]
 struct Resolved {
     capacities: Vec<(NodeId, u32)>,
@@ -122,7 +120,7 @@ impl ChangeRequest {
         to_come.into_iter().for_each(|member| after.add_member(member));
         let (plan, obstacle) = match Plan::new(&after, &survey.conditions(cluster)) {
             Ok(plan @ Plan { left_out, .. }) => (plan, left_out),
-            // A dead node is lost whether or not its copies have another place.
+            // A dead node is lost whether or not its replicas have somewhere else to go.
             Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (Plan::default(), Some(obstacle)),
             Err(obstacle) => return Err(Objection::Obstacle(obstacle)),
         };
@@ -159,7 +157,7 @@ impl ChangeRequest {
         self.leave.is_empty() && self.remove.is_empty() && self.replace.is_empty() && self.capacity.is_empty()
     }
 
-    /// A node that is to be removed or replaced, and of which it is not known yet whether it lives.
+    /// A node that is to be removed or replaced, and that is not yet known to be alive or dead.
     #[must_use]
     pub fn in_doubt(&self, cluster: &Cluster, survey: &Survey) -> Option<&String> {
         let mut going = self.remove.iter().chain(self.replace.keys());
@@ -183,7 +181,7 @@ impl ChangeRequest {
                 (id, false) => resolved.capacities.push((id, 0)),
             }
         }
-        // Who was removed is known until its copies are replaced.
+        // A removed member stays listed until its replicas are replaced.
         for name in self.remove.iter().filter(|name| cluster.removed_named(name).is_none()) {
             match find(name)? {
                 (id, true) => resolved.removed.push(id),
@@ -263,8 +261,7 @@ impl Cluster {
         models.zip(1..).map(made_up).collect()
     }
 
-    /// What the buckets lose if these members are removed, together with removed ones whose copies are not replaced yet. The
-    /// `hollow` ones stay, but have yet to copy what the lost ones hold.
+    /// What the buckets lose if these members are removed, together with removed ones whose replicas are not replaced yet. The `hollow` ones stay, but have yet to copy what the lost ones hold.
     #[must_use]
     pub fn losses(&self, removed: &[NodeId], hollow: &[NodeId]) -> Vec<Loss> {
         let is_lost = |node: &&NodeId| removed.contains(node) || self.was_removed(**node);

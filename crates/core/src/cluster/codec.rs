@@ -1,4 +1,4 @@
-//! Commands and the whole state as bytes: what entries of the cluster group's log hold, and its snapshot.
+//! Encoding of commands and of the cluster state: the entries of the metadata log, and its snapshot.
 
 use std::sync::Arc;
 
@@ -22,7 +22,6 @@ const CLUSTER_VERSION: u8 = 2;
 const ADDED_IN_VERSION_2: &[u8] = &[0, 0];
 
 impl Command {
-    /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         to_bytes(COMMAND_VERSION, self)
@@ -36,7 +35,6 @@ impl Command {
 }
 
 impl Cluster {
-    /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         to_bytes(CLUSTER_VERSION, self)

@@ -1,4 +1,4 @@
-//! What may be asked of the cluster group, and what it answers.
+//! Commands of the cluster group's state machine, and their results.
 
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::ring::Wanted;
@@ -6,13 +6,12 @@ use crate::cluster::{Flaw, Member, Obstacle, PartId, Replicas};
 use crate::model::bucket::{Bucket, Databases};
 use crate::raft::MemberId;
 
-/// One entry of the cluster group's log. Whoever does not hear what came of a command may say it again, however late: ids are
-/// never given twice, and where that is not enough, the command names the epoch on which it was decided (`expected`).
+/// One entry of the metadata log. A proposer that does not learn the outcome may repeat a command, however late: ids are never reused, and where that is not enough, the command names the epoch on which it was decided (`expected`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// A node becomes a member under this id, which must be the next one.
     Join(NodeId, Member),
-    /// A member has another address, capacity or release than before. Its name and place stay.
+    /// A member has another address, capacity or release than before. Its name and location stay.
     Describe {
         /// The epoch on which this was decided.
         expected: u64,
@@ -22,26 +21,25 @@ pub enum Command {
     },
     /// A member is gone for good, and so is its disk.
     Remove(NodeId),
-    /// A new bucket; its id is given. `replicas` are for the case that no other bucket has as many copies: one for each partition.
+    /// A new bucket, which is assigned an id. `replicas`, one set per partition, are used if no other bucket has the same replication.
     Create {
         /// The epoch on which this was decided.
         expected: u64,
-        /// What it is to be.
         bucket: Bucket,
-        /// Its copies.
+        /// Its replication.
         wanted: Wanted,
-        /// Where it is to be.
+        /// Its replica sets, by partition.
         replicas: Vec<Copies>,
     },
     /// A bucket is deleted with all that is in it.
     Drop(BucketId),
-    /// A bucket gets other settings. For other copies it gets a placement of its own, whose replicas stay until a plan names others.
+    /// A bucket gets other settings. If its replication changes it gets a placement of its own, whose replicas stay until a plan names others.
     Adjust {
         /// The epoch on which this was decided.
         expected: u64,
-        /// What it is to be.
+        /// Its new settings.
         bucket: Bucket,
-        /// Its copies from now on.
+        /// Its replication from now on.
         wanted: Wanted,
     },
     /// Redis clients reach other buckets by these numbers.
@@ -110,20 +108,19 @@ impl Command {
     }
 }
 
-/// Who is to have a partition.
+/// The nodes of one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Copies {
-    /// The replicas, the first one first.
+    /// The replicas, the primary first.
     pub replicas: Replicas,
-    /// Who takes writes for a replica that is away.
+    /// The nodes that take hints for an unreachable replica.
     pub fallbacks: Replicas,
 }
 
-/// How a partition gets from one replica to the next, one replica at a time.
+/// A step of a partition's move, which replaces one replica at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// `takes` has nearly all of its copy, and takes part in writes from now on. Without `gives` there is one replica more, without
-    /// `takes` one less.
+    /// `target` has copied nearly everything, and takes part in writes from now on. Without `source` there is one replica more, without `target` one less.
     Join {
         /// The replica that goes.
         source: Option<NodeId>,
@@ -132,7 +129,7 @@ pub enum Step {
     },
     /// A replica that stays or comes has done its share of the stage, where another may end it. Requests don't notice it.
     Ready(NodeId),
-    /// Whoever stays or comes lacks nothing: reads ask them alone. Without a change: the replicas take the order of the goal.
+    /// The replicas that stay or come have caught up: reads ask them alone. Without a change: the replicas take the order of the goal.
     Switch,
     /// The replica that goes knows it: nothing asks it any more.
     Finish,
@@ -143,7 +140,7 @@ pub enum Step {
 /// What came of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// It holds.
+    /// It was applied.
     Done,
     /// This is the bucket's id.
     Bucket(BucketId),
@@ -158,7 +155,7 @@ pub enum Refusal {
     /// The partition is at another step.
     #[error("this is not the partition's next step")]
     NotNext,
-    /// Something there still moves, or a node that is wanted has not cleared out.
+    /// Something there still moves, or a node that is wanted has not cleaned up.
     #[error("a partition is still moving")]
     Moving,
     /// Another member or bucket has the name.
@@ -170,10 +167,10 @@ pub enum Refusal {
     /// There is no such member, bucket or partition.
     #[error("there is no such member, bucket or partition")]
     Unknown,
-    /// Each copy is on another node.
+    /// Each replica needs a node of its own.
     #[error("that would be more copies than there are nodes for them")]
     TooFewNodes,
-    /// A bucket can't be so.
+    /// The bucket's settings are invalid.
     #[error(transparent)]
     Bucket(#[from] Flaw),
     /// It names too many or too few of something, or one twice.

@@ -1,8 +1,7 @@
-//! How far the cluster is with what was asked of it. The log holds this, so every node can tell it, and a new leader goes on
-//! where the last one stopped.
+//! Phases of a cluster change. They are part of the replicated state, so every node can report them, and a new leader resumes where the last one stopped.
 //!
 //! ```text
-//!  any phase ──a change request──▶ Wished ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
+//!  any phase ──change request──▶ Requested ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
 //!  any phase but Settled ──CallOff──▶ Aborted
 //! ```
 
@@ -11,7 +10,7 @@ use std::collections::BTreeMap;
 use crate::base::id::NodeId;
 use crate::cluster::{Answer, Cluster, Member, Obstacle, Part, Refusal};
 
-/// See the module. A change request is any change of the members, of their capacities, or of a bucket's copies.
+/// A change request is any change of the members, of their capacities, or of a bucket's replication.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Phase {
     /// Every partition is where it should be.
@@ -48,7 +47,6 @@ impl Member {
 }
 
 impl Cluster {
-    /// See [`Phase`].
     #[must_use]
     pub fn phase(&self) -> Phase {
         self.course.phase

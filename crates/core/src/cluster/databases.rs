@@ -35,7 +35,7 @@ impl Cluster {
         model.or(self.buckets().next()).map(|(_, placement)| *placement)
     }
 
-    /// The copies that they will want.
+    /// The replication that they will have.
     #[must_use]
     pub fn wanted_by_unused(&self) -> Wanted {
         let placement = self.placement_of_unused().and_then(|id| self.placements.get(&id));
@@ -140,7 +140,7 @@ mod tests {
         assert_eq!(create(&mut cluster, "more"), Err(Flaw::TooMany.into()));
     }
 
-    /// A node of release 0.2 would refuse the name, and so come to another state.
+    /// A node of release 0.2 would refuse the name, and so its state would diverge.
     #[test]
     fn there_are_none_until_all_members_have_the_feature() {
         let mut cluster = founded(0, Bucket::initial());

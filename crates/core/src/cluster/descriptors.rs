@@ -1,4 +1,4 @@
-//! Group descriptors: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
+//! Group descriptors: the voters with which the Raft group of a consistent bucket was founded. From then on the group's own log names its voters.
 
 use crate::base::id::GroupId;
 use crate::base::limits::REPLICAS_MAX;
@@ -10,7 +10,7 @@ use crate::raft::MemberId;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupDescriptor {
-    /// The entry that gave it. Members of different eras ignore one another.
+    /// The metadata log entry that created it. Members of different eras ignore one another.
     pub era: u64,
     /// How many group descriptors the bucket had before.
     pub rescues: u16,

@@ -1,4 +1,4 @@
-//! The cluster as it is founded: its first members and buckets, all placed at once.
+//! Cluster bootstrap: the initial state, with the first members and buckets, all placed at once.
 
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Cluster, Copies, Member, Part, Placement, PlacementId};
@@ -14,7 +14,7 @@ impl Cluster {
         Self::found_placed(id, partitions, members, buckets, Self::place_new)
     }
 
-    /// The same for nodes that hold data already: `place` says who has each partition of the buckets that want so many copies.
+    /// The same for nodes that hold data already: `place` says who has each partition of the buckets with a given replication.
     ///
     /// # Panics
     /// If no member has any capacity.

@@ -1,4 +1,4 @@
-//! What a node shows of the Raft group of a consistent bucket.
+//! Status of a consistent bucket's Raft group, as one node reports it.
 
 use crate::base::id::{BucketId, NodeId};
 
@@ -14,7 +14,7 @@ pub struct GroupView {
     pub leader: Option<NodeId>,
     /// The nodes that vote. One that has lost its disk may be named twice.
     pub voters: Vec<NodeId>,
-    /// What this node holds.
+    /// This node's own member, if it has one.
     pub copy: Option<MemberView>,
     /// Calls of this node's clients that have no answer yet.
     pub calls: usize,
@@ -49,20 +49,18 @@ pub struct MemberView {
     pub era: u64,
     /// The highest term that it knows.
     pub term: u64,
-    /// Its last entry.
+    /// Its last log index.
     pub last: u64,
-    /// The last one of which it knows that it is committed.
+    /// Its commit index.
     pub committed: u64,
-    /// The records show no later one, unless they are being copied.
+    /// The records reflect no later entry, except during a snapshot transfer.
     pub applied: u64,
-    /// The records show all up to this one.
+    /// The records reflect all entries up to this one.
     pub stored: u64,
     /// It lacks no records.
     pub is_caught_up: bool,
-    /// Its member id has a vote.
     pub is_voter: bool,
-    /// It leads.
     pub is_leading: bool,
-    /// Entries in memory.
+    /// Bytes of entries in memory.
     pub log_bytes: u64,
 }

@@ -1,4 +1,4 @@
-//! Members come and go. An id is never given twice, so a member that was removed never returns.
+//! Cluster membership: joining, describing and removing members. An id is never reused, so a removed member never returns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::model::quorum::DcId;
 /// What becomes of a node that comes with an empty directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Arrival {
-    /// A member has its name and its address: it asks a second time, or has lost its disk and will rebuild its copies.
+    /// A member has its name and its address: it asks a second time, or has lost its disk and will rebuild its replicas.
     Known(NodeId),
     /// This command makes it a member.
     New(Command),
@@ -31,9 +31,9 @@ pub struct Member {
     pub dc: Arc<str>,
     /// Its rack's name.
     pub rack: Arc<str>,
-    /// Its share of the load, relative to the others. With 0 it is to hold nothing: so who leaves hands over all that it has.
+    /// Its share of the load, relative to the others. With 0 it is to hold nothing, so a leaving node hands over all that it has.
     pub capacity: u32,
-    /// What its release can do, as bits.
+    /// The feature flags of its release.
     pub features: u64,
     /// It was removed, and is listed only until no partition names it.
     pub is_gone: bool,
@@ -114,7 +114,7 @@ impl Cluster {
         sizes
     }
 
-    /// See [`Arrival`].
+    /// Decides what becomes of a node that comes with an empty directory.
     #[must_use]
     pub fn admit(&self, member: &Member) -> Arrival {
         if let Err(refusal) = self.check(member) {
@@ -174,7 +174,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// What all can do is on from now on.
+    /// Turns on the features that all members have.
     pub(super) fn raise_features(&mut self) {
         let present = self.members.values().filter(|member| !member.is_gone);
         self.features |= present
@@ -207,11 +207,11 @@ impl Cluster {
         }
     }
 
-    /// Forgets who is gone once no partition names it. Until then others must know whom they can't ask.
+    /// Forgets removed members once no partition names them. Until then others must know whom they can't ask.
     pub(super) fn forget_gone(&mut self, index: u64) {
         let gone = self.members().filter(|(_, member)| member.is_gone);
         for id in gone.map(|(id, _)| id).collect::<Vec<_>>() {
-            // It will never say that it has cleared out.
+            // It will never report that it has cleaned up.
             self.change_parts(index, |part| part.former.retain(|former| *former != id));
             let mut parts = self.placements.values().flat_map(|placement| &placement.parts);
             if !parts.any(|part| part.names(id)) {

@@ -1,7 +1,4 @@
-//! What the cluster has decided: who is a member, which buckets there are, and which nodes hold which partition. All of it is
-//! data, changed by commands in the order of the cluster group's log, and judged by one pure function: so every node comes to
-//! the same state, and a command that is said again does nothing twice. The proposer has seen to it that a step may be taken;
-//! what is judged here is whether it is the next one.
+//! Cluster state: the members, the buckets, and which nodes hold which partition. It is the state machine of the cluster group: one pure function applies commands in the order of the metadata log, so every node reaches the same state, and a repeated command does nothing twice. The proposer has made sure that a step is safe to take; this module checks only that it is the next one.
 
 mod bucket_history;
 mod buckets;
@@ -63,7 +60,7 @@ pub struct Cluster {
     id: u64,
     /// The entry that changed anything last.
     epoch: u64,
-    /// The entry that last changed what is wanted: all but the steps that lead there.
+    /// The entry that last changed the desired state, as opposed to the steps that lead there.
     decided: u64,
     /// How many partitions there are.
     partitions: u16,
@@ -72,7 +69,7 @@ pub struct Cluster {
     last_node: u32,
     /// All data centres that ever had a member. Messages name one by its position here.
     dcs: Vec<Arc<str>>,
-    /// What all members have been able to do at some time: bits, of which none is ever turned off.
+    /// The feature flags that all members have had at some time. None is ever turned off.
     features: u64,
     buckets: BTreeMap<BucketId, (Bucket, PlacementId)>,
     last_bucket: u32,
@@ -100,13 +97,12 @@ impl Cluster {
         self.id
     }
 
-    /// How many partitions there are.
     #[must_use]
     pub fn partitions(&self) -> u16 {
         self.partitions
     }
 
-    /// What all members can do, as bits.
+    /// The feature flags that all members have.
     #[must_use]
     pub fn features(&self) -> u64 {
         self.features
@@ -124,9 +120,9 @@ impl Cluster {
         self.epoch
     }
 
-    /// Judges the command of the entry with this index. What is refused changes nothing.
+    /// Applies the command of the entry with this index. A refused command changes nothing.
     pub fn apply(&mut self, index: u64, command: Command) -> Result<Answer, Refusal> {
-        // Nearly all entries are steps. Each is taken whole or not at all, so they need no copy.
+        // Nearly all entries are steps. Each is applied atomically, so they need no clone.
         if let Command::Steps(steps) = command {
             let answer = self.steps(index, steps)?;
             self.forget_gone(index);
@@ -137,7 +133,7 @@ impl Cluster {
         if matches!(command, Command::Found { .. }) {
             return self.judge(index, command);
         }
-        // A copy takes less than a millisecond, and no refusal can leave half a command behind.
+        // A clone takes less than a millisecond, and no refusal can leave half a command behind.
         let mut next = self.clone();
         let answer = next.judge(index, command)?;
         next.forget_gone(index);
@@ -149,7 +145,7 @@ impl Cluster {
         Ok(answer)
     }
 
-    /// Whether what is wanted is still what it was at this epoch. So a decision counts once, however often it is said.
+    /// Whether the desired state is still what it was at this epoch. So a decision counts once, however often it is proposed.
     pub fn expect(&self, expected: u64) -> Result<(), Refusal> {
         let is_current = (self.decided..=self.epoch).contains(&expected);
         if is_current { Ok(()) } else { Err(Refusal::Stale) }

@@ -1,4 +1,4 @@
-//! Which replica hands over to whom, if several of a partition change.
+//! Pairing of sources and targets: which replica hands over to which, when several replicas of a partition change.
 
 use crate::base::id::NodeId;
 use crate::cluster::{Cluster, PartId, Replicas};
@@ -22,8 +22,7 @@ impl Cluster {
         goal.map_or_else(Vec::new, |(part, goal)| self.pairs(place, &part.next_replicas(), goal))
     }
 
-    /// Pairs of replicas that go and replicas that come. The copy of a lost node is replaced first. Whoever comes replaces the one that
-    /// is nearest, so that the replicas stay spread over racks while they change one by one.
+    /// Pairs replicas that go with replicas that come. A lost node is replaced first. Each target replaces the nearest source, so that the replicas stay spread over racks while they change one by one.
     pub(super) fn pairs(&self, place: PartId, before: &Replicas, after: &Replicas) -> Vec<Move> {
         let only_in = |these: &Replicas, those: &Replicas| -> Vec<NodeId> {
             let only = these.iter().filter(|node| !those.contains(node));

@@ -1,4 +1,4 @@
-//! One partition of one placement, and how its replicas change: one at a time, so that old and new replicas have all but one in common.
+//! A partition's replica set and its moves: one replica changes at a time, so old and new sets share all but one.
 //!
 //! ```text
 //!            Join            Switch             Finish
@@ -20,19 +20,19 @@ pub type Replicas = SmallVec<[NodeId; 3]>;
 pub struct Part {
     /// The replicas, as long as nothing changes; with a change, those before it.
     pub replicas: Replicas,
-    /// Who takes writes for a replica that is away.
+    /// The nodes that take hints for an unreachable replica.
     pub fallbacks: Replicas,
     /// The entry that changed this partition last. Requests name it, and replicas refuse an older one.
     pub epoch: u64,
     /// The entry that last gave it another primary replica. An update goes on over later changes: no other node has run any since.
     pub first_since: u64,
-    /// Who is to be replica. Those who are not yet are copying.
+    /// The desired replicas. Those that are not replicas yet are copying.
     pub goal: Option<Replicas>,
     /// The replica that changes now.
     pub change: Option<Change>,
     /// Replicas that stay or come, and have done their share of the change's stage.
     pub ready: Replicas,
-    /// Nodes that may hold something old. They are neither replicas nor fallbacks until they have cleared out.
+    /// Nodes that may hold obsolete records. They are neither replicas nor fallbacks until they have cleaned up.
     pub former: Replicas,
 }
 
@@ -43,7 +43,6 @@ pub struct Change {
     pub source: Option<NodeId>,
     /// Who comes; `None` if there will be one replica less.
     pub target: Option<NodeId>,
-    /// How far it is.
     pub stage: Stage,
 }
 
@@ -77,7 +76,7 @@ impl Part {
         self.goal.clone().unwrap_or_else(|| self.next_replicas())
     }
 
-    /// Whom reads ask.
+    /// The replicas that reads ask.
     #[must_use]
     pub fn readers(&self) -> Replicas {
         match self.change {
@@ -86,7 +85,7 @@ impl Part {
         }
     }
 
-    /// Whether nothing changes and nobody has to clear out: only then may a deleted record be forgotten.
+    /// Whether nothing moves and nobody has to clean up: only then may tombstones be collected.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.goal.is_none() && self.change.is_none() && self.former.is_empty()
@@ -117,7 +116,7 @@ impl Part {
         }
     }
 
-    /// Who copies, or takes part in writes, without being a replica yet.
+    /// The nodes that copy, or take part in writes, without being replicas yet.
     fn incoming(&self) -> Replicas {
         let changing = self.change.and_then(|change| change.target);
         let wanted = self.goal.iter().flatten().copied().chain(changing);
@@ -134,7 +133,7 @@ impl Part {
             let comes = change.target.is_none_or(|target| replicas.contains(&target));
             comes && change.source.is_none_or(|source| !replicas.contains(&source))
         };
-        // A node that has not cleared out could take its old copy for the new one.
+        // A node that has not cleaned up could mistake its old records for the new ones.
         let is_former = |node: &NodeId| self.former.contains(node);
         let is_free = |node: &NodeId| !is_former(node) && !self.replicas.contains(node);
         if replicas.iter().any(is_former) || !fallbacks.iter().all(is_free) || !self.change.is_none_or(is_fitting) {
@@ -151,7 +150,7 @@ impl Part {
         self.check(&copies)?;
         let Copies { replicas, fallbacks } = copies;
         let mut before = self.incoming();
-        // A fallback may still keep a write for a replica.
+        // A fallback may still keep a hint for a replica.
         before.extend(self.fallbacks.iter().copied().filter(|node| !fallbacks.contains(node)));
         self.goal = Some(replicas);
         self.fallbacks = fallbacks;
@@ -160,7 +159,7 @@ impl Part {
         Ok(())
     }
 
-    /// Those of these who are to be no replicas any more must clear out.
+    /// Those of these nodes that are no longer to be replicas must clean up.
     fn dismiss(&mut self, before: Replicas) {
         let now = self.incoming();
         let dismissed = before
@@ -242,7 +241,7 @@ impl Part {
         self.change.is_none() && self.goal.as_ref().is_some_and(is_same)
     }
 
-    /// The primary replica, if `Switch` is next and makes another one the first.
+    /// The primary replica, if `Switch` is next and makes another replica the primary.
     #[must_use]
     pub fn outgoing_first(&self) -> Option<NodeId> {
         let goes = |first| {
@@ -255,7 +254,7 @@ impl Part {
             .filter(|first| goes(*first) || self.lacks_only_order())
     }
 
-    /// Ends a goal that is reached. Another primary replica takes a `Switch`, so that the one before can end its updates.
+    /// Ends a goal that is reached. Changing the primary replica takes a `Switch`, so that the old primary can finish its updates.
     fn settle(&mut self) {
         if self.wanted().first() == self.replicas.first() {
             self.take_order();
@@ -274,7 +273,7 @@ impl Part {
     pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
         self.fallbacks.retain(|fallback| *fallback != node);
-        // A replica that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
+        // A leaving replica has taken part in every write so far. It must not give up its records for a target that is lost.
         let relies_on_it = |change: Change| {
             change
                 .target

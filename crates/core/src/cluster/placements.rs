@@ -1,4 +1,4 @@
-//! Placements: for one number of copies, who has each partition. Buckets with as many copies share one.
+//! Placements: the assignment of partitions to nodes for one replication factor. Buckets with the same replication share one.
 
 use crate::base::id::{NodeId, PartitionId};
 use crate::base::limits::REPLICAS_MAX;
@@ -13,14 +13,13 @@ pub struct PlacementId(pub u32);
 /// A partition of a placement.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PartId {
-    /// The placement.
     pub placement: PlacementId,
     pub partition: PartitionId,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement {
-    /// What its buckets want. There are fewer copies where the cluster has fewer nodes.
+    /// The replication that its buckets ask for. There are fewer replicas where the cluster has fewer nodes.
     pub wanted: Wanted,
     /// By partition.
     pub parts: Vec<Part>,
@@ -32,7 +31,7 @@ impl Cluster {
         self.placements.iter().map(|(id, placement)| (*id, placement))
     }
 
-    /// True if nothing moves, and nobody has to clear out.
+    /// True if nothing moves, and nobody has to clean up.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.parts().all(Part::is_at_rest)
@@ -118,7 +117,7 @@ impl Cluster {
         for (place, copies) in goals {
             self.check_copies(&copies)?;
             let part = self.part_mut(place)?;
-            // Steps go on while a plan is made. If each could spoil the whole plan, a busy cluster would never get one.
+            // Steps go on while a plan is made. If each could invalidate the whole plan, a busy cluster would never get one.
             if part.epoch > expected && part.check(&copies).is_err() {
                 is_overtaken = true;
                 continue;
@@ -152,7 +151,7 @@ impl Cluster {
         }
     }
 
-    /// Changes all partitions that this changes.
+    /// Applies `change` to every partition; those that it alters get a new epoch.
     pub(super) fn change_parts(&mut self, index: u64, change: impl Fn(&mut Part)) {
         for part in self.placements.values_mut().flat_map(|placement| &mut placement.parts) {
             let before = part.clone();

@@ -1,4 +1,4 @@
-//! What is to be where: from the members, the buckets and where their copies are, a goal for each partition that is to move.
+//! Rebalancing plans: from the members, the buckets and the current replicas, computes a goal for each partition that is to move.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,12 +7,12 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{self, Before, Wanted};
 use crate::cluster::{Cluster, Copies, Move, Part, PartId, Placement, PlacementId, Replicas};
 
-/// What the nodes say of themselves, and no log does.
+/// What the nodes report about themselves, outside the metadata log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Conditions {
     /// Nodes that don't answer. They keep what they have, and are to get nothing.
     pub away: BTreeSet<NodeId>,
-    /// How many bytes more each node has room for. Whoever is not listed is not asked.
+    /// Free disk space of each node, in bytes. A node that is not listed is not checked.
     pub room: BTreeMap<NodeId, u64>,
     /// The bytes of one partition, on average.
     pub partition_bytes: BTreeMap<PlacementId, u64>,
@@ -26,28 +26,26 @@ pub struct Plan {
     pub goals: Vec<(PartId, Copies)>,
     /// The replicas that change, those of one partition in their order.
     pub moves: Vec<Move>,
-    /// Partitions that stay as they are, since a node that is to have them is away or has yet to clear out, or since a
-    /// target has their last copy. The next plan names them again.
+    /// Partitions that stay as they are, since a node that is to have them is unreachable or has yet to clean up, or since a target has their last copy. The next plan names them again.
     pub waiting: Vec<PartId>,
 }
 
 /// Why there is no plan, or none for some buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// The nodes that stay are too few for a bucket: a leaver's copies have no other place, or its data centres are lost.
+    /// The nodes that stay are too few for a bucket: a leaver's replicas have nowhere to go, or its data centres are lost.
     TooFewNodes {
-        /// Copies that the buckets want.
+        /// Replicas that the buckets ask for.
         wanted: u8,
-        /// Copies that there would be.
+        /// Replicas that there would be.
         left: u8,
     },
     /// A disk would be full.
     Full {
-        /// Whose disk.
         node: NodeId,
-        /// What it is to take, less what it gives.
+        /// The bytes that it is to receive, less those that it hands over.
         bytes: u64,
-        /// What it has room for.
+        /// Its free disk space.
         room: u64,
     },
     /// All that is left to do needs a node that does not answer.
@@ -81,7 +79,7 @@ impl Plan {
                     copies.fallbacks.clone_from(&part.fallbacks);
                     copies.fallbacks.retain(|node| !copies.replicas.contains(node));
                 }
-                // Who is still a replica here can stand in after it has cleared out.
+                // A node that is still a replica here can be a fallback after it has cleaned up.
                 let is_free = |node: &NodeId| !part.former.contains(node) && !part.replicas.contains(node);
                 copies.fallbacks.retain(|node| is_free(node));
                 let is_barred = |node: &NodeId| before[at].barred.contains(node);
@@ -101,7 +99,7 @@ impl Plan {
     }
 
     fn check_disks(&self, cluster: &Cluster, conditions: &Conditions) -> Result<(), Obstacle> {
-        // Goals of earlier plans need their room too.
+        // Goals of earlier plans need their disk space too.
         let planned: BTreeSet<PartId> = self.goals.iter().map(|(place, _)| *place).collect();
         let kept = cluster.restless().filter(|(place, _)| !planned.contains(place));
         let earlier: Vec<Move> = kept.flat_map(|(place, _)| cluster.moves(place)).collect();
@@ -147,7 +145,7 @@ fn before(part: &Part, conditions: &Conditions) -> Before {
 }
 
 impl Cluster {
-    /// Where the partitions of a bucket would be that wants so many copies, if no other bucket wants the same.
+    /// Where the partitions of a bucket with this replication would be, if no other bucket has the same.
     #[must_use]
     pub fn place_new(&self, wanted: &Wanted) -> Vec<Copies> {
         self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
@@ -169,7 +167,7 @@ impl Cluster {
         (0..before.len()).map(copies).collect()
     }
 
-    /// Whether no copy of a node that lives would be lost. Where there are fewer nodes than copies, each node has one.
+    /// Checks that no replica on a living node would be lost. Where there are fewer nodes than replicas, each node has one.
     pub(super) fn check_room_for(&self, placement: &Placement) -> Result<(), Obstacle> {
         let is_there = |node: &&NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
         let living = |part: &Part| part.next_replicas().iter().filter(is_there).count();

@@ -29,7 +29,7 @@ const FAREWELL_MS: u64 = 1_000;
 const AGAIN_MS: u64 = 1_000;
 const AGAIN_MS_MAX: u64 = 16_000;
 
-/// See the module. A node that becomes the leader starts with a new one.
+/// A node that becomes the leader starts with a new one.
 #[derive(Debug, Default)]
 pub struct Planner {
     away_since: BTreeMap<NodeId, Time>,
@@ -206,7 +206,7 @@ fn plan(cluster: &Cluster, conditions: &Conditions) -> Option<Command> {
     (!has_leaver).then_some(Command::Conclude { expected, obstacle })
 }
 
-/// One of the nodes that are away, if it would get copies were it there.
+/// One of the unreachable nodes, if it would get replicas were it reachable.
 fn missed(cluster: &Cluster, away: &BTreeSet<NodeId>) -> Option<NodeId> {
     if away.is_empty() {
         return None;
@@ -219,7 +219,7 @@ fn missed(cluster: &Cluster, away: &BTreeSet<NodeId>) -> Option<NodeId> {
         .find(|node| away.contains(node))
 }
 
-/// Records an obstacle, unless the log has it already. The room on a disk changes all the time, and is no news.
+/// Records an obstacle, unless the log has it already. Free disk space changes all the time, and is no news.
 fn blocked(cluster: &Cluster, obstacle: Obstacle) -> Option<Command> {
     let is_known = match (cluster.phase(), obstacle) {
         (Phase::Blocked(Obstacle::Full { node: known, .. }), Obstacle::Full { node, .. }) => known == node,

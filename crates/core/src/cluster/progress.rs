@@ -1,35 +1,35 @@
-//! How far the moves are, node by node, and which nodes they wait for.
+//! Rebalancing progress: how far the moves are, node by node, and which nodes they wait for.
 
 use std::collections::BTreeMap;
 
 use crate::base::id::{NodeId, PartitionId};
 use crate::cluster::{Cluster, Part, PartId, Replicas, Stage, Survey};
 
-/// What a node has and is to have, in copies of partitions. Each placement counts by itself.
+/// What a node has and is to have, in replicas of partitions. Each placement counts by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopyCounts {
-    /// Copies that reads ask it for.
+    /// Replicas that reads ask it for.
     pub holds: u32,
-    /// Copies that it has yet to take.
+    /// Replicas that it has yet to receive.
     pub to_take: u32,
-    /// Copies that it has yet to give.
+    /// Replicas that it has yet to hand over.
     pub to_give: u32,
-    /// Partitions that it has yet to clear out.
+    /// Partitions that it has yet to clean up.
     pub to_clear: u32,
 }
 
 /// What a partition needs of a node that can't do it now.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Duty {
-    /// It is to give its copy, and is away.
+    /// It is a source, and is unreachable.
     Give,
-    /// It is to take a copy, and is away.
+    /// It is a target, and is unreachable.
     Take,
-    /// It is to take a copy, and its disk is full.
+    /// It is a target, and its disk is full.
     MakeRoom,
     /// It stays a replica, and is away. A change needs those that stay unless one living node hands over to another.
     Stay,
-    /// It is to clear out, and is away.
+    /// It is to clean up, and is unreachable.
     Clear,
 }
 

@@ -1,4 +1,4 @@
-//! Rescue: a survivor founds the group anew when a majority of its voters is lost for good.
+//! Rescue, or recovery from quorum loss: a survivor founds the cluster group anew when a majority of its voters is lost for good.
 //!
 //! The rescue starts from the newest ring in reach, and removes every member that is out of reach. So no member has acted on a
 //! ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log begins a new *era*:

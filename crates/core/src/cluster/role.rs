@@ -1,9 +1,8 @@
-//! What a node is to a partition while that moves.
+//! A node's role for a partition during a move.
 
 use crate::base::id::NodeId;
 use crate::cluster::{Part, Stage};
 
-/// What a node is to a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// It is to be a replica, and takes no part in anything yet.
@@ -14,13 +13,12 @@ pub enum Role {
     Replica,
     /// It takes writes like a replica, and reads don't ask it any more.
     Leaving,
-    /// It may hold something old.
+    /// It may hold obsolete records.
     Former,
-    /// Nothing.
+    /// It has no role.
     Nobody,
 }
 
-/// See [`Role`].
 #[must_use]
 pub fn role_of(node: NodeId, part: &Part) -> Role {
     let is_named = |named: Option<NodeId>| named == Some(node);

@@ -1,5 +1,4 @@
-//! Where things are, as far as this node knows: the partition of a record, its replicas, and who stands in for them. Whatever is
-//! planned with an answer names its epoch, so that a replica can tell whether the ring has changed since.
+//! Request routing, as far as this node knows: a record's partition, its replicas and its fallbacks. Whatever is planned from a lookup carries the partition's epoch, so that a replica can tell whether the ring has changed since.
 
 use std::sync::Arc;
 
@@ -20,7 +19,7 @@ use crate::model::storage::Range;
 pub struct Routing {
     own: NodeId,
     ring: Arc<Ring>,
-    /// A newer one, on which this node does not act yet: what it changes is served to nobody.
+    /// A newer ring on which this node does not act yet. Partitions that it changes are not served meanwhile.
     coming: Option<Arc<Ring>>,
 }
 
@@ -35,13 +34,12 @@ impl Routing {
         }
     }
 
-    /// The ring.
     #[must_use]
     pub fn ring(&self) -> &Arc<Ring> {
         &self.ring
     }
 
-    /// If the cluster has changed, this node serves to nobody what the change concerns, until it acts on it. False if it has not.
+    /// Notes a newer cluster state. Until this node acts on it, it serves none of the partitions that change. False if nothing has changed.
     pub fn hear(&mut self, cluster: &Cluster) -> bool {
         let is_newer = cluster.epoch() > self.coming.as_ref().unwrap_or(&self.ring).epoch().number;
         if is_newer {
@@ -62,14 +60,13 @@ impl Routing {
         Some(std::mem::replace(&mut self.ring, ring))
     }
 
-    /// True if what was planned under an epoch of a place may be done now: a plan of before a change may count on replicas that have
-    /// left, or on a primary replica that is none any more; and of a change that is still to come here nobody knows what it asks.
+    /// True if what was planned under this epoch of a partition may be done now. A plan from before a change may count on replicas that have left, or on a former primary replica; and this node can't know what a change requires that has not reached it yet.
     #[must_use]
     pub fn is_in_time(&self, planned: Epoch, place: Place) -> bool {
         self.is_of_now(planned, |ring| ring.epoch_of(place))
     }
 
-    /// The same of a question.
+    /// The same for a read.
     #[must_use]
     pub fn is_question_in_time(&self, planned: Epoch, want: &ReadWant) -> bool {
         self.is_of_now(planned, |ring| self.epoch_of_in(ring, want))
@@ -82,7 +79,7 @@ impl Routing {
         is_served && (planned == now || (planned < now && active(Mutant::StalePlanTaken)))
     }
 
-    /// What every message says of the ring.
+    /// The ring version that every message carries.
     #[must_use]
     pub fn ring_epoch(&self) -> RingEpoch {
         self.ring.epoch()
@@ -117,7 +114,7 @@ impl Routing {
         self.partitions().place_of(key)
     }
 
-    /// The partitions of all available buckets that this node is replica to.
+    /// The partitions of all available buckets that this node is a replica of.
     #[must_use]
     pub fn own_places(&self) -> Vec<Place> {
         self.ring
@@ -126,13 +123,13 @@ impl Routing {
             .collect()
     }
 
-    /// What was decided about a place.
+    /// The cluster's state of a bucket's partition.
     #[must_use]
     pub fn part(&self, place: Place) -> Option<&Part> {
         self.ring.part(place)
     }
 
-    /// True if nothing moves in a place, and nobody has to clear out there: only then may something be forgotten.
+    /// True if nothing moves in a partition, and nobody has to clean up there: only then may tombstones be collected.
     #[must_use]
     pub fn is_at_rest(&self, place: Place) -> bool {
         let rests = |part: &Part| {
@@ -143,7 +140,7 @@ impl Routing {
         self.part(place).is_some_and(rests) && self.is_in_time(self.epoch_at(place), place)
     }
 
-    /// The replicas of a place, in order; none of a place that there is not, which clients and peers may name.
+    /// The replicas of a partition, in order; none if it does not exist, since clients and peers may name any.
     #[must_use]
     pub fn replicas(&self, place: Place) -> Replicas {
         self.ring.replicas(place)
@@ -164,7 +161,7 @@ impl Routing {
         self.replicas(self.place_of(key))
     }
 
-    /// The replicas of a hash in a bucket, without a copy.
+    /// The replicas of a hash in a bucket, without cloning.
     #[must_use]
     pub fn replicas_at(&self, hash: u64, bucket: &Bucket) -> &[Replica] {
         self.ring.replica_slice((self.partitions().of_hash(hash), bucket.id))
@@ -183,7 +180,7 @@ impl Routing {
         (replicas.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(replicas)
     }
 
-    /// The replicas of what a read asks about: it asks of nothing that has others.
+    /// The replicas of what a read asks for. One read never spans different replica sets.
     #[must_use]
     pub fn replicas_of_want(&self, want: &ReadWant) -> Replicas {
         let first = match want {
@@ -196,13 +193,13 @@ impl Routing {
         first.map_or_else(Replicas::default, |place| self.replicas(place))
     }
 
-    /// Which change concerned the place last.
+    /// The last ring change that affected the partition.
     #[must_use]
     pub fn epoch_at(&self, place: Place) -> Epoch {
         self.ring.epoch_of(place).unwrap_or_default()
     }
 
-    /// The same of what a read asks about: of a range the sum, which grows with each change of any of its partitions.
+    /// The same for what a read asks for. For a range it is the sum, which grows with each change of any of its partitions.
     #[must_use]
     pub fn epoch_of(&self, want: &ReadWant) -> Epoch {
         self.epoch_of_in(&self.ring, want).unwrap_or_default()
@@ -223,14 +220,14 @@ impl Routing {
         }
     }
 
-    /// True if this node is to hold the place: it is a replica, or copies it to become one.
+    /// True if this node is to hold the partition: it is a replica, or copies it to become one.
     #[must_use]
     pub fn is_to_hold(&self, place: Place) -> bool {
         let role = self.part(place).map(|part| role_of(self.own, part));
         !matches!(role, None | Some(Role::Former | Role::Nobody))
     }
 
-    /// True if `node` takes writes of the place: it is a replica, or the one that comes or goes.
+    /// True if `node` takes writes of the partition: it is a replica, or the one that comes or goes.
     #[must_use]
     pub fn is_replica(&self, node: NodeId, place: Place) -> bool {
         self.ring.is_replica(node, place)
@@ -250,7 +247,7 @@ impl Routing {
         self.is_replica(self.own, self.place_of(key))
     }
 
-    /// Who keeps records of a place for replicas that are away, best first.
+    /// The nodes that keep hints for a partition's unreachable replicas, best first.
     #[must_use]
     pub fn fallbacks(&self, place: Place) -> SmallVec<[NodeId; 4]> {
         self.ring.preference_list(place).fallbacks

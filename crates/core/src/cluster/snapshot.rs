@@ -1,5 +1,4 @@
-//! A snapshot: the whole cluster as one entry of the log left it. A node begins its log with a snapshot when it founds or joins a
-//! cluster, and when it lacks too many entries.
+//! Snapshots of the metadata log: the whole cluster state as of one entry. A node starts its log from a snapshot when it founds or joins a cluster, and when it lacks too many entries.
 
 use bytes::Bytes;
 
@@ -44,7 +43,6 @@ impl Snapshot {
         beginning(member_id(node, (seed << 1).max(2)), self)
     }
 
-    /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::new();
@@ -70,7 +68,7 @@ fn member_id(node: NodeId, number: u64) -> MemberId {
 }
 
 impl Cluster {
-    /// Whether it has the shape that commands keep.
+    /// Whether it satisfies the invariants that commands keep.
     fn is_sound(&self) -> bool {
         let is_placed = |parts: &[Part]| {
             parts.len() == usize::from(self.partitions) && parts.iter().all(|part| self.is_sound_part(part))
@@ -124,7 +122,7 @@ pub(crate) fn beginning(member_id: MemberId, Snapshot { start, cluster }: &Snaps
     }
 }
 
-/// The entry that a snapshot shows, and the cluster.
+/// Encodes the index that a snapshot reflects, and the cluster.
 pub(crate) fn stored(applied: u64, cluster: &Cluster) -> Bytes {
     [&applied.to_le_bytes()[..], &cluster.to_bytes()].concat().into()
 }

@@ -1,4 +1,4 @@
-//! What one node sees of the members, and no log says: which of them answer, and how full they are.
+//! One node's view of the members' health, outside the metadata log: which of them answer, and how full they are.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub struct Survey {
     pub dead: BTreeSet<NodeId>,
     /// Members whose disks take no more values.
     pub full: BTreeSet<NodeId>,
-    /// What each member said last, this node included.
+    /// Each member's last report, this node's included.
     pub usage: BTreeMap<NodeId, Usage>,
     /// The voters of the cluster group.
     pub voters: Vec<NodeId>,
@@ -65,7 +65,7 @@ impl Survey {
             .fold(0, u64::saturating_add)
     }
 
-    /// The bytes of one copy of a partition, on average. Nodes don't say how large each bucket is.
+    /// The bytes of one replica of a partition, on average. Nodes don't report how large each bucket is.
     #[must_use]
     pub fn partition_bytes(&self, cluster: &Cluster) -> u64 {
         let replicas = cluster.parts().flat_map(|part| &part.replicas);

@@ -1,4 +1,4 @@
-//! Which members vote in the cluster group: few, so that a thousand nodes cost it what five do, and as far apart as they are.
+//! Choice of the cluster group's voters: few, so that a thousand nodes cost the group what five do, and spread as widely as the members are.
 
 use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member};

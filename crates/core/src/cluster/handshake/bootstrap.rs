@@ -1,4 +1,4 @@
-//! A node without a cluster. It calls all addresses of its list, round after round, until a member admits it or it may found.
+//! Bootstrap of a node that has no cluster. It calls all its seed addresses, round after round, until a member admits it or it may found a cluster.
 //!
 //! A node *follows* the process that answers at the first address of its list. A node founds only if it is that process itself
 //! and all others on its list follow it. So lists that differ never make two clusters with a common member, and a first node
@@ -32,7 +32,6 @@ pub enum Next {
 }
 
 impl Bootstrap {
-    /// Of a node that says this of itself.
     #[must_use]
     pub fn new(own: Hello) -> Self {
         Self {
@@ -42,7 +41,7 @@ impl Bootstrap {
         }
     }
 
-    /// What it says to a caller. It refuses nobody for good: without a cluster, nothing says which of the two is wrong.
+    /// Its reply to a caller. It refuses nobody for good: without a cluster, nothing says which of the two is wrong.
     pub fn reply(&mut self, caller: &Hello, seals: &Seals, origin: Origin) -> Reply {
         match check(&self.own, caller, seals, origin) {
             Err(rejection) => Reply::Wait(rejection.to_string()),

@@ -1,5 +1,4 @@
-//! A member's side of the handshake. Of two members, the one with the smaller id makes the link. The other one calls too
-//! while there is none: so it tells where it is now, and hears if it was removed.
+//! The join gate: a member's side of the handshake. Of two members, the one with the smaller id opens the link. The other one dials too while there is none, to announce its current address and to learn whether it was removed.
 
 use crate::base::id::NodeId;
 use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};
@@ -10,7 +9,7 @@ use crate::model::seal::Seals;
 #[derive(Clone, Copy, Debug)]
 pub struct JoinGate<'a> {
     pub id: NodeId,
-    /// What it says of itself.
+    /// This node's own hello.
     pub own: &'a Hello,
     /// The cluster as it knows it.
     pub cluster: &'a Cluster,
@@ -23,13 +22,13 @@ pub struct JoinGate<'a> {
 pub enum JoinDecision {
     /// The connection becomes the link to this member.
     Link(NodeId),
-    /// Say who answers here, and no more.
+    /// Identify this node, and no more.
     Note,
-    /// Give it the snapshot: it is behind, or was removed.
+    /// Send it the snapshot: it is behind, or was removed.
     Tell,
     /// It has a newer ring, and has joined since this node's. It may be called back for the snapshot.
     Ahead,
-    /// It has an empty directory and is a member: give it the snapshot.
+    /// It has an empty directory and is a member: send it the snapshot.
     Admit,
     /// It is a joining node: propose this, and judge again.
     Propose(Box<Command>),
@@ -98,7 +97,7 @@ impl JoinGate<'_> {
         }
     }
 
-    /// The other member that says this, if it is one.
+    /// The other member that sent this hello, if it is one.
     #[must_use]
     pub fn peer(&self, hello: &Hello) -> Option<NodeId> {
         let Standing { cluster, node, .. } = hello.standing?;

@@ -1,4 +1,4 @@
-//! The first words on a connection between nodes. The caller says a [`Hello`], and the other node gives one [`Reply`].
+//! The handshake on a connection between nodes. The caller sends a [`Hello`], and the other node sends one [`Reply`].
 //! Only after [`Reply::Linked`] does the connection stay open for messages.
 //!
 //! `join_gate.rs` decides what a member replies, and what a member believes of a reply. `bootstrap.rs` decides for a node that has no
@@ -17,17 +17,17 @@ use crate::base::id::NodeId;
 use crate::cluster::{Member, Snapshot};
 use crate::model::seal::Seals;
 
-/// The version of what nodes say to one another. It rises when commands of the cluster group are judged by other rules.
+/// The version of the protocol between nodes. It rises when commands of the cluster group are applied by other rules.
 pub const PROTOCOL: u32 = 6;
 /// The oldest version that this release works with.
 const PROTOCOL_MIN: u32 = 6;
 
-/// What a node says of itself.
+/// A node's description of itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Hello {
     /// The name of its cluster, as configured.
     pub cluster: String,
-    /// Its name, address, place and features, as configured.
+    /// Its name, address, location and features, as configured.
     pub member: Member,
     /// Its [`PROTOCOL`].
     pub version: u32,
@@ -41,7 +41,7 @@ pub struct Hello {
     pub to: Option<NodeId>,
 }
 
-/// Where a member stands.
+/// A member's identity and ring version.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standing {
     /// The id that its cluster got when it was founded.
@@ -52,12 +52,12 @@ pub struct Standing {
     pub ring: u64,
 }
 
-/// What a node that was called says.
+/// The called node's reply to a [`Hello`].
 #[derive(Clone, PartialEq, Debug)]
 pub enum Reply {
     /// Messages follow.
     Linked(Hello),
-    /// It is a member of the caller's cluster, and has nothing more to say.
+    /// It is a member of the caller's cluster, and the connection ends here.
     Noted(Hello),
     /// The cluster as it knows it: for a caller that has joined, is behind, or was removed.
     Snapshot(Hello, Box<Snapshot>),
@@ -96,7 +96,7 @@ pub enum Origin {
     Network,
 }
 
-/// Why a caller is turned away. Nothing has changed. The words are read at both nodes.
+/// Why a caller is turned away. Nothing has changed. The message is shown at both nodes.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Rejection {
     /// The cluster has this name, and the caller has named another.

@@ -1,4 +1,4 @@
-//! Who founds, who is let in, and who is believed.
+//! Tests of the handshake: which node founds, which is admitted, and whose snapshot is believed.
 
 use super::*;
 use crate::cluster::{Cluster, Command};
@@ -59,7 +59,7 @@ fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<JoinDecis
     at_n2(|join_gate| join_gate.judge(&caller, Origin::Network))
 }
 
-/// One round of the node at `at`. Places beyond `nodes` don't answer.
+/// One round of the node at `at`. Addresses beyond `nodes` don't answer.
 fn round(nodes: &mut [Bootstrap], at: usize, list: &[usize]) -> Next {
     let reply = |node: &mut Bootstrap| node.reply(&joiner(9), &Seals::public(), Origin::Network);
     let ask = |&to: &usize| {
@@ -112,13 +112,13 @@ fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
     assert!(waits_for(&bootstrap.on_round(&[]), "'n2'"));
 }
 
-/// A leaver that was removed by force said that it had left, and its directory was taken for worthless.
+/// Otherwise a leaver that was removed by force would report that it had left, and its directory would be taken for worthless.
 #[test]
 fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
     let mut cluster = snapshot(CLUSTER_ID, &[]).cluster;
     cluster
         .apply(cluster.epoch() + 1, Command::Join(NodeId(5), joiner(5).member))
-        .expect("a newcomer");
+        .expect("a joining node");
     for (number, has_handed_over) in [(2, false), (5, true)] {
         let (id, expected) = (NodeId(number), cluster.epoch());
         let member = Member {

@@ -1,9 +1,6 @@
-//! Levels loads towards shares by the fewest exchanges. An exchange takes one unit from one node and gives it to another
-//! within one partition; a chain of them leaves the nodes in between as they were.
+//! Load balancing as a minimum-cost flow: brings loads to their fair shares by the fewest exchanges. An exchange moves one unit from one node to another within one partition; a chain of them leaves the nodes in between as they were.
 //!
-//! First every load becomes its share, rounded down or up (`level`); then circles of exchanges save moves (`save`). Where the
-//! possible loads are those of a flow (which both users' are), no circle is left when there are no fewer moves (Ahuja,
-//! Magnanti, Orlin, "Network Flows", ch. 9.6).
+//! First every load becomes its share, rounded down or up (`level`); then cancelling negative cycles saves moves (`save`). Where the possible loads are those of a flow, as they are for both users, no such cycle is left exactly when the moves are fewest (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.6).
 
 /// Something whose loads can be exchanged.
 pub(super) trait Exchange {
@@ -83,8 +80,7 @@ pub(super) fn level(state: &mut impl Exchange, shares: &[f64]) {
     }
 }
 
-/// Exchanges in circles that save moves, as long as there are any. A circle may lead through `anybody`: there a load that was
-/// rounded down is rounded up, and another one down.
+/// Applies cycles of exchanges that save moves, as long as there are any. A cycle may lead through `anybody`: there a load that was rounded down is rounded up, and another one down.
 pub(super) fn save(state: &mut impl Exchange, shares: &[f64]) {
     let ranges: Vec<Range> = shares.iter().copied().map(Range::of).collect();
     while let Some(circle) = circle(state, &ranges) {
@@ -94,7 +90,7 @@ pub(super) fn save(state: &mut impl Exchange, shares: &[f64]) {
     }
 }
 
-/// A circle of exchanges that saves a move, the last one first.
+/// A cycle of exchanges that saves a move, the last one first.
 fn circle(state: &impl Exchange, ranges: &[Range]) -> Option<Vec<(usize, usize, usize)>> {
     let anybody = ranges.len();
     let mut search = Search {
@@ -125,13 +121,13 @@ fn circle(state: &impl Exchange, ranges: &[Range]) -> Option<Vec<(usize, usize, 
     None
 }
 
-/// Bellman and Ford's search for a circle that costs less than nothing, from all nodes at once.
+/// Bellman-Ford search for a negative cycle, from all nodes at once.
 struct Search {
-    /// Moves on the cheapest way to each node.
+    /// Moves on the cheapest path to each node.
     costs: Vec<i32>,
-    /// The last step of that way: from whom, in which partition.
+    /// The last step of that path: from which node, in which partition.
     reached: Vec<Option<(usize, usize)>>,
-    /// Whether a cheaper way to the node has been found since its exits were looked at.
+    /// Whether a cheaper path to the node has been found since its exits were looked at.
     is_open: Vec<bool>,
 }
 
@@ -144,7 +140,7 @@ impl Search {
         }
     }
 
-    /// If the ways go round, the exchanges of that circle, the last first.
+    /// If the paths form a cycle, its exchanges, the last first.
     fn circle(&self) -> Option<Vec<(usize, usize, usize)>> {
         let anybody = self.reached.len() - 1;
         let mut met_from = vec![None; self.reached.len()];
@@ -172,8 +168,7 @@ impl Search {
     }
 }
 
-/// The shortest chain from `from` to a target; of several the one that ends furthest below its share. A shortest chain never needs one partition's room twice, so its exchanges don't disturb one
-/// another.
+/// The shortest chain from `from` to a target; of several, the one that ends furthest below its share. A shortest chain never needs the same free slot of a partition twice, so its exchanges don't disturb one another.
 fn shortest_chain(
     state: &impl Exchange,
     excess: &[f64],

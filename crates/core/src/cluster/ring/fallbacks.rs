@@ -1,5 +1,4 @@
-//! Who takes writes for replicas that are away. The lot decides, for each partition and node alone: so a node that comes or goes
-//! changes the fallbacks of few partitions, and what a lost node had to take is shared out among all.
+//! Choice of fallbacks, the nodes that take hints for unreachable replicas. A weighted hash of partition and node decides, as in rendezvous hashing: a node that comes or goes changes the fallbacks of few partitions, and a lost node's share is spread over all.
 
 use smallvec::SmallVec;
 
@@ -14,7 +13,7 @@ pub(super) type Fallbacks = SmallVec<[u16; 3]>;
 pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, replicas: &[u16]) -> Fallbacks {
     let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(replicas);
     let place = |node: u16| &topology.nodes[usize::from(node)];
-    // Not the lot that decided between equals who is a replica: whoever is none has lost there.
+    // Not the hash that broke ties between replicas: every node that is no replica has lost by that one.
     let lot = |node: &Located| draw(!partition, node.id) / f64::from(node.capacity);
     let lots: Vec<f64> = topology.nodes.iter().map(lot).collect();
     for _ in replicas {

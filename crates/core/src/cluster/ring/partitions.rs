@@ -1,5 +1,4 @@
-//! The partitions: the space of placement hashes, cut into equal slices in order. Names of records begin with bucket and hash,
-//! so what a partition holds of a bucket lies together on disk, whatever their number.
+//! Partitioning: the hash space, cut into equal contiguous slices. Record keys begin with bucket and hash, so a partition's records of one bucket lie together on disk, whatever the number of partitions.
 
 use crate::base::id::{PartitionId, Place};
 use crate::model::key::{RecordKey, after_prefix};
@@ -17,7 +16,7 @@ impl Default for Partitions {
 }
 
 impl Partitions {
-    /// So many.
+    /// Cuts the hash space into `count` slices.
     ///
     /// # Panics
     /// If there are none, or more than ids: the configuration refuses both.
@@ -27,7 +26,6 @@ impl Partitions {
         Self(count)
     }
 
-    /// P.
     #[must_use]
     pub fn count(self) -> u32 {
         self.0
@@ -93,7 +91,7 @@ impl Partitions {
         }
     }
 
-    /// The places that a range touches.
+    /// The partitions, each with its bucket, that a range touches.
     pub fn places(self, range: &Range) -> impl Iterator<Item = Place> {
         let partitions = self
             .touched(range)

@@ -1,6 +1,4 @@
-//! Which members hold which partition. For one `n`, every partition gets replicas on distinct nodes, spread over data
-//! centres, then racks, as evenly as there is room (`spread.rs`); each node's load is its fair share rounded up or down
-//! (`share.rs`); of all placements that do so it is one that copies the least (`balance.rs`).
+//! Replica placement. For one `n`, every partition gets replicas on distinct nodes, spread over data centres, then racks, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share rounded up or down (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
 //!
 //! Pure and deterministic: whole numbers and the four basic operations of IEEE 754, no transcendental function, so that
 //! a plan is the same on whichever machine it is made.
@@ -15,13 +13,13 @@ use crate::cluster::ring::{RingNode, Wanted};
 /// What there is of a partition before it is placed anew.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Before {
-    /// Who has a copy, the primary replica first.
+    /// The nodes that hold it, the primary replica first.
     pub holders: Vec<NodeId>,
-    /// Who can't get one now.
+    /// The nodes that can't receive it now.
     pub barred: Vec<NodeId>,
 }
 
-/// For each partition its replicas in order, and who takes writes for those that are away.
+/// For each partition its replicas in order, and its fallbacks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement {
     /// The members, by id; replicas and fallbacks are indices into this.
@@ -57,7 +55,6 @@ impl Placement {
         draft.finish()
     }
 
-    /// P.
     #[must_use]
     pub fn partitions(&self) -> u32 {
         self.fallbacks.len() as u32
@@ -76,7 +73,7 @@ impl Placement {
         &self.replicas[start..start + self.copies]
     }
 
-    /// Who takes writes for replicas that are away, the first one first; as [`Placement::replicas`].
+    /// The fallbacks of a partition, best first; indices as in [`Placement::replicas`].
     #[must_use]
     pub fn fallbacks(&self, partition: PartitionId) -> &[u16] {
         &self.fallbacks[usize::from(partition.0)]
@@ -110,12 +107,12 @@ struct Draft {
     loads: Vec<u32>,
     /// Replicas of each partition, unordered until `order` has run.
     replicas: Vec<Vec<u16>>,
-    /// Who has a copy already.
+    /// The nodes that hold each partition already.
     kept: Vec<Vec<u16>>,
-    /// Who can't get one.
+    /// The nodes that can't receive it.
     barred: Vec<Vec<u16>>,
     tallies: Vec<ReplicaCounts>,
-    /// For each member, the partitions that it is replica to, in no order.
+    /// For each member, the partitions that it is a replica of, in no order.
     held: Vec<Vec<u32>>,
 }
 
@@ -247,7 +244,7 @@ impl Exchange for Draft {
     }
 }
 
-/// Who comes first: the primary replica of a partition coordinates and stamps for it, so that role is shared out too.
+/// Chooses primary replicas. The primary coordinates and stamps its partition's writes, so that role is balanced too.
 struct Primaries<'a> {
     replicas: &'a mut [Vec<u16>],
     loads: Vec<u32>,

@@ -1,6 +1,4 @@
-//! Fair shares: how many replicas each node should hold. Proportional to capacity among data centres, then among the racks
-//! of each, then among the nodes of each rack, within what the spread allows at every step: a small rack must take a copy
-//! of every partition if there are no more racks than copies, whatever its capacity.
+//! Fair shares: how many replicas each node should hold. Proportional to capacity among data centres, then among the racks of each, then among the nodes of each rack, within what the spread allows at every step: a small rack must take a replica of every partition if there are no more racks than replicas, whatever its capacity.
 
 use crate::cluster::ring::spread::{Balance, Topology};
 

@@ -1,5 +1,4 @@
-//! How evenly a partition's replicas must be spread: over data centres, then over the racks of each, as far as there is room;
-//! what is left over goes one each to those that have room. A set is admitted if this flow can route it.
+//! Failure-domain constraints: replicas are spread evenly over data centres, then racks, as far as these have nodes. The remainder goes one each to those with a node to spare. A set is admitted if this flow can route it.
 //!
 //! ```text
 //! copies ─┬─ base of each rack ───────────────────────────→ rack ─→ nodes
@@ -13,7 +12,7 @@ use std::sync::Arc;
 use crate::base::id::NodeId;
 use crate::cluster::ring::{RingNode, Wanted};
 
-/// A member, with its place as indices.
+/// A member, with its location as indices.
 pub struct Located {
     pub id: NodeId,
     pub dc: usize,
@@ -88,14 +87,14 @@ impl Topology {
     }
 }
 
-/// `copies` spread over places: every one takes `level` if it has room, and `extras` of those with more room one more.
+/// `copies` spread over failure domains: every one takes `level` if it has the nodes, and `extras` of those with nodes to spare take one more.
 #[derive(Clone, Debug)]
 pub struct Layer {
-    /// Copies that each place surely takes.
+    /// Replicas that each domain takes in any case.
     pub base: Vec<usize>,
-    /// Whether the place has room for one more.
+    /// Whether the domain can take one more.
     pub has_room: Vec<bool>,
-    /// How many of those with room take one more: fewer than there are, unless there is no room at all.
+    /// How many of those that can do take one more: fewer than there are, unless none can.
     pub extras: usize,
 }
 
@@ -114,7 +113,7 @@ impl Layer {
         }
     }
 
-    /// So many in each place, and nothing is left over.
+    /// Exactly so many in each domain, with no remainder.
     fn exactly(base: Vec<usize>) -> Self {
         Self {
             has_room: vec![false; base.len()],
@@ -123,7 +122,7 @@ impl Layer {
         }
     }
 
-    /// Places with room for one more.
+    /// How many domains can take one more.
     pub fn room(&self) -> usize {
         self.has_room.iter().filter(|&&has_room| has_room).count()
     }
@@ -137,7 +136,7 @@ pub struct Balance {
     pub dcs: Layer,
     /// Of each data centre's base over its racks.
     pub racks: Vec<Layer>,
-    /// For each rack of the cluster, its base and whether it has room for one more.
+    /// For each rack of the cluster, its base and whether it can take one more.
     by_rack: Vec<(usize, bool)>,
 }
 
@@ -170,7 +169,7 @@ impl Balance {
         }
     }
 
-    /// Whether any copies are to be in a data centre.
+    /// Whether any replicas are to be in a data centre.
     pub fn uses(&self, dc: usize) -> bool {
         self.dcs.base[dc] > 0 || self.dcs.has_room[dc]
     }
@@ -195,7 +194,7 @@ impl Balance {
     }
 }
 
-/// The replicas of one partition, counted by place.
+/// The replicas of one partition, counted by failure domain.
 #[derive(Clone, Debug)]
 pub struct ReplicaCounts {
     /// Replicas in each rack.

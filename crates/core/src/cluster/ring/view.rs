@@ -12,7 +12,7 @@ use crate::cluster::{self, Cluster, Part, PlacementId, Stage};
 use crate::model::bucket::{Catalog, Mode};
 use crate::model::quorum::{DcId, Replica, Replicas};
 
-/// What places copies on a node.
+/// The attributes of a node that placement depends on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RingNode {
     pub id: NodeId,
@@ -40,14 +40,13 @@ impl From<(NodeId, &cluster::Member)> for RingNode {
 /// The nodes for one key: the replicas in order, then fallbacks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PreferenceList {
-    /// The N rightful owners.
+    /// The N replicas.
     pub replicas: Replicas,
-    /// Who stands in for replicas that are away, the first one first: distinct other nodes, at most N.
+    /// The fallbacks for unreachable replicas, best first: distinct other nodes, at most N.
     pub fallbacks: SmallVec<[NodeId; 4]>,
 }
 
-/// One state of the cluster, made quick to look things up in. Clients and peers may name places that are not there: those have no
-/// replicas.
+/// One state of the cluster, indexed for fast lookup. Clients and peers may name partitions or buckets that don't exist: those have no replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ring {
     cluster: Arc<Cluster>,
@@ -96,7 +95,7 @@ impl Ring {
         }
     }
 
-    /// All that was decided.
+    /// The cluster state that it was built from.
     #[must_use]
     pub fn cluster(&self) -> &Arc<Cluster> {
         &self.cluster
@@ -168,19 +167,19 @@ impl Ring {
         counts.min().unwrap_or(0) as u8
     }
 
-    /// The replicas of a place, in order.
+    /// The replicas of a bucket's partition, in order.
     #[must_use]
     pub fn replicas(&self, place: Place) -> Replicas {
         self.row(place).cloned().unwrap_or_default()
     }
 
-    /// [`Ring::replicas`] without a copy.
+    /// [`Ring::replicas`] without cloning.
     #[must_use]
     pub fn replica_slice(&self, place: Place) -> &[Replica] {
         self.row(place).map_or(&[], |replicas| replicas)
     }
 
-    /// Which change concerned a place last.
+    /// The last ring change that affected a bucket's partition.
     #[must_use]
     pub fn epoch_of(&self, place: Place) -> Option<Epoch> {
         self.row(place).map(|replicas| replicas.epoch)
@@ -196,14 +195,14 @@ impl Ring {
         }
     }
 
-    /// What was decided about a place.
+    /// The cluster's state of a bucket's partition.
     #[must_use]
     pub fn part(&self, (partition, bucket): Place) -> Option<&Part> {
         let placement = self.placement_of(bucket)?;
         self.cluster.part(cluster::PartId { placement, partition })
     }
 
-    /// True if `node` takes writes of the place: it is a replica, or the one that comes or goes.
+    /// True if `node` takes writes of the partition: it is a replica, or the one that comes or goes.
     #[must_use]
     pub fn is_replica(&self, node: NodeId, place: Place) -> bool {
         let replicas = self.row(place);
@@ -215,7 +214,7 @@ impl Ring {
         })
     }
 
-    /// The partitions of a bucket that `node` is replica to.
+    /// The partitions of a bucket that `node` is a replica of.
     pub fn partitions_of(&self, node: NodeId, bucket: BucketId) -> impl Iterator<Item = PartitionId> {
         self.partitions
             .all()

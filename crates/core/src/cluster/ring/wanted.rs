@@ -1,4 +1,4 @@
-//! How many copies there are to be of each partition, and in which data centres.
+//! Replication settings: how many replicas each partition is to have, and in which data centres.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ impl Wanted {
         }
     }
 
-    /// Whether a bucket may want this.
+    /// Whether this is a valid setting for a bucket.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         let is_empty = |by_dc: &BTreeMap<Arc<str>, u8>| by_dc.values().any(|copies| *copies == 0);
@@ -31,7 +31,7 @@ impl Wanted {
         (1..=REPLICAS_MAX).contains(&self.copies()) && !has_empty
     }
 
-    /// How many of them there is room for, if each data centre has so many nodes.
+    /// How many of the replicas can be placed, if each data centre has so many nodes.
     #[must_use]
     pub fn placed(&self, sizes: &BTreeMap<&str, usize>) -> u8 {
         let placed = match self {

@@ -1,4 +1,4 @@
-//! What the nodes have said of their load since everybody has been there and nothing has moved.
+//! Load history for the autoscaler: what the nodes have reported since all have been reachable and nothing has moved.
 
 use std::collections::VecDeque;
 
@@ -6,13 +6,12 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::scaling::{Limits, Times};
 
-/// If a sample is so late, nobody knows what was, in milliseconds.
+/// A longer gap between samples leaves the load in between unknown, in milliseconds.
 const GAP_MS_MAX: u64 = 60_000;
-/// The time before nodes come has at most so many samples. Each is the mean of what was said since the one before, so one busy
-/// second keeps no node.
+/// The window for scaling out has at most so many samples. Each is the mean of the reports since the one before, so one busy second keeps no node.
 const SAMPLES_TO_GROW: u64 = 18;
 
-/// What one node says, as shares of 1.
+/// One node's report, as fractions of 1.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Load {
     pub node: NodeId,
@@ -22,7 +21,7 @@ pub struct Load {
     pub disk: f64,
 }
 
-/// What all said at one moment.
+/// All nodes' reports at one moment.
 #[derive(Clone, Copy, PartialEq, Debug)]
 struct Sample {
     at: Time,
@@ -54,7 +53,6 @@ pub struct History {
 }
 
 impl History {
-    /// An empty one.
     #[must_use]
     pub fn new(times: Times) -> Self {
         Self {
@@ -63,7 +61,7 @@ impl History {
         }
     }
 
-    /// Adds what all nodes say now. `is_calm`: none is away, and no partition moves. Otherwise the history begins anew.
+    /// Adds the nodes' current reports. `is_calm`: none is unreachable, and no partition moves. Otherwise the history starts afresh.
     pub fn add(&mut self, at: Time, loads: &[Load], is_calm: bool) {
         let period_ms = self.times.grow_after_ms / SAMPLES_TO_GROW;
         let since_last = self.samples.back().map(|last| last.at.ms_until(at));

@@ -1,11 +1,10 @@
-//! How many nodes there should be, from what the nodes have said of their load. The decision knows no causes, so it waits for
-//! a quiet time, looks back some minutes, and asks for a number that it will still want afterwards.
+//! Autoscaling policy: after a quiet period, picks a node count that will last, from the last minutes' load.
 //!
 //! ```text
 //! busy   0 ─────────── 40 % ──── 50 % ──────── 70 % ──────▶
 //!          fewer, until here │    │ here, until more
 //! ```
-//! So the load must fall by a fifth before nodes go that had to come, and rise by three quarters before nodes come that went.
+//! Hysteresis: the load must fall by a fifth to undo a scale-out, and rise by three quarters to undo a scale-in.
 
 mod history;
 mod scaler;
@@ -17,7 +16,7 @@ use crate::cluster::scaling::history::Levels;
 pub use crate::cluster::scaling::history::{History, Load};
 pub use crate::cluster::scaling::scaler::{Action, Order, Scaler, ScalingMode, State, ordinal};
 
-/// A step makes the cluster at most so many times as large: what the load was said to be may be wrong.
+/// A step grows the cluster by at most this factor: the reported load may be wrong.
 const GROWTH_MAX: usize = 3;
 /// Fewer nodes are worth the copying if at least one of so many may go.
 const SHARE_SAVED: usize = 5;
@@ -70,7 +69,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Limits that suit most.
+    /// The default limits.
     #[must_use]
     pub fn new(nodes_min: usize, nodes_max: usize) -> Self {
         let band = |most, goal, least| Band { most, goal, least };
@@ -96,7 +95,7 @@ pub enum Decision {
     Scale(usize),
 }
 
-/// See the module. Whoever follows the decision begins another history: what was is no measure of what will be.
+/// A caller that follows the decision starts a new history: the load before a change is no measure of the load after it.
 #[must_use]
 pub fn decide(history: &History, limits: &Limits) -> Decision {
     if !history.has_rested() {

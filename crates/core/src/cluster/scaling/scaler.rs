@@ -24,7 +24,7 @@ const NEW_LEADER_MS: u64 = 3_000;
 /// What becomes of a decision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ScalingMode {
-    /// It is only told.
+    /// It is only reported.
     Propose,
     /// It is carried out.
     Apply,
@@ -106,7 +106,7 @@ impl Scaler {
         }
     }
 
-    /// As of the last look.
+    /// As of the last call of `look`.
     #[must_use]
     pub fn state(&self) -> State {
         self.state
@@ -167,7 +167,7 @@ impl Scaler {
         self.removed.retain(|name| !self.members.contains(name));
     }
 
-    /// Every copy of a bucket needs a node.
+    /// Every replica of a bucket needs a node.
     fn limits_of(&self, cluster: &Cluster) -> Limits {
         let copies = cluster
             .placements()
@@ -217,7 +217,7 @@ fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
     cluster.is_at_rest().then_some(node)
 }
 
-/// Why the load of this moment is no measure.
+/// Why the current load is no basis for a decision.
 fn hindrance(cluster: &Cluster, survey: &Survey) -> Option<State> {
     if !cluster.is_settled() && lacks_room(cluster).is_none() {
         let staying = cluster.living().filter(|(_, member)| member.may_hold()).count();

@@ -1,4 +1,4 @@
-//! Stories of the autoscaler beside the planner, with partitions that move at once.
+//! Tests of the autoscaler together with the planner, with partitions that move at once.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ struct World {
     cluster: Cluster,
     planner: Planner,
     survey: Survey,
-    /// Of two nodes.
+    /// Those of two nodes.
     scalers: [Scaler; 2],
     leader: usize,
     now: Time,
-    /// On the disk of each node, which holds a megabyte.
+    /// Free space on the disk of each node, which holds a megabyte.
     room_bytes: u64,
     executor_fails: bool,
     orders: Vec<Order>,
@@ -143,7 +143,7 @@ fn nothing_moves_until_all_ordered_nodes_have_come_and_a_new_leader_orders_the_s
     assert_eq!((world.ordered(), world.state()), (vec![5, 5], State::Watching));
 }
 
-/// The leader may be among those that go. Three stay, although `min` is 1: the buckets have three copies.
+/// The leader may be among those that go. Three stay, although `min` is 1: the buckets have three replicas.
 #[test]
 fn the_highest_ordinals_are_drained_and_then_named_by_the_next_leader() {
     for has_restarted in [false, true] {
@@ -221,9 +221,9 @@ fn no_node_leaves_if_the_others_lack_room() {
     assert_eq!(world.ordered(), [4]);
 }
 
-/// It waited for the ring to settle, which only more nodes could bring about.
+/// Otherwise it would wait for the ring to settle, which only more nodes can bring about.
 #[test]
-fn a_change_that_waits_for_room_does_not_keep_the_cluster_from_growing() {
+fn a_change_that_waits_for_disk_space_does_not_keep_the_cluster_from_growing() {
     let mut world = World::new(ScalingMode::Apply, &THREE);
     world.room_bytes = 0;
     world.join(&Member::named("t-3"));

@@ -1,4 +1,4 @@
-//! What people want of a cluster, and which plan that makes.
+//! Tests of change requests and the plans that they lead to.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::model::bucket::{Bucket, Conflict};
 
 const PARTITIONS: u16 = 64;
 
-/// So many nodes, one after another in each data centre, and a bucket of three copies.
+/// So many nodes, one after another in each data centre, and a bucket of three replicas.
 fn cluster(nodes: u32, dcs: u32) -> Group {
     let mut group = Group {
         cluster: Cluster::new(PARTITIONS),
@@ -52,7 +52,7 @@ fn drain(group: &mut Group, node: u32) {
     group.describe(node, idle).expect("it is a member");
 }
 
-/// Lets the plan come true.
+/// Carries out the plan.
 fn carry_out(group: &mut Group, plan: Plan) {
     let (expected, goals) = (group.cluster.epoch, plan.goals);
     group
@@ -102,7 +102,7 @@ fn a_node_leaves_once_others_have_all_that_it_had() {
     assert_eq!(group.cluster.members().count(), 3, "nothing names it");
     drain(&mut group, 3);
     assert_eq!(plan(&group), Err(Obstacle::TooFewNodes { wanted: 3, left: 2 }));
-    // Once it is lost there is no copy to keep.
+    // Once it is lost there is no replica to keep.
     group.apply(Command::Remove(NodeId(3))).expect("it is a member");
     let plan = plan(&group).expect("two copies are all that there are");
     assert!(
@@ -174,7 +174,7 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
     assert_eq!(Plan::new(&group.cluster, &conditions), Err(full));
 }
 
-/// Only the goals that a plan changed were counted, so two change requests in a row could fill a disk.
+/// If only the goals that a plan changes were counted, two change requests in a row could fill a disk.
 #[test]
 fn moves_that_are_under_way_count_against_a_disk() {
     let mut group = cluster(5, 1);

@@ -1,5 +1,4 @@
-//! Random histories: members come and go, buckets change, plans are made and called off, steps are taken in any order, and
-//! commands arrive that are old, repeated or made up. None may leave the cluster unsound, and every goal must end.
+//! Randomized tests of the cluster state: members come and go, buckets change, plans are made and called off, steps are taken in any order, and commands arrive that are old, repeated or made up. None may break an invariant, and every goal must end.
 
 use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::random::Random;
@@ -57,7 +56,7 @@ pub(super) fn settle(group: &mut Group, random: &mut Random) {
         if steps.is_empty() {
             break;
         }
-        // A partition changes at most nine replicas, in three steps each, and every node clears out once.
+        // A partition changes at most nine replicas, in three steps each, and every node cleans up once.
         assert!(taken < parts * 60, "a goal does not end");
         let step = steps[random.below(steps.len() as u64) as usize].clone();
         group
@@ -215,7 +214,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
         !after.former.iter().any(serves),
         "{command:?}: a node serves with an old copy: {after:?}"
     );
-    // Whoever was or became a replica, or copied, is still in use or has to clear out.
+    // Whoever was or became a replica, or copied, is still in use or has to clean up.
     let goal = after.goal.iter().flatten();
     let stood_in = before.fallbacks.iter();
     let had = before
@@ -260,7 +259,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
     let is_replica = |node: &NodeId| next.contains(node) || after.replicas.contains(node);
     assert!(
         !after.fallbacks.iter().any(is_replica),
-        "{command:?}: a replica stands in: {after:?}"
+        "{command:?}: a replica is a fallback: {after:?}"
     );
     assert!(
         !after

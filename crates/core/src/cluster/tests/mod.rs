@@ -1,4 +1,4 @@
-//! Stories of members, buckets and one partition.
+//! Tests of members, buckets and the moves of one partition.
 
 mod change_requests;
 pub(crate) mod histories;
@@ -215,7 +215,7 @@ fn a_node_joins_once_and_never_returns_when_it_was_removed() {
 }
 
 #[test]
-fn nobody_waits_for_a_newcomer_that_is_gone() {
+fn nobody_waits_for_a_target_that_is_gone() {
     let mut group = Group::new(1);
     group.plan(&[4, 2, 3]).expect("they are members");
     group.step(SWAP).expect("it is the next step");
@@ -342,9 +342,9 @@ fn a_feature_is_on_when_the_last_member_that_lacks_it_is_removed() {
     assert_eq!(group.cluster.features(), 3);
 }
 
-/// The rescue removed one after another. The first called the goal off, since the replicas still seemed to live.
+/// If the rescue removed them one after another, the first removal would call the goal off, since the other replicas would still seem alive.
 #[test]
-fn a_rescue_that_removes_all_replicas_leaves_the_newcomer_its_copy() {
+fn a_rescue_that_removes_all_replicas_leaves_the_target_its_copy() {
     let mut group = Group::new(1);
     let mut bucket = Bucket::available(BucketId(0), "pairs", Conflict::Lww);
     bucket.n = 2;

@@ -1,4 +1,4 @@
-//! Stories of the planner, with nodes that take their steps at random.
+//! Tests of the planner, with nodes that take their steps at random.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ struct World {
     random: Random,
     /// Of ten proposals of the planner, so many are lost.
     lost_of_ten: u64,
-    /// Copies that were made.
+    /// Replicas that were copied.
     copied: u32,
 }
 
@@ -100,7 +100,7 @@ impl World {
         }
     }
 
-    /// Gives back how many copies each member holds.
+    /// Returns how many replicas each member holds.
     fn settle(&mut self) -> Vec<u32> {
         let end = self.now.plus_ms(200_000);
         while !self.group.cluster.is_settled() {
@@ -150,7 +150,7 @@ fn joins_close_together_make_one_goal_and_leavers_are_removed_when_drained() {
     assert_eq!((world.settle(), world.copied), (vec![16; 3], 48));
 }
 
-/// Each repeat began a new plan, and the leaver's last second anew. So it never left.
+/// If each repeat began a new plan, it would restart the leaver's last second too, and the node would never leave.
 #[test]
 fn a_change_request_that_a_script_repeats_decides_nothing_and_the_change_ends() {
     type Fill = fn(&mut ChangeRequest);
@@ -201,7 +201,7 @@ fn a_change_request_that_a_script_repeats_decides_nothing_and_the_change_ends() 
             }
             world.pass_ms(TICK_MS);
         }
-        assert!(world.group.cluster.is_settled(), "wish {number}");
+        assert!(world.group.cluster.is_settled(), "change request {number}");
     }
 }
 
@@ -266,7 +266,7 @@ fn a_plan_waits_five_minutes_for_nodes_that_were_announced() {
     assert_eq!(world.settle(), [12; 4]);
 }
 
-/// The leave no longer fitted, so there was no plan at all, and half of the keys lacked a quorum.
+/// If the leave stood although it no longer fits, there would be no plan at all, and half of the keys would lack a quorum.
 #[test]
 fn a_leaver_stays_if_a_rescue_leaves_too_few_nodes() {
     let mut world = World::new(4, 1);
@@ -333,7 +333,7 @@ fn a_replaced_node_hands_its_share_to_its_successor_alone() {
     assert_eq!((world.settle(), world.copied), (vec![12; 4], 12));
 }
 
-/// A node that restarted between the plan and the yes was removed for good, although the plan had let it hand over.
+/// A node that restarts between the plan and its confirmation must not be removed for good if the plan lets it hand over.
 #[test]
 fn only_a_dead_node_is_removed_and_only_if_that_was_agreed() {
     let mut world = World::new(4, 1);
@@ -369,7 +369,7 @@ fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
     assert_eq!((world.settle(), world.copied), (vec![16; 3], 32));
 }
 
-/// The plan counted the leaver as staying, and the command did not. So the cluster waited for a node that nobody had announced.
+/// If the plan counted the leaver as staying and the command did not, the cluster would wait for a node that nobody has announced.
 #[test]
 fn a_replacement_during_a_leave_waits_for_one_node() {
     let mut world = World::new(4, 1);
@@ -408,7 +408,7 @@ fn a_dead_node_is_removed_even_if_its_copies_find_no_room() {
     ));
 }
 
-/// One bucket had all its copies in a data centre that was lost. So there was no plan at all, and no bucket got its copies back.
+/// One bucket has all its replicas in a data centre that is lost. The other buckets must still get a plan, and their replicas back.
 #[test]
 fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
     let mut world = World::new(3, 1);
@@ -439,7 +439,7 @@ fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
     );
 }
 
-/// The first command had set its capacity to 0, and the successor got 1.
+/// The first command sets the leaver's capacity to 0; the successor must inherit the one before, not get 1.
 #[test]
 fn a_successor_that_is_named_later_gets_the_capacity_that_the_leaver_had() {
     let mut world = World::new(4, 1);
