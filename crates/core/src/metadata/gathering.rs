@@ -1,5 +1,4 @@
-//! The leader gathers the steps that nodes propose at about the same time, and writes them as one entry. Each entry costs every node
-//! two syncs and a new ring, and clients wait behind that work.
+//! Proposal batching: the leader collects the move steps that nodes propose at about the same time, and writes them as one entry. Each entry costs every node two syncs and a new ring, and clients wait behind that work.
 
 use crate::base::time::Time;
 use crate::cluster::{Command, PartId, Step};
@@ -16,7 +15,7 @@ pub struct Gathering {
 }
 
 impl Gathering {
-    /// Adds a proposal. Gives the entry of the earlier ones if it has no room for this one.
+    /// Adds a proposal. Returns the entry of the earlier ones if this one does not fit into it.
     pub fn add(&mut self, steps: Vec<(PartId, u64, Step)>, now: Time) -> Option<Command> {
         let is_full = self.steps.len() + steps.len() > STEPS_MAX;
         let earlier = if is_full { self.take() } else { None };

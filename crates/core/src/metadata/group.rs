@@ -1,5 +1,4 @@
-//! This node in the cluster group. A few members vote (`raft`). Every node asks for news: at once when a message names a newer
-//! ring, and once a second at random. So news reach a thousand nodes quickly, and cost the leader little.
+//! This node's part in the cluster group. A few members vote (`raft`); every node pulls committed entries from its peers, at once when a message names a newer ring, and once a second from a random peer. So changes reach a thousand nodes quickly, and cost the leader little.
 
 use std::fmt;
 
@@ -21,7 +20,7 @@ use crate::site::Site;
 
 /// How often a node asks another one what was decided, in milliseconds.
 const ASK_MS: u64 = 1_000;
-/// A node that hears of news repeats its question after so long, in milliseconds: requests wait for the answer.
+/// A node that knows of a newer ring repeats its request after so long, in milliseconds: client requests wait for the reply.
 const ASK_AGAIN_MS: u64 = 20;
 /// A node tells so many peers at once that it has a new ring. Each of them does the same.
 const TOLD_MAX: usize = 16;
@@ -36,7 +35,7 @@ const LEADERLESS_MS: u64 = 10_000;
 pub struct Group {
     random: Random,
     metadata_log: MetadataLog,
-    /// A log that replaces the metadata log once it is on the disk. Until then the metadata log does nothing.
+    /// A log that replaces the metadata log once it is on the disk. Until then the current one does nothing.
     next: Option<(Token, GroupLog)>,
     gathering: Gathering,
     ask_at: Time,
@@ -49,7 +48,7 @@ pub struct Group {
     is_confirmed: bool,
 }
 
-/// What it knows of the group, in a line.
+/// A one-line summary of the group's state.
 impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (applied, raft) = (self.metadata_log.applied(), self.metadata_log.raft());
@@ -70,7 +69,7 @@ pub fn known(boot: &BootState) -> Option<(NodeId, Cluster)> {
 }
 
 impl Group {
-    /// As the disk says; `None` if it knows no cluster.
+    /// Opens the group from the boot state; `None` if the disk knows no cluster.
     #[must_use]
     pub fn open(boot: &BootState, seed: u64, now: Time) -> Option<Self> {
         let mut random = Random::new(seed);
@@ -101,7 +100,7 @@ impl Group {
         self.metadata_log.cluster()
     }
 
-    /// The same for a node that is to begin its log with it.
+    /// The same as a snapshot, for a node that is to start its log from it.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.metadata_log.snapshot()
@@ -143,7 +142,7 @@ impl Group {
         }
     }
 
-    /// Does what waits for time.
+    /// Does the work whose time has come.
     pub fn go_on(&mut self, site: &mut Site) {
         let now = site.now.time;
         if now < self.due() {
@@ -291,7 +290,7 @@ impl Group {
         era_of(index) == era_of(self.metadata_log.applied())
     }
 
-    /// A member of the Raft group, which acts on the ring of this number, says something.
+    /// Handles a Raft message from a member that acts on the ring of this number.
     pub fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
         // It can write no entry. If it answered, the leader would count on it.
         if site.out_of_service {
@@ -307,7 +306,7 @@ impl Group {
         self.act(site, |raft, now, _| raft.on_broken(now, node));
     }
 
-    /// Wants a command to be written, here or by whoever leads. It may get lost, and may be proposed again.
+    /// Proposes a command, here or through the leader. It may get lost, and may be proposed again.
     pub fn propose(&mut self, command: Command, site: &mut Site) {
         if !self.is_leading() {
             let voters: Vec<NodeId> = self.voters().filter(|node| *node != site.id).collect();

@@ -1,5 +1,4 @@
-//! The cluster group's log on this node, and the cluster that it has led to. An entry is applied once this disk holds both the
-//! entry and that it is committed: so nobody acts on a change, or hears of it here, that this node could forget.
+//! The metadata log on this node, and the cluster state that it has led to. An entry is applied once this disk holds both the entry and the fact that it is committed. So nobody acts on a change, or learns of it here, that this node could forget.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,7 +25,7 @@ pub struct MetadataLog {
     timing: Timing,
     cluster: Cluster,
     applied: u64,
-    /// How a log begins that has this cluster as its snapshot.
+    /// The start of a log that has this cluster as its snapshot.
     shown: Start,
     /// The disk says that entries up to here are committed.
     committed: u64,
@@ -36,11 +35,11 @@ pub struct MetadataLog {
     start: Start,
     /// The snapshot there is older than that.
     is_snapshot_due: bool,
-    /// A cluster that another node gave, and its entry. It counts once it is on the disk.
+    /// A snapshot from another node, with its index. It counts once it is on the disk.
     newer: Option<(u64, Cluster)>,
-    /// What the disk has not done yet.
+    /// Disk writes in flight.
     writes: VecDeque<Write>,
-    /// Member ids that others have now, as they said.
+    /// The current member ids of other nodes, as they have reported them.
     member_ids: BTreeMap<NodeId, MemberId>,
 }
 
@@ -50,12 +49,12 @@ struct Write {
     token: Token,
     /// The member is told of this save.
     save: Option<u64>,
-    /// So much is known to be committed.
+    /// The commit index that it stores.
     committed: u64,
 }
 
 impl MetadataLog {
-    /// As it is on the disk; `None` if nothing is there that goes on.
+    /// Opens the log from the disk; `None` if there is none to resume.
     pub fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
         let Head {
             member_id,
@@ -97,7 +96,7 @@ impl MetadataLog {
         &self.cluster
     }
 
-    /// The last entry that the cluster shows.
+    /// The last entry that the cluster state reflects.
     pub fn applied(&self) -> u64 {
         self.applied
     }
@@ -123,7 +122,7 @@ impl MetadataLog {
         self.raft.leader() == Some(self.member_id)
     }
 
-    /// Lets the member of the Raft group do something, and does what follows from it.
+    /// Runs an action on the Raft member, and carries out its effects.
     pub fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
         let mut effects = Vec::new();
         let result = action(&mut self.raft, site.now.time, &mut effects);
@@ -194,7 +193,7 @@ impl MetadataLog {
             return false;
         };
         let done: Vec<Write> = self.writes.drain(..=at).collect();
-        // A store that has failed stays so: what this member says from now on promises nothing new.
+        // A store that has failed stays so: whatever this member sends from now on promises nothing new.
         if !is_done {
             return true;
         }
@@ -266,12 +265,12 @@ impl MetadataLog {
         } else {
             self.raft.learn_committed(at, &mut effects);
         }
-        // Nothing else is to be copied.
+        // The snapshot is all that there is to transfer.
         self.raft.on_copied();
         self.act(site, |_, _, out| out.append(&mut effects));
     }
 
-    /// Tells who is to vote, if this member leads: it goes there step by step.
+    /// Sets the desired voters, if this member leads. Raft gets there step by step.
     pub fn choose_voters(&mut self, is_away: impl Fn(NodeId) -> bool, site: &mut Site) {
         let voters = self.raft.voters().to_vec();
         let nodes: Vec<NodeId> = voters.iter().map(|voter| voter.node).collect();
