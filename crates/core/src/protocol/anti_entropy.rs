@@ -1,5 +1,4 @@
-//! What two replicas say to one another to find where their records differ. The side that asks holds the state; the other
-//! answers each question by itself.
+//! Anti-entropy messages, with which two replicas compare Merkle trees to find the records that differ. The initiator holds the session's state; the responder is stateless.
 
 use std::sync::Arc;
 
@@ -12,16 +11,15 @@ use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::storage::Range;
 
-/// Buckets that share trees: of one placement, in the same kind of store.
+/// Buckets that share Merkle trees: of one placement, in the same kind of store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct TreeSet {
-    /// Where their copies are.
     pub placement: PlacementId,
     /// Disk or memory.
     pub class: StorageClass,
 }
 
-/// What digests are of.
+/// The level of the Merkle tree that digests are of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Level {
     /// Whole trees; the numbers are partitions.
@@ -35,9 +33,9 @@ pub enum Level {
 /// A message of anti-entropy.
 #[derive(Clone, PartialEq, Debug)]
 pub enum AntiEntropyMessage {
-    /// Which of these differ from yours?
+    /// Asks which of these digests differ from the receiver's.
     Digests {
-        /// Given back.
+        /// Echoed in the reply.
         op: OpId,
         /// Whose trees.
         group: TreeSet,
@@ -47,24 +45,23 @@ pub enum AntiEntropyMessage {
         digests: Vec<(u16, u128)>,
     },
     Differing {
-        /// Whose answer it is.
+        /// Of the request.
         op: OpId,
         /// Those that differ.
         numbers: Vec<u16>,
         /// Those of which the answering node has not counted its records yet: nothing is known.
         uncounted: Vec<u16>,
     },
-    /// These are my records between two names: what of yours differs?
+    /// Lists the sender's records in a range, and asks which of the receiver's differ.
     Keys {
-        /// Given back.
+        /// Echoed in the reply.
         op: OpId,
-        /// From where to where.
         range: Range,
         /// Names and hashes, in order.
         entries: Vec<(RecordKey, u128)>,
     },
     Records {
-        /// Whose answer it is.
+        /// Of the request.
         op: OpId,
         /// The answer covers the range up to this name; `None`: all of it.
         complete_up_to: Option<Bytes>,
@@ -75,13 +72,12 @@ pub enum AntiEntropyMessage {
         /// The answering node's store could not read the range.
         failed: bool,
     },
-    /// A leaf differs although no record does: count yours again, as I do mine.
+    /// A leaf differs although no record does: both sides are to recompute it.
     Recount {
         /// Whose tree.
         group: TreeSet,
         /// Of which partition.
         partition: PartitionId,
-        /// Which leaf.
         leaf: u16,
     },
 }

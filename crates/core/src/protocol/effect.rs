@@ -1,4 +1,4 @@
-//! The seam between the core and whoever drives it: inputs in, effects out.
+//! The interface between the core and its driver (the server or the simulator): inputs in, effects out.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use crate::protocol::work::{PaceChange, Work};
 /// What happens to a node.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A client asks.
+    /// A client's request.
     Request(Box<Request>),
-    /// Another node says something.
+    /// A message from another node.
     Message { from: NodeId, envelope: Box<Envelope> },
     /// A store effect is answered. For a synced commit this means durable.
     Stored { token: Token, reply: StoreReply },
@@ -34,7 +34,7 @@ pub enum Input {
         /// Reachable or not.
         up: bool,
     },
-    /// A message for which an operation waits was not sent, because too much waits for that peer already.
+    /// A message for which an operation waits was not sent, because that peer's send queue is full.
     Unsent {
         /// Whom it was for.
         node: NodeId,
@@ -42,7 +42,7 @@ pub enum Input {
         /// Which of its reads or writes; 0 if they have no numbers.
         attempt: u16,
     },
-    /// A peer's read is not answered, because too much waits for that peer already.
+    /// A peer's read is not answered, because that peer's send queue is full.
     Unanswered {
         /// Who asked.
         node: NodeId,
@@ -59,7 +59,7 @@ pub enum Input {
     StoreHealth(StoreHealth),
     /// An operator changes how background work goes.
     Control { work: Work, change: PaceChange },
-    /// Somebody wants the cluster to be changed. It may get lost: the cluster shows what has become of it.
+    /// A command is proposed to the cluster group. It may get lost: the cluster state shows what has become of it.
     Propose(Box<cluster::Command>),
     /// The client of a blocking call waits no longer. The outcome says whether the call had taken an element.
     Abandon(RequestId),
@@ -79,32 +79,30 @@ pub enum Input {
     Tick,
 }
 
-/// What a node asks of the world.
+/// What a node asks of its driver.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Effect {
     /// Send one message to these nodes; encode it once.
     Send {
         /// To whom; never this node.
         to: SmallVec<[NodeId; 3]>,
-        /// What. A write among these may leave before the local commit is durable.
+        /// A write in it may leave before the local commit is durable.
         envelope: Box<Envelope>,
     },
     /// Do this on the store and answer with `Input::Stored`.
     Store {
-        /// Given back.
+        /// Echoed in `Input::Stored`.
         token: Token,
         op: StoreOp,
     },
     /// Answer a client.
     Reply {
-        /// Which request.
         request: RequestId,
-        /// Its result.
         outcome: Outcome,
     },
     /// This node acts on a new ring from now on.
     Ring(Arc<Ring>),
-    /// The connection to this peer may be broken although it looks whole: make it anew. `Input::Peer` says when it is.
+    /// The connection to this peer may be broken although it looks healthy: reconnect. `Input::Peer` says when that is done.
     Reconnect { node: NodeId },
     /// A message for the subscribers at this node.
     Published { channel: Bytes, message: Bytes },
@@ -119,7 +117,7 @@ pub enum Effect {
 /// Events for logs, metrics and alarms.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Notice {
-    /// The cluster group has judged a command. The steps of moves are not told.
+    /// The cluster group has applied or refused a command. The steps of moves are not reported.
     Decided {
         /// Its entry.
         index: u64,
@@ -130,22 +128,22 @@ pub enum Notice {
     },
     /// A peer belongs to another cluster.
     RingConflict { node: NodeId },
-    /// This node took a new life, and why.
+    /// This node took a new actor epoch, and why.
     NewActorEpoch {
         /// In a few words.
         reason: &'static str,
     },
     /// This node had forgotten something that a peer remembers; it rebuilds.
     Regressed,
-    /// A bucket's copy is being rebuilt.
+    /// This node's replica of a bucket is being rebuilt.
     Rebuilding { bucket: crate::base::id::BucketId },
-    /// A bucket's copy is complete again.
+    /// This node's replica of a bucket is complete again.
     Rebuilt { bucket: crate::base::id::BucketId },
-    /// A part of the store beyond one record is damaged; the copies that may have records in it are rebuilt.
+    /// A part of the store beyond one record is damaged; the replicas that may have records in it are rebuilt.
     Corruption {
         /// The file, as the store names it.
         file: String,
-        /// False if no other node has copies: then it stays as it is.
+        /// False if no other node has replicas: then it stays as it is.
         can_rebuild: bool,
     },
     /// A scrub has verified everything on disk.
@@ -170,12 +168,10 @@ pub enum Notice {
     },
     /// The store failed; the node serves no writes until it is restarted.
     StoreOutOfService,
-    /// Something else is believed of a peer.
+    /// A peer's liveness has changed.
     Liveness {
         node: NodeId,
-        /// Before.
         from: Liveness,
-        /// Now.
         to: Liveness,
         reason: Reason,
     },
@@ -199,13 +195,11 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// An empty outbox.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds an effect.
     pub fn push(&mut self, effect: Effect) {
         self.effects.push_back(effect);
     }
@@ -215,7 +209,6 @@ impl Outbox {
         crate::base::map::pop_front(&mut self.effects)
     }
 
-    /// True if nothing is left.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.effects.is_empty()

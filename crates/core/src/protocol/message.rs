@@ -1,4 +1,4 @@
-//! What nodes say to one another. Every message may be lost, repeated, late, or from an earlier life of its sender.
+//! Messages between nodes. Every message may be lost, repeated, late, or from an earlier run of its sender.
 
 use std::sync::Arc;
 
@@ -30,39 +30,32 @@ pub struct Envelope {
     pub message: Message,
 }
 
-/// The messages.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Message {
-    /// What do you hold?
+    /// Asks a replica for records.
     Read(Read),
     ReadReply(ReadReply),
-    /// Merge these records.
+    /// Asks a replica to merge records.
     Write(WriteRecords),
-    /// How that went.
     WriteReply(WriteReply),
-    /// Run this for me: you are a replica and I am not.
+    /// Forwards a command from a node that is no replica to one that is.
     Forward(Forward),
-    /// Its outcome.
     ForwardReply(ForwardReply),
-    /// I did nothing with your message.
+    /// The sender did nothing with a message.
     Refused(Refused),
-    /// I have just started.
+    /// The sender has just started.
     Boot(Boot),
-    /// What I remember of you.
+    /// What the sender remembers of a node that has just started.
     BootReply(BootReply),
-    /// Give me a page of a partition: I am rebuilding.
+    /// Asks for a page of a partition, for a rebuild.
     Pull(Pull),
-    /// The page.
     PullReply(PullReply),
     /// Nothing but the envelope: keeps session tokens and clock samples fresh between idle nodes.
     Pulse,
-    /// Who is there.
     Gossip(GossipMessage),
-    /// Comparing copies.
     AntiEntropy(crate::protocol::anti_entropy::AntiEntropyMessage),
-    /// Forgetting dead records.
     TombstoneGc(crate::protocol::tombstone_gc::GcMessage),
-    /// Members of a group agree on its log.
+    /// A Raft RPC between members of a group.
     Raft(GroupId, Box<crate::raft::Message>),
     /// What the cluster group has decided.
     Cluster(crate::protocol::metadata::ClusterMessage),
@@ -75,7 +68,7 @@ pub enum Message {
 /// Which messages leave first where several wait.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Urgency {
-    /// Who is there, who starts, what is durable.
+    /// Liveness, boots and durability.
     Control,
     /// What a client waits for.
     Client,
@@ -89,7 +82,6 @@ impl Urgency {
 }
 
 impl Message {
-    /// How urgent it is.
     #[must_use]
     pub fn urgency(&self) -> Urgency {
         match self {
@@ -113,8 +105,7 @@ impl Message {
         }
     }
 
-    /// Whether a message asks for something that a node may be given only once it is known whose disk it works on. A forward
-    /// is refused elsewhere, after it has been noted; answers belong to what was asked of the node before.
+    /// Whether a message asks for something that a node may be given only once its disk has been recognised. A forward is refused elsewhere, after it has been noted; replies belong to what was asked of the node before.
     #[must_use]
     pub fn is_for_introduced(&self) -> bool {
         match self {
@@ -206,11 +197,11 @@ pub struct Attempt {
 /// Ask a replica for durable records.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Read {
-    /// Given back.
+    /// Echoed in the reply.
     pub op: OpId,
     /// Of the partition when the read was planned; of a range the sum. A replica refuses another than its own.
     pub epoch: Epoch,
-    /// Which of the operation's reads this is, given back: a late answer to one page must not pass for the next.
+    /// Which of the operation's reads this is, echoed in the reply: a late answer to one page must not pass for the next.
     pub attempt: u16,
     pub want: ReadWant,
 }
@@ -218,7 +209,7 @@ pub struct Read {
 /// A replica's answer to a read.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReadReply {
-    /// Whose answer it is.
+    /// Of the request.
     pub op: OpId,
     /// Which of its reads.
     pub attempt: u16,
@@ -247,7 +238,7 @@ pub struct ReadAnswer {
 }
 
 impl ReadAnswer {
-    /// The answer as far as the asker has room for it. If that is nothing, it says how much there is.
+    /// As much of the answer as fits the reader's limit. If nothing fits, it reports the size.
     #[must_use]
     pub fn within(mut self, limit: AnswerLimit) -> Self {
         let weight = |record: &(RecordKey, Arc<Record>)| record.1.weight();
@@ -279,16 +270,16 @@ impl ReadAnswer {
 /// Merge these records and say when that is durable.
 #[derive(Clone, PartialEq, Debug)]
 pub struct WriteRecords {
-    /// Given back; `None` for repairs, which nobody waits for.
+    /// Echoed in the reply; `None` for repairs, which nobody waits for.
     pub op: Option<OpId>,
-    /// Which of the operation's writes this is, given back: an acknowledgement of an earlier one must not count for it.
+    /// Which of the operation's writes this is, echoed in the reply: an acknowledgement of an earlier one must not count for it.
     pub attempt: u16,
     /// Of the partition when the write was planned: a replica refuses another than its own. Repairs have none.
     pub epoch: Epoch,
     /// The session token of each receiver, as the sender knew it when the operation started: the message is encoded once
     /// for all of them.
     pub sessions: SmallVec<[(NodeId, u64); 3]>,
-    /// The replica that could not be reached: the receiver keeps the records for it.
+    /// The replica that could not be reached: the receiver keeps the records as hints for it.
     pub fallback_for: Option<NodeId>,
     /// What the receiver does if its disk is full.
     pub space: Space,
@@ -299,11 +290,10 @@ pub struct WriteRecords {
 /// A replica's answer to a write.
 #[derive(Clone, PartialEq, Debug)]
 pub struct WriteReply {
-    /// Whose answer it is.
+    /// Of the request.
     pub op: OpId,
     /// Which of its writes.
     pub attempt: u16,
-    /// What became of it.
     pub result: WriteResult,
 }
 
@@ -325,11 +315,11 @@ pub enum WriteResult {
 /// Run a command at a replica.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Forward {
-    /// Given back.
+    /// Echoed in the reply.
     pub op: OpId,
-    /// One more than that of the last command that the sender forwarded to the receiver: a copy that comes later is known by it.
+    /// A sequence number per sender and receiver, by which a late duplicate is recognised.
     pub number: u64,
-    /// Of the key's partition, as the sender knew it: only then the receiver is whom it is for.
+    /// The epoch of the key's partition, as the sender knew it: only in that epoch is the receiver the right node.
     pub epoch: Epoch,
     /// What to run; its time to live is already absolute.
     pub command: Command,
@@ -340,16 +330,15 @@ pub struct Forward {
     pub session: u64,
     /// An earlier replica may have run it: ask N−W+1 replicas for its client request id first.
     pub retry: bool,
-    /// No replica can stamp it, as far as the sender knows: the receiver is to stand in for one.
+    /// No replica can stamp it, as far as the sender knows: the receiver is to act as a fallback.
     pub fallback: bool,
 }
 
 /// What became of a forwarded command.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ForwardReply {
-    /// Whose answer it is.
+    /// Of the request.
     pub op: OpId,
-    /// The result.
     pub outcome: Outcome,
 }
 
@@ -383,7 +372,7 @@ pub enum Refusal {
     Stranger,
 }
 
-/// A node's first words after a start.
+/// A node's first message after a start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Boot {
     /// Its boot number.
@@ -396,11 +385,11 @@ pub struct Boot {
     pub settled: bool,
     /// It wants to hear the same of the receiver.
     pub asks: bool,
-    /// It works on an older disk, and must know what was collected since before it has dealings with anybody.
+    /// It runs on an older disk, and must learn what tombstone GC has collected since before it deals with anybody.
     pub must_learn: bool,
     /// The GC generations that it has promised, where there are any.
     pub pinned: Vec<(PartitionId, BucketId, u64)>,
-    /// Places of which its disk held hints or an unfinished copy, and since which epoch of each.
+    /// Partitions of which its disk held hints or an unfinished transfer, and since which epoch of each.
     pub kept_since: Vec<(PartitionId, BucketId, u64)>,
 }
 
@@ -422,16 +411,16 @@ pub struct BootReply {
 pub struct Generations {
     /// Those above 0.
     pub known: Vec<(PartitionId, BucketId, u64)>,
-    /// Under which epoch of each place something was collected last.
+    /// The epoch of each partition under which something was last collected.
     pub epochs: Vec<(PartitionId, BucketId, u64)>,
-    /// Places whose copy at the peer is being rebuilt: it may not know all of theirs.
+    /// Partitions whose replica at the peer is being rebuilt: it may not know all their generations.
     pub rebuilding: Vec<Place>,
 }
 
 /// A rebuilding replica asks for a page.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Pull {
-    /// Given back.
+    /// Echoed in the reply.
     pub op: OpId,
     /// Of the partition, as the asking node knows it.
     pub epoch: Epoch,
@@ -446,19 +435,18 @@ pub struct Pull {
 /// A page for a rebuilding replica.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PullReply {
-    /// Whose answer it is.
+    /// Of the request.
     pub op: OpId,
     /// In key order; damaged records are left out.
     pub records: Vec<(RecordKey, Arc<Record>)>,
     /// Where to go on; `None` at the end.
     pub next: Option<Bytes>,
-    /// What the peer holds may not be all that it has acknowledged: its own copy is being rebuilt, or a record in the range
-    /// of the page is damaged. The records are good, but the exchange proves nothing.
+    /// What the peer holds may not be all that it has acknowledged: its own replica is being rebuilt, or a record in the range of the page is damaged. The records are good, but the exchange proves nothing.
     pub partial: bool,
     /// The page is not to be relied on: the peer's store could not read it.
     pub failed: bool,
     /// The peer serves clients, so a move is to go slowly.
     pub has_clients: bool,
-    /// How far tombstone GC has come in the partition: who takes over the copy takes over what was promised of it.
+    /// How far tombstone GC has come in the partition: a node that takes over the replica takes over its promises too.
     pub generation: Generation,
 }

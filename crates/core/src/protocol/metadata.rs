@@ -1,4 +1,4 @@
-//! What nodes say to one another of the cluster group's decisions, beside what its voters say as members of a Raft group.
+//! Messages that spread the metadata log to all nodes and forward proposals, apart from the Raft RPCs between its voters.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use crate::raft::Entry;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClusterMessage {
-    /// What was decided after this entry?
+    /// Asks for the committed entries after this one.
     Ask {
         /// The last entry that is known here, durably.
         after: u64,
@@ -22,7 +22,7 @@ pub enum ClusterMessage {
     Snapshot(Bytes),
     /// Whoever leads is to write this command.
     Propose(Bytes),
-    /// Nothing follows here.
+    /// The sender has no later entries.
     Level {
         /// This node knows of a leader. The one that asks may have no vote, and hear none itself.
         is_led: bool,

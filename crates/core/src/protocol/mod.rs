@@ -1,4 +1,4 @@
-//! What crosses the boundary of a node: inputs and effects, the messages of each protocol, and their bytes on the wire.
+//! A node's protocol: inputs and effects, the messages between nodes, and their wire format.
 
 pub mod anti_entropy;
 pub mod consistent;

@@ -1,4 +1,4 @@
-//! What nodes say to one another about their clients, and its bytes.
+//! Presence messages, which replicate each node's table of clients to its peers, and their encoding.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub struct Version {
     pub number: u64,
 }
 
-/// What a node says of itself.
+/// The status that a node publishes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Status {
     /// `host:base_port` under which clients find it.
@@ -31,14 +31,13 @@ pub struct Status {
     pub leads: Option<(u64, u64)>,
 }
 
-/// One message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PresenceMessage {
     /// What leads to this version from the one before it.
     Changes(Version, Status, Vec<Change>),
     /// This is the latest version. It shows a peer that the last changes were lost.
     Heartbeat(Version),
-    /// Give me your table after this key, or from its beginning.
+    /// Asks for a page of the receiver's table after this key, or from its beginning.
     Ask(Option<Bytes>),
     Page(Page),
 }

@@ -1,5 +1,4 @@
-//! What nodes say to one another before records are forgotten. The primary replica of a partition asks; the others answer each
-//! question by itself, but for what they have pinned.
+//! Tombstone GC messages, exchanged before records are collected. The primary replica of a partition asks; the others keep no state between requests, except for what they have pinned.
 
 use crate::base::id::{ActorEpoch, BucketId, OpId, PartitionId};
 use crate::model::causality::ActorEpochs;
@@ -8,67 +7,65 @@ use crate::model::key::RecordKey;
 /// A message of tombstone GC.
 #[derive(Clone, PartialEq, Debug)]
 pub enum GcMessage {
-    /// Do you hold exactly these, durably, and no field under a head among them?
+    /// Asks whether the receiver durably holds exactly these records, and no field under a head among them.
     Ask {
-        /// Given back.
+        /// Echoed in the reply.
         op: OpId,
-        /// Of one partition.
         partition: PartitionId,
-        /// Of one bucket.
         bucket: BucketId,
-        /// Above 0: pin them under this generation, which you have durably before you answer.
+        /// Above 0: the receiver is to pin them under this generation, and make the generation durable before it replies.
         generation: u64,
         /// Names and hashes.
         entries: Vec<(RecordKey, u128)>,
     },
-    /// I do, but for some.
+    /// The sender holds them, except for some.
     Answer {
-        /// Whose answer it is.
+        /// Of the request.
         op: OpId,
-        /// Which are held otherwise, or not for sure, by their place in the question.
+        /// Those that it holds differently, or not for sure, by their index in the request.
         differing: Vec<u16>,
-        /// This copy can't be relied on now: nothing was pinned.
+        /// This replica can't be relied on now: nothing was pinned.
         unable: bool,
         /// The highest generation that this replica has.
         generation: u64,
-        /// This replica's life, unless an earlier one may still go on.
+        /// This replica's actor epoch, unless an earlier one may still be in use.
         actor_epoch: Option<ActorEpoch>,
     },
-    /// Do you keep, or have you lately sent, anything of this partition for a replica that was away?
+    /// Asks whether the receiver keeps, or has lately sent, any hint of this partition.
     Outstanding {
-        /// Given back.
+        /// Echoed in the reply.
         op: OpId,
         partition: PartitionId,
         bucket: BucketId,
-        /// Have this durably before you say that you do not: an older disk of yours may.
+        /// The receiver makes this durable before it answers that it has none: an older disk of its own may have some.
         generation: u64,
     },
     Clear {
-        /// Whose answer it is.
+        /// Of the request.
         op: OpId,
         /// Nothing is kept, and what was sent can't be taken any more.
         is_clear: bool,
         /// As in an answer.
         actor_epoch: Option<ActorEpoch>,
     },
-    /// All replicas have pinned: forget what is still exactly that.
+    /// All replicas have pinned: collect the records that are still unchanged.
     Gc {
         partition: PartitionId,
         bucket: BucketId,
         /// Under which all have pinned.
         generation: u64,
-        /// What one of them could not pin, by its place in the question.
+        /// Those that some replica could not pin, by their index in the request.
         spared: Vec<u16>,
     },
-    /// The same, of records that live on: take the entries of lives that are over out of their contexts.
+    /// The same for live records: remove the entries of finished actor epochs from their contexts.
     Fold {
         partition: PartitionId,
         bucket: BucketId,
         /// Under which all have pinned.
         generation: u64,
-        /// What one of them could not pin, by its place in the question.
+        /// Those that some replica could not pin, by their index in the request.
         spared: Vec<u16>,
-        /// Who lives which life, as each has said after it held the records as they are.
+        /// Each node's current actor epoch, as it reported it after it held the records as they are.
         actor_epochs: ActorEpochs,
     },
 }

@@ -1,15 +1,15 @@
-//! The kinds of background work, and what an operator can change of them.
+//! The kinds of background work, and an operator's controls for them.
 
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Work {
-    /// Delivering hints to their replicas.
+    /// Hinted handoff.
     Hints,
-    /// Comparing trees with the other replicas.
+    /// Comparing Merkle trees with the other replicas.
     AntiEntropy,
     /// Verifying what is on disk.
     Scrub,
-    /// Forgetting dead records that all replicas agree upon.
+    /// Collecting dead records that all replicas agree upon.
     TombstoneGc,
     /// Copying partitions from other replicas, for moves and rebuilds. A pause holds up moves alone.
     Transfers,
@@ -40,9 +40,9 @@ impl Work {
 /// What an operator changes of a pace; `None` leaves it as it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct PaceChange {
-    /// Stop or go on.
+    /// Pause or resume.
     pub paused: Option<bool>,
-    /// The new bound.
+    /// The new rate limit.
     pub bytes_per_second: Option<u64>,
     /// Start a run at once.
     pub run_now: bool,

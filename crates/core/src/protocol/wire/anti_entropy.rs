@@ -1,4 +1,4 @@
-//! Anti-entropy to its prost form and back; lists are single fields, little-endian, as in `lists`:
+//! Wire format of anti-entropy messages. Lists are single fields, little-endian, as in `lists`:
 //!
 //! ```text
 //! digests:  (number u16, digest u128)*      numbers:  (u16)*      hashes:  (u128)*, one for each key
@@ -27,7 +27,6 @@ const LEAVES: u32 = 3;
 const ON_DISK: u32 = 1;
 const IN_MEMORY: u32 = 2;
 
-/// The prost form.
 pub(super) fn pack(message: &AntiEntropyMessage) -> v1::AntiEntropy {
     let mut packed = v1::AntiEntropy::default();
     match message {
@@ -91,7 +90,6 @@ pub(super) fn pack(message: &AntiEntropyMessage) -> v1::AntiEntropy {
     packed
 }
 
-/// Reads the prost form.
 pub(super) fn unpack(packed: v1::AntiEntropy) -> Result<AntiEntropyMessage, WireError> {
     let op = OpId(packed.op);
     Ok(match packed.kind {

@@ -1,4 +1,4 @@
-//! What nodes say of the cluster group's decisions, to its prost form and back.
+//! Wire format of metadata log messages.
 
 use crate::protocol::metadata::ClusterMessage;
 use crate::protocol::wire::raft::{entries, push_entries};
@@ -11,7 +11,6 @@ const SNAPSHOT: u32 = 4;
 const PROPOSE: u32 = 5;
 const NOT_LED: u32 = 6;
 
-/// The prost form.
 pub(super) fn pack(message: &ClusterMessage) -> v1::Cluster {
     let mut packed = v1::Cluster::default();
     match message {
@@ -37,7 +36,6 @@ pub(super) fn pack(message: &ClusterMessage) -> v1::Cluster {
     packed
 }
 
-/// Reads the prost form.
 pub(super) fn unpack(packed: v1::Cluster) -> Result<ClusterMessage, WireError> {
     let after = counted(packed.after)?;
     Ok(match packed.kind {

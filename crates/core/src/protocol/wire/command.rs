@@ -1,4 +1,4 @@
-//! Forwarded commands to prost messages and back: puts and updates. Every other command runs where it was received.
+//! Wire format of forwarded commands: puts and updates. Every other command runs where it was received.
 
 use bytes::Bytes;
 use smallvec::SmallVec;

@@ -1,4 +1,4 @@
-//! Frames on a stream between nodes, little-endian. The length counts what follows the checksum:
+//! Framing of the stream between nodes, little-endian. The length counts what follows the checksum:
 //!
 //! ```text
 //! | length u32 | CRC32C u32 of the rest | version u8 | prost body |
@@ -13,7 +13,7 @@ use crate::cluster::handshake::{Hello, Reply};
 use crate::protocol::message::Envelope;
 use crate::protocol::wire::{EncodeError, WireError, handshake, message, v1};
 
-/// The version of frames and messages. In 1 names of records began with their partition.
+/// The version of frames and messages. Version 1, in which record keys begin with their partition, is incompatible.
 pub const VERSION: u8 = 2;
 /// Length and checksum.
 pub const HEADER_BYTES: usize = 8;
@@ -53,7 +53,7 @@ pub fn encode_hello_frame(hello: &Hello, out: &mut BytesMut) -> Result<(), Encod
 /// Appends a frame with the reply to a handshake.
 ///
 /// # Errors
-/// `TooLarge` if its page is; nothing was appended.
+/// `TooLarge` if its snapshot is too large; nothing was appended.
 pub fn encode_reply_frame(reply: &Reply, out: &mut BytesMut) -> Result<(), EncodeError> {
     push_bare(v1::Body::HelloReply(Box::new(handshake::pack_reply(reply))), out)
 }

@@ -1,10 +1,9 @@
-//! Gossip to its prost form and back. Lists are single fields, as in `lists`; numbers of unknown size are LEB128, since
-//! digests are most of what idle nodes say:
+//! Wire format of gossip messages. Lists are single fields, as in `lists`; variable-length integers are LEB128, since digests are most of an idle node's traffic:
 //!
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
 //! state:    version | operations | full + slow × 2 + measured × 4, u8 | usage if measured | if dead: first u32 | second u32
-//! usage:    busy u8 | disk u8 | ready u8 | data bytes | room bytes | copied bytes a second
+//! usage:    busy u8 | disk u8 | ready u8 | data bytes | free bytes | copied bytes a second
 //! ```
 
 use bytes::Bytes;
@@ -26,7 +25,6 @@ const FULL: u8 = 1;
 const SLOW: u8 = 2;
 const MEASURED: u8 = 4;
 
-/// The prost form.
 pub(super) fn pack(message: &GossipMessage) -> v1::Gossip {
     let mut packed = v1::Gossip::default();
     match message {
@@ -68,7 +66,6 @@ pub(super) fn pack(message: &GossipMessage) -> v1::Gossip {
     packed
 }
 
-/// Reads the prost form.
 pub(super) fn unpack(packed: &v1::Gossip) -> Result<GossipMessage, WireError> {
     let nonce = packed.nonce;
     let node = NodeId(packed.node);

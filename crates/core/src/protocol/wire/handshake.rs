@@ -1,4 +1,4 @@
-//! The handshake, to its prost form and back. Its texts end up in logs, so they are short and have no control characters.
+//! Wire format of the handshake. Its texts end up in logs, so they are short and have no control characters.
 
 use crate::base::id::NodeId;
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
@@ -13,7 +13,6 @@ const NO_CLUSTER: u32 = 4;
 const WAIT: u32 = 5;
 const REFUSED: u32 = 6;
 
-/// The prost form.
 pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
     let Hello { member, standing, .. } = hello;
     v1::Hello {
@@ -34,7 +33,6 @@ pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
     }
 }
 
-/// Reads the prost form.
 pub(super) fn unpack_hello(packed: v1::Hello) -> Result<Hello, WireError> {
     let short = |said| text(said, MEMBER_TEXT_BYTES_MAX);
     let id = |number| (number != 0).then_some(NodeId(number));
@@ -58,7 +56,6 @@ pub(super) fn unpack_hello(packed: v1::Hello) -> Result<Hello, WireError> {
     })
 }
 
-/// The prost form.
 pub(super) fn pack_reply(reply: &Reply) -> v1::HelloReply {
     let of = |reply_code, hello| v1::HelloReply {
         reply_code,
@@ -86,7 +83,6 @@ pub(super) fn pack_reply(reply: &Reply) -> v1::HelloReply {
     }
 }
 
-/// Reads the prost form.
 pub(super) fn unpack_reply(packed: v1::HelloReply) -> Result<Reply, WireError> {
     let hello = packed.hello.ok_or(WireError::Malformed).and_then(unpack_hello);
     Ok(match packed.reply_code {

@@ -1,4 +1,4 @@
-//! Envelopes to prost messages and back.
+//! Conversion between envelopes and prost messages.
 
 use bytes::Bytes;
 
@@ -24,7 +24,6 @@ const WRITE_DONE: u32 = 1;
 const WRITE_DISK_FULL: u32 = 2;
 const WRITE_FAILED: u32 = 3;
 
-/// The prost form of an envelope.
 pub(super) fn pack(envelope: &Envelope) -> Result<v1::Packet, EncodeError> {
     Ok(v1::Packet {
         epoch_number: envelope.epoch.number,
@@ -36,7 +35,6 @@ pub(super) fn pack(envelope: &Envelope) -> Result<v1::Packet, EncodeError> {
     })
 }
 
-/// Reads a prost form.
 pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
     let message = match packet.body.ok_or(WireError::UnknownMessage)? {
         v1::Body::Hello(hello) => return Ok(Frame::Hello(Box::new(handshake::unpack_hello(*hello)?))),

@@ -1,6 +1,4 @@
-//! How envelopes travel between nodes: prost messages (unknown fields are skipped, so that versions can be mixed during an
-//! upgrade) in checksummed frames. Records travel in their stored form, and every list is one field of its own layout
-//! (`lists`), so that a frame never takes much more memory than its bytes. Keys and values are slices of the frame.
+//! The wire format between nodes: Protocol Buffers (prost) in checksummed frames. Unknown fields are skipped, so versions can be mixed during a rolling upgrade. Records travel in their stored form, and every list is one field with a layout of its own (`lists`), so a frame never takes much more memory than its bytes. Keys and values are slices of the frame.
 
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
@@ -30,8 +28,7 @@ pub use frame::{
     Frame, FrameDecoder, HEADER_BYTES, HELLO_BYTES_MAX, VERSION, encode_frame, encode_hello_frame, encode_reply_frame,
 };
 
-/// A number that nodes count up: how often one started, how often something was collected. None gets past this by counting; one
-/// that is higher would be the last for ever, since numbers are never used again.
+/// Checks a counter, such as a boot number or a GC generation. None gets past the limit by counting, and a higher value would be the last for ever, since numbers are never reused.
 fn counted(number: u64) -> Result<u64, WireError> {
     const COUNTED_MAX: u64 = 1 << 62;
     if number <= COUNTED_MAX {

@@ -1,4 +1,4 @@
-//! Outcomes of forwarded commands to prost messages and back: written, updated, failed.
+//! Wire format of the outcomes of forwarded commands: written, updated, failed.
 
 use crate::model::causality::token;
 use crate::model::keyspace::UpdateReply;
@@ -15,7 +15,7 @@ const BAD_REQUEST: u32 = 1;
 const BAD_CONTEXT: u32 = 2;
 const NO_SUCH_BUCKET: u32 = 3;
 const WRONG_MODE: u32 = 4;
-// 5 was used by an earlier version.
+// 5 is reserved: older versions use it.
 const TOO_MANY_SIBLINGS: u32 = 6;
 const VALUE_TOO_LARGE: u32 = 7;
 const KEY_TOO_LARGE: u32 = 8;

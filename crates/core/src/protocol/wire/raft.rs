@@ -1,4 +1,4 @@
-//! What members of Raft groups say, to its prost form and back. A number that nobody counts to is none: the next one must fit too.
+//! Wire format of Raft RPCs. A number too high to be reached by counting is refused: its successor must fit too.
 
 use bytes::{Bytes, BytesMut};
 
@@ -17,7 +17,6 @@ const NEWER: u32 = 6;
 const LEAD: u32 = 7;
 const OTHER_MEMBER_ID: u32 = 8;
 
-/// The prost form.
 pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
     let mut member_ids = BytesMut::new();
     push_member_ids(&[message.from, message.to], &mut member_ids);
@@ -68,7 +67,6 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
     packed
 }
 
-/// Reads the prost form.
 pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError> {
     let mut member_ids = Cursor::new(&packed.member_id_list);
     let (from, to) = (read_member_id(&mut member_ids)?, read_member_id(&mut member_ids)?);
@@ -143,7 +141,7 @@ pub(super) fn entries(list: &Bytes) -> Result<Vec<Entry>, WireError> {
         .collect()
 }
 
-/// Among other values. What is read shares no memory with the frame, since entries stay for long.
+/// For embedding in other values. What is read shares no memory with the frame, since entries are kept for long.
 impl Packed for Message {
     fn pack(&self, out: &mut Vec<u8>) {
         let packed = pack(GroupId::default(), self);

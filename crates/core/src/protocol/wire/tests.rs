@@ -1,4 +1,4 @@
-//! Round trips, hostile bytes and golden bytes of everything that nodes say.
+//! Tests of the wire format: round trips, hostile bytes and golden bytes.
 
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ fn frames_have_these_bytes_for_ever() {
     );
 }
 
-/// The node of which it is said would take a higher number, which there is not.
+/// The node that it is about would have to take a higher number, and there is none.
 #[test]
 fn a_number_that_nobody_counts_to_is_no_number_of_a_boot() {
     let reply = |highest_before| {
@@ -102,7 +102,7 @@ fn a_number_that_nobody_counts_to_is_no_number_of_a_boot() {
     assert_eq!(reply(u64::MAX), Err(WireError::Malformed));
 }
 
-/// A write of which nobody says that it may fill a full disk was taken by one.
+/// A full disk must not take a write that is not marked as allowed there.
 #[test]
 fn a_write_that_says_nothing_of_space_needs_it() {
     let mut packet = super::message::pack(&pulse()).expect("may be sent");

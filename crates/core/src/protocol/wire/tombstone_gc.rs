@@ -1,4 +1,4 @@
-//! Tombstone GC to its prost form and back; lists as in `anti_entropy`.
+//! Wire format of tombstone GC messages; lists as in `anti_entropy`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -16,10 +16,9 @@ const CLEAR: u32 = 4;
 const GC: u32 = 5;
 const FOLD: u32 = 6;
 
-/// Node and life.
+/// Node and actor epoch.
 const ACTOR_EPOCH_BYTES: usize = 12;
 
-/// The prost form.
 pub(super) fn pack(message: &GcMessage) -> v1::TombstoneGc {
     let mut packed = v1::TombstoneGc::default();
     match message {
@@ -107,7 +106,6 @@ pub(super) fn pack(message: &GcMessage) -> v1::TombstoneGc {
     packed
 }
 
-/// Reads the prost form.
 pub(super) fn unpack(packed: &v1::TombstoneGc) -> Result<GcMessage, WireError> {
     let op = OpId(packed.op);
     let partition = PartitionId(small(packed.partition)?);

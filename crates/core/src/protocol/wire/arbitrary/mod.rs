@@ -1,4 +1,4 @@
-//! Strategies for everything that nodes say to one another.
+//! Proptest strategies for all messages between nodes.
 
 mod raft;
 mod tombstone_gc;

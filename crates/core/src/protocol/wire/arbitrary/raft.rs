@@ -1,4 +1,4 @@
-//! Strategies for what members of a group say.
+//! Proptest strategies for Raft RPCs and metadata log messages.
 
 use proptest::prelude::*;
 
@@ -53,12 +53,10 @@ fn rpc() -> impl Strategy<Value = Rpc> {
     ]
 }
 
-/// Whatever a member may say.
 pub(super) fn message() -> impl Strategy<Value = Message> {
     (member_id(), member_id(), counted(), rpc()).prop_map(|(from, to, term, rpc)| Message { from, to, term, rpc })
 }
 
-/// Whatever nodes say of the cluster group's decisions.
 pub(super) fn cluster_message() -> impl Strategy<Value = ClusterMessage> {
     let entries = prop::collection::vec(entry(), 0..4);
     prop_oneof![

@@ -1,4 +1,4 @@
-//! Any message of tombstone GC, for the tests of the wire.
+//! Proptest strategies for tombstone GC messages.
 
 use proptest::prelude::*;
 

@@ -1,8 +1,8 @@
-//! What members of Raft groups say, and what all nodes say of the cluster group.
+//! Prost messages for Raft RPCs and for the metadata log.
 
 use bytes::Bytes;
 
-/// Member ids: who says it, and for whom it is.
+/// The member ids are those of the sender and the receiver.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::protocol::wire) struct Raft {
     #[prost(uint64, tag = "1")]

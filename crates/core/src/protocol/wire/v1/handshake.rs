@@ -1,8 +1,8 @@
-//! The first words on a connection.
+//! Prost messages of the handshake.
 
 use bytes::Bytes;
 
-/// A `node` or `to` of 0 is none. Tag 5 was the number of the sender's boot.
+/// A `node` or `to` of 0 is none. Tag 5 is reserved: older versions send their boot number in it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::protocol::wire) struct Hello {
     #[prost(string, tag = "1")]

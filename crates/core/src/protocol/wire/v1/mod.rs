@@ -1,5 +1,4 @@
-//! Version 1 of what nodes say, as prost messages. A tag is never used for something else; new fields get new tags. Fields
-//! named `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`.
+//! Version 1 of the wire schema, as prost messages. A tag is never reused; new fields get new tags. Fields named `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`.
 
 mod groups;
 mod handshake;
@@ -140,7 +139,7 @@ pub(super) struct Write {
     pub(super) record_list: Bytes,
     #[prost(fixed32, optional, tag = "5")]
     pub(super) fallback_for: Option<u32>,
-    /// It frees space, or makes copies equal: taken by a full disk, which refuses what does not say so.
+    /// The write frees space, or repairs a replica. A full disk takes only writes with this flag.
     #[prost(bool, tag = "6")]
     pub(super) frees_space: bool,
     #[prost(uint64, tag = "7")]
