@@ -1,8 +1,6 @@
-//! Presence: what each node knows of the clients at the others. A node has a table, in which its driver lists subscriptions and
-//! connections, and a status that says where clients find it. Every peer in reach follows both.
+//! Presence: soft state about the clients of other nodes. Each node has a table, in which its driver lists subscriptions and connections, and a status that says where clients find it. Every reachable peer replicates both.
 //!
-//! Changes are numbered. A peer that has missed one, or has just come into reach, copies the table page by page. Later changes apply
-//! meanwhile: each holds the whole value of its key. Nothing is stored, and a node that is out of reach has no clients.
+//! Changes are numbered. A peer that has missed one, or has just become reachable, copies the table page by page. Later changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as having no clients.
 
 mod primary;
 
@@ -70,7 +68,7 @@ impl Presence {
         &self.status
     }
 
-    /// What a peer in reach has said of itself, if anything.
+    /// The status that a reachable peer has reported, if any.
     pub fn status_of(&self, node: NodeId) -> Option<&Status> {
         self.peers.get(&node)?.status.as_ref()
     }
@@ -112,7 +110,7 @@ impl Presence {
         );
     }
 
-    /// Follows the peers that are in reach now, and no others.
+    /// Follows the peers that are reachable now, and no others.
     pub fn go_on(&mut self, site: &mut Site) {
         let now = site.now.time;
         let gone = Vec::from_iter(self.peers.extract_if(.., |node, _| !site.peers.is_up(*node)));
@@ -135,7 +133,6 @@ impl Presence {
         }
     }
 
-    /// A peer says something.
     pub fn on_message(&mut self, from: NodeId, message: PresenceMessage, site: &mut Site) {
         match (message, self.peers.get_mut(&from)) {
             (PresenceMessage::Ask(after), _) => {

@@ -1,5 +1,4 @@
-//! The primary: the one node that Sentinel and Cluster clients are sent to. Any node takes any command, so two nodes that name
-//! different primaries for a moment do no harm. Each ranks the ready nodes by the same rule, and so all come to name the same.
+//! Choice of the primary: the one node that Sentinel and Cluster clients are sent to. Any node takes any command, so two nodes that name different primaries for a moment do no harm. Each ranks the ready nodes by the same rule, so all converge on the same one.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
