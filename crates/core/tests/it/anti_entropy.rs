@@ -1,4 +1,4 @@
-//! Comparisons of replicas that do not go as they should.
+//! Anti-entropy under adverse conditions.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, StorageClass};
@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, DEFAULT, put};
 
 const KEYS: usize = 2_000;
 
-/// A replica whose store takes nothing was sent everything that it lacks, again in every round.
+/// A replica whose store takes nothing must not be sent all that it lacks again in every round.
 #[test]
 fn a_replica_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
     let mut cluster = Cluster::new(3);
@@ -42,7 +42,7 @@ fn a_replica_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
     );
 }
 
-/// One leaf at a time was listed where leaves are almost empty: a question and its answer for each key.
+/// Listing one leaf at a time, where leaves are almost empty, would cost a round trip for each key.
 #[test]
 fn far_fewer_questions_are_asked_than_keys_differ() {
     let mut cluster = Cluster::new(3);
@@ -60,7 +60,7 @@ fn far_fewer_questions_are_asked_than_keys_differ() {
     assert!(listings < KEYS / 8, "{listings} listings for {} keys", KEYS / 4);
 }
 
-/// Equal leaves between two that differ are listed with them: a hash with many fields in one of them was listed whole.
+/// Equal leaves between two that differ are listed with them, which must not list a whole hash with many fields.
 #[test]
 fn a_large_hash_between_keys_that_differ_is_not_named() {
     let mut cluster = Cluster::new(3);
@@ -82,7 +82,7 @@ fn a_large_hash_between_keys_that_differ_is_not_named() {
     assert!(named < KEYS, "{named} records named for {} that differ", KEYS / 4);
 }
 
-/// That the partition was equal in a bucket in memory was taken for all of it.
+/// A partition that is equal in a memory bucket may still differ on disk.
 #[test]
 fn what_differs_on_disk_is_known_whatever_is_in_memory() {
     let mut buckets = Bucket::initial();

@@ -1,4 +1,4 @@
-//! What clients ask in stories.
+//! Helpers that build client requests for the tests.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;

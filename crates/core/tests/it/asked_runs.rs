@@ -1,4 +1,4 @@
-//! Runs of background work that an operator asks for while it is paused: they do all there is to do, and can be called off.
+//! On-demand runs of paused background work: they do all there is to do, and can be cancelled.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ fn pause(cluster: &mut Cluster, work: Work) {
     }
 }
 
-/// A node that is cut off starts anew, and has counted no tree.
+/// Restarts a node that is cut off. It has built no Merkle tree yet.
 fn restart(cluster: &mut Cluster, node: NodeId, actor_epoch: u64) {
     let boot = BootState {
         incarnation: 2,
@@ -34,7 +34,7 @@ fn restart(cluster: &mut Cluster, node: NodeId, actor_epoch: u64) {
     cluster.restart(node, boot);
 }
 
-/// Three nodes of which the third has missed what was written and has counted no tree since it started.
+/// Three nodes, of which the third has missed the writes and has built no Merkle tree since it started.
 fn with_one_behind() -> (Cluster, NodeId) {
     let mut cluster = Cluster::new(3);
     let [a, _, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
@@ -48,7 +48,7 @@ fn with_one_behind() -> (Cluster, NodeId) {
     (cluster, c)
 }
 
-/// The round that was asked for was over before any tree was counted, and compared nothing.
+/// The requested round must not end before any tree is built, having compared nothing.
 #[test]
 fn a_paused_node_that_has_counted_nothing_counts_and_compares_when_a_run_is_asked_for() {
     let (mut cluster, c) = with_one_behind();
@@ -63,7 +63,7 @@ fn a_paused_node_that_has_counted_nothing_counts_and_compares_when_a_run_is_aske
     assert_eq!(compared(&cluster), at_the_end, "the run is over, and it is paused");
 }
 
-/// A round at hand, of half of the partitions, was taken for the run that was asked for.
+/// A round in progress, with half of the partitions left, must not pass for the requested run.
 #[test]
 fn a_run_asked_for_within_a_round_compares_everything() {
     let (mut cluster, c) = with_one_behind();
@@ -88,7 +88,7 @@ fn a_run_that_was_asked_for_ends_when_the_work_is_paused_once_more() {
     assert_eq!(held(&cluster), part);
 }
 
-/// A round that was cut short for want of an answer was taken for whole.
+/// A round that is cut short by a lost reply must not count as complete.
 #[test]
 fn a_run_whose_questions_are_lost_asks_them_again() {
     let (mut cluster, c) = with_one_behind();
@@ -101,7 +101,7 @@ fn a_run_whose_questions_are_lost_asks_them_again() {
     assert_eq!(cluster.disks[&c].records.len(), KEYS);
 }
 
-/// What a comparison had found to differ was only taken for equal by the comparison after it, which a paused node does not have.
+/// A repaired difference must count as equal without a further comparison, which a paused node does not make.
 #[test]
 fn a_run_that_has_repaired_everything_knows_of_no_difference() {
     let (mut cluster, c) = with_one_behind();
@@ -120,7 +120,7 @@ fn a_run_that_has_repaired_everything_knows_of_no_difference() {
     assert!(!cluster.nodes[&c].is_run_going(Work::AntiEntropy));
 }
 
-/// What the peers had not counted was taken for equal.
+/// Trees that the peers have not built yet must not count as equal.
 #[test]
 fn a_run_goes_on_until_its_peers_have_counted_and_gives_up_if_they_never_do() {
     let (mut cluster, c) = with_one_behind();
@@ -145,7 +145,7 @@ fn a_run_goes_on_until_its_peers_have_counted_and_gives_up_if_they_never_do() {
     assert_eq!((cluster.disks[&c].records.len(), is_going(&cluster)), (KEYS, false));
 }
 
-/// A peer that went away while another one was compared with, and was back at once, was left out.
+/// A peer that drops out briefly while another one is compared with must not be skipped.
 #[test]
 fn a_run_compares_with_a_peer_that_was_away_for_a_moment() {
     let mut cluster = Cluster::new(3);
@@ -180,7 +180,7 @@ fn a_run_compares_with_a_peer_that_was_away_for_a_moment() {
     assert_eq!(held(&cluster), KEYS + 10);
 }
 
-/// What its own disk could not read was left out.
+/// What the node's own disk can't read at first must not be skipped.
 #[test]
 fn a_run_on_a_disk_that_can_not_be_read_for_a_while_compares_everything() {
     let (mut cluster, c) = with_one_behind();
@@ -210,9 +210,9 @@ fn write_and_delete(cluster: &mut Cluster, key: &str) {
     cluster.ask(node, delete(DEFAULT, key, PutContext::Seen(seen)));
 }
 
-/// A walk that was asked for did not begin while tombstone GC was paused.
+/// A requested walk must begin although tombstone GC is paused.
 #[test]
-fn paused_tombstone_gc_forgets_what_is_dead_when_a_run_is_asked_for_and_then_rests() {
+fn paused_tombstone_gc_collects_what_is_dead_when_a_run_is_asked_for_and_then_rests() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
         node.set_gc_grace_ms(1_000);
@@ -233,7 +233,6 @@ fn paused_tombstone_gc_forgets_what_is_dead_when_a_run_is_asked_for_and_then_res
     }
 }
 
-/// A walk under way went on through a pause.
 #[test]
 fn a_walk_stands_still_while_tombstone_gc_is_paused() {
     let mut cluster = Cluster::new(1);
@@ -258,9 +257,9 @@ fn a_walk_stands_still_while_tombstone_gc_is_paused() {
     assert_eq!((left(&cluster), walks(&cluster)), (part, 0));
 }
 
-/// What a walk found beyond what may be on its way at a time was left to the next walk, which paused tombstone GC does not have.
+/// What a walk finds beyond the in-flight limit can't be left to the next walk: paused tombstone GC has none.
 #[test]
-fn paused_tombstone_gc_forgets_more_than_has_room_at_a_time() {
+fn paused_tombstone_gc_collects_more_than_fits_in_flight() {
     let mut cluster = Cluster::with_partitions(1, 1_024);
     let node = cluster.names[0];
     cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
@@ -274,9 +273,9 @@ fn paused_tombstone_gc_forgets_more_than_has_room_at_a_time() {
     assert!(cluster.nodes[&node].tombstone_gc().walks > 1, "they had room");
 }
 
-/// What the lead had dropped was left to the next walk, which paused tombstone GC does not have.
+/// What the leading replica has dropped can't be left to the next walk: paused tombstone GC has none.
 #[test]
-fn paused_tombstone_gc_forgets_what_was_dropped_as_a_replica_was_away_for_a_moment() {
+fn paused_tombstone_gc_collects_what_was_dropped_as_a_replica_was_away_for_a_moment() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
         node.set_gc_grace_ms(1_000);
@@ -307,9 +306,9 @@ fn paused_tombstone_gc_forgets_what_was_dropped_as_a_replica_was_away_for_a_mome
     assert!(!cluster.names.iter().any(is_going));
 }
 
-/// A page that could not be read was left to the next walk.
+/// A page that can't be read must not be left to the next walk.
 #[test]
-fn paused_tombstone_gc_forgets_what_could_not_be_read_for_a_while() {
+fn paused_tombstone_gc_collects_what_could_not_be_read_for_a_while() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
@@ -326,9 +325,9 @@ fn paused_tombstone_gc_forgets_what_could_not_be_read_for_a_while() {
     assert!(!cluster.nodes[&node].is_run_going(Work::TombstoneGc));
 }
 
-/// The head of a hash can go only after its fields, and was left to the next walk.
+/// The head of a hash can go only after its fields, and must not be left to the next walk.
 #[test]
-fn paused_tombstone_gc_forgets_a_deleted_hash_with_its_head() {
+fn paused_tombstone_gc_collects_a_deleted_hash_with_its_head() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
         node.set_gc_grace_ms(1_000);
@@ -352,7 +351,7 @@ fn paused_tombstone_gc_forgets_a_deleted_hash_with_its_head() {
     assert_eq!(left(&cluster), 0);
 }
 
-/// Walks followed upon the one that was asked for while what it had found was on its way.
+/// No further walk may start while the findings of the requested one are in flight.
 #[test]
 fn paused_tombstone_gc_walks_once_when_a_run_is_asked_for() {
     let mut cluster = Cluster::new(1);
@@ -369,7 +368,7 @@ fn paused_tombstone_gc_walks_once_when_a_run_is_asked_for() {
     assert_eq!(cluster.nodes[&node].tombstone_gc().walks, 1);
 }
 
-/// A pass that was nearly through was taken for the run.
+/// A pass that is nearly through must not pass for the requested run.
 #[test]
 fn a_scrub_asked_for_within_a_pass_reads_everything_after_it() {
     let mut cluster = Cluster::new(1);
@@ -389,7 +388,7 @@ fn a_scrub_asked_for_within_a_pass_reads_everything_after_it() {
     assert_eq!(cluster.nodes[&node].stats().scrubs, 2);
 }
 
-/// One answer that was lost ended the run.
+/// One lost reply must not end the run.
 #[test]
 fn paused_hints_are_sent_again_within_the_run_that_was_asked_for() {
     let mut cluster = Cluster::new(5);
@@ -416,7 +415,7 @@ fn paused_hints_are_sent_again_within_the_run_that_was_asked_for() {
     assert_eq!(pending(&cluster), 0);
 }
 
-/// Keys that all have the same replicas, and the same nodes to stand in for them.
+/// Keys that all have the same replicas and the same fallbacks.
 pub fn keys_alike(cluster: &Cluster, count: usize) -> Vec<String> {
     let list = cluster.preference_list(DEFAULT, "k0");
     let keys = (0..).map(|number| format!("k{number}"));
@@ -432,7 +431,7 @@ pub const ALL: Options = Options {
     timeout_ms: None,
 };
 
-/// Every hint that was delivered put the end of the run off, also those that were kept since.
+/// Delivering hints that were stored after the request must not prolong the run.
 #[test]
 fn a_run_of_paused_hints_covers_what_was_kept_when_it_was_asked_for() {
     let mut cluster = Cluster::new(5);
@@ -455,7 +454,7 @@ fn a_run_of_paused_hints_covers_what_was_kept_when_it_was_asked_for() {
     assert!(!cluster.nodes[&others[0]].is_run_going(Work::Hints));
 }
 
-/// The second lost answer in a row ended the run.
+/// A second lost reply in a row must not end the run.
 #[test]
 fn a_run_of_paused_hints_tries_more_than_twice() {
     let mut cluster = Cluster::new(5);
@@ -477,7 +476,7 @@ fn a_run_of_paused_hints_tries_more_than_twice() {
     assert!(!cluster.nodes[&others[0]].is_run_going(Work::Hints));
 }
 
-/// A node that might not deliver anything yet ended the run all the same.
+/// A node that may not deliver anything yet must not end the run.
 #[test]
 fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     let mut cluster = Cluster::new(5);

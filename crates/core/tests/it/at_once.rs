@@ -1,4 +1,4 @@
-//! What is answered without a step is what an operation answers.
+//! The fast path, which answers without a step of the node, gives the same answers as an operation.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, ClientRequestId};

@@ -1,4 +1,4 @@
-//! Nodes that start: what their peers remember of them decides what they may do.
+//! Node restarts: what its peers remember of a node decides what it may do.
 
 use torc_core::base::id::NodeId;
 use torc_core::model::command::Options;
@@ -69,7 +69,7 @@ fn a_disk_that_was_replaced_by_an_older_copy_is_rebuilt_however_often_it_was_boo
     assert_eq!(cluster.disks[&c].records, cluster.disks[&a].records);
 }
 
-/// A replaced node stood at 0 % for hours and did not say why: another replica was down.
+/// Otherwise a replaced node would stay at 0 % without saying that another replica is down.
 #[test]
 fn a_rebuild_that_cannot_end_names_the_replicas_that_it_waits_for() {
     let mut cluster = Cluster::new(3);
@@ -106,7 +106,7 @@ fn a_node_on_an_old_disk_names_those_who_have_yet_to_say_what_was_deleted() {
     assert_eq!(cluster.nodes[&d].readiness(), Ok(()));
 }
 
-/// It was ready as soon as it saw a majority. Whoever stopped one of those next left two nodes that did not use one another.
+/// If it were ready as soon as it sees a majority, stopping one of those next would leave two nodes that don't use one another.
 #[test]
 fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     let mut cluster = Cluster::new(3);
@@ -125,13 +125,12 @@ fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     connect(&mut cluster, b);
     assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
     assert!(cluster.nodes[&a].is_reachable(c) && cluster.nodes[&b].is_reachable(c));
-    // In its first ten seconds it was not ready again when another node stopped, and a load balancer had no node left.
+    // It stays ready when another node stops within its first ten seconds, or a load balancer would have no node left.
     cluster.cut(b);
     assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
 }
 
-/// What a rebuild brings is merged with what stands on the disk, and that could not be read: the record was left out, and the copy
-/// called complete.
+/// What a rebuild fetches is merged with what is on the disk. If that can't be read, the record must not be skipped and the replica called complete.
 #[test]
 fn a_rebuild_that_cannot_read_its_own_disk_begins_again() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! What clients, peers and disks say is judged by its bounds before a node works with it.
+//! Input validation: what comes from clients, peers and disks is checked against its bounds before a node uses it.
 
 use bytes::Bytes;
 use torc_core::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId};
@@ -104,7 +104,7 @@ fn an_import_leaves_no_more_siblings_than_a_put_may() {
     assert_eq!(cluster.get(cluster.names[0], DEFAULT, "k").siblings.len(), 3);
 }
 
-/// A client had sent a context of the year 10889: the node's clock followed, and its disk kept it.
+/// The node's disk holds a clock reading of the year 10889, as from a client's forged context.
 #[test]
 fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
     let mut cluster = Cluster::new(1);
@@ -134,7 +134,7 @@ fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
     );
 }
 
-/// Forged contexts name what a replica never stamped: it does not take its own memory for damaged.
+/// Forged contexts name dots that a replica never stamped: it must not conclude that it has lost data.
 #[test]
 fn a_context_beyond_what_a_replica_has_stamped_begins_no_rebuild() {
     let mut cluster = Cluster::new(3);
@@ -161,7 +161,7 @@ fn refusal(outcome: Outcome) -> Cause {
     }
 }
 
-/// The 32nd made a record that no frame could hold. It was stored, and its partition could neither move nor be rebuilt.
+/// Without a limit the 32nd put would make a record that no frame can hold, and its partition could neither move nor be rebuilt.
 #[test]
 fn puts_of_large_values_leave_a_record_that_can_be_sent() {
     let mut cluster = Cluster::new(3);
@@ -173,7 +173,7 @@ fn puts_of_large_values_leave_a_record_that_can_be_sent() {
     cluster.put(node, DEFAULT, "k", &value, found.context);
 }
 
-/// Two such puts made a context whose token was too long to be sent back. Each honest put then added to it.
+/// Two such puts must not make a context whose token is too long to be sent back, and that each honest put then adds to.
 #[test]
 fn forged_contexts_leave_a_token_that_nodes_take() {
     let mut cluster = Cluster::new(3);
@@ -195,7 +195,7 @@ fn forged_contexts_leave_a_token_that_nodes_take() {
     }
 }
 
-/// Siblings and entries were counted, and nothing else. Each of these was stored, and then hurt its readers or its replicas.
+/// Counting siblings and entries is not enough: each of these records, once stored, would hurt its readers or its replicas.
 #[test]
 fn an_import_is_held_to_all_limits_of_a_put() {
     let mut cluster = Cluster::new(3);

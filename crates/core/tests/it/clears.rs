@@ -33,7 +33,7 @@ fn values(cluster: &mut Cluster, node: NodeId, key: &str) -> Vec<Bytes> {
     found.siblings.into_iter().map(|sibling| sibling.value.data).collect()
 }
 
-/// A clear was stamped by its replica's clock alone, and whatever a faster clock had stamped outlived it.
+/// A clear stamped by its replica's clock alone would be outlived by whatever a faster clock has stamped.
 #[test]
 fn a_clear_hides_what_a_fast_clock_had_stamped() {
     let mut cluster = Cluster::new(3);
@@ -48,7 +48,7 @@ fn a_clear_hides_what_a_fast_clock_had_stamped() {
     }
 }
 
-/// The clear stands an hour ahead: a replica that missed it stamped below it, was acknowledged, and showed nothing.
+/// The clear is an hour ahead. A put that its replica stamped below it would be acknowledged, and invisible.
 #[test]
 fn a_put_after_a_clear_that_its_replica_has_missed_is_stamped_above_it() {
     let mut cluster = Cluster::new(3);
@@ -69,7 +69,7 @@ fn a_put_after_a_clear_that_its_replica_has_missed_is_stamped_above_it() {
     }
 }
 
-/// Its clock starts at what the wall says: only the records themselves know that it was ahead before.
+/// Its clock restarts at the wall clock: only the records themselves know that it was ahead before.
 #[test]
 fn a_node_that_has_forgotten_how_far_its_clock_was_clears_what_it_stamped() {
     let mut cluster = Cluster::new(1);
@@ -109,7 +109,7 @@ fn a_clear_that_cannot_ask_a_quorum_was_not_applied() {
     assert_eq!(values(&mut cluster, node, "k"), ["v"]);
 }
 
-/// The first clear reads every partition at every replica: all at once, nothing else was done meanwhile.
+/// The first clear reads every partition at every replica. Doing that all at once would block everything else.
 #[test]
 fn a_clear_takes_a_few_partitions_at_a_time() {
     let mut cluster = Cluster::new(3);
@@ -121,7 +121,7 @@ fn a_clear_takes_a_few_partitions_at_a_time() {
     assert!(matches!(cluster.outcome(id), Some(Outcome::Written(_))));
 }
 
-/// The new replica got all records but the head, and showed what had been cleared.
+/// A new replica that got all records but the head would show what has been cleared.
 #[test]
 fn a_clear_moves_with_the_only_copy_although_its_head_is_damaged() {
     let mut cluster = Cluster::with_partitions(2, 1);
@@ -143,7 +143,7 @@ fn a_clear_moves_with_the_only_copy_although_its_head_is_damaged() {
     assert!(values(&mut cluster, takes, "k").is_empty());
 }
 
-/// DBSIZE and SCAN read all that a bucket holds. So they stay as fast as before only if clears leave nothing more and more.
+/// DBSIZE and SCAN read all that a bucket holds, so they stay fast only if clears leave no growing residue.
 #[test]
 fn a_thousand_clears_leave_as_many_records_as_one() {
     let mut cluster = Cluster::new(1);

@@ -1,4 +1,4 @@
-//! A node's wall clock jumps. Nothing that lasts is decided by that clock, not even by what had begun before.
+//! Wall clock jumps: no lasting decision depends on a clock that has jumped, not even in an operation that began before.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId, RequestId};
@@ -70,7 +70,7 @@ fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, replica: NodeId) {
     assert_eq!(ahead_ms, 0, "the next write is stamped in the future");
 }
 
-/// The replica dated the request an hour back. Another replica took its id for forgotten, and stamped the repeat anew.
+/// If the replica dated the request an hour back, another replica would take its id for expired, and stamp the repeat again.
 #[test]
 fn a_repeat_undoes_no_delete_after_a_clock_jumped_back() {
     for waits_for in [WaitsFor::Disk, WaitsFor::Peers] {
@@ -134,7 +134,7 @@ fn put_for_ten_minutes() -> Command {
     Command::Put(put)
 }
 
-/// The node let another one stamp, but counted the time to live from its own clock: the value had expired when it was acknowledged.
+/// If the node let another one stamp but counted the TTL from its own clock, the value would have expired when it is acknowledged.
 #[test]
 fn a_time_to_live_is_counted_from_the_peers_time_at_a_node_whose_clock_is_off() {
     for by_ms in [-HOUR_MS, HOUR_MS] {
@@ -149,7 +149,7 @@ fn a_time_to_live_is_counted_from_the_peers_time_at_a_node_whose_clock_is_off() 
     }
 }
 
-/// It forgot its peers' clocks after 40 s, and trusted its own again.
+/// It must not forget its peers' clocks after 40 s, and trust its own again.
 #[test]
 fn a_node_that_hears_nobody_remembers_that_its_clock_is_off() {
     let mut cluster = Cluster::new(3);
@@ -180,7 +180,7 @@ fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
     }
 }
 
-/// The slower clock wins a tie. Times to live were counted from it, and had ended when it was set right.
+/// The slower clock wins a tie. TTLs counted from it would have ended once it is set right.
 #[test]
 fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
     for at in 0..2 {
@@ -195,7 +195,7 @@ fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
     }
 }
 
-/// The sound node forgot its dead peer's clock, and lost the tie. The slow one remembered that it was outvoted. So nobody stamped.
+/// If the sound node forgot its dead peer's clock it would lose the tie, while the slow one remembers being outvoted. Then nobody would stamp.
 #[test]
 fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     let mut cluster = Cluster::new(3);
@@ -211,7 +211,7 @@ fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     context_of(cluster.ask(slow, put_for_ten_minutes()));
 }
 
-/// The walk found the value expired. The clock was set right, the value was visible again, and minutes later it was removed.
+/// The walk finds the value expired. Once the clock is set right the value is visible again, and must not be removed minutes later.
 #[test]
 fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() {
     let mut cluster = Cluster::new(1);
@@ -225,7 +225,7 @@ fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() 
     assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);
 }
 
-/// By the fast clock the imported value had expired. So it was not stamped anew above the delete, and the import said that it was done.
+/// By the fast clock the imported value has expired. It would not be stamped again above the delete, and the import would report success.
 #[test]
 fn a_node_whose_clock_is_off_imports_nothing() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! Nodes that talk without delay or loss, over disks that keep everything.
+//! The test cluster: whole nodes on a network without delay or loss, with disks that keep everything.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -26,9 +26,8 @@ use crate::disk::Disk;
 
 pub const DEFAULT: BucketId = BucketId(1);
 pub const REDIS: BucketId = BucketId(2);
-/// Background work begins nothing new, but for runs.
+/// Pauses background work, except for requested runs.
 pub const PAUSE: PaceChange = pace(Some(true), false);
-/// It goes on.
 pub const RESUME: PaceChange = pace(Some(false), false);
 /// Start a run of background work.
 pub const RUN: PaceChange = pace(None, true);
@@ -69,14 +68,14 @@ pub struct Cluster {
     pub clocks_off: BTreeMap<NodeId, i64>,
     next_request: u64,
     outcomes: BTreeMap<RequestId, Outcome>,
-    /// What is on its way: from whom, to whom.
+    /// Messages in flight: sender, receiver, envelope.
     pub wire: VecDeque<(NodeId, NodeId, Box<Envelope>)>,
-    /// How often one replica named its records to another, and how many.
+    /// How often one replica listed its records to another, and how many.
     pub listings: usize,
     pub named: usize,
-    /// What comparisons say is lost.
+    /// Anti-entropy messages are lost.
     pub loses_comparisons: bool,
-    /// What these ask in comparisons is lost.
+    /// The anti-entropy requests of these are lost.
     pub unheard: Vec<NodeId>,
     /// These hear nothing from the cluster group.
     pub uninformed: Vec<NodeId>,
@@ -176,7 +175,7 @@ impl Cluster {
         }
     }
 
-    /// All stand still for so long: nothing is heard or done meanwhile.
+    /// Pauses all nodes for so long: nothing is heard or done meanwhile.
     pub fn stand_still_for_ms(&mut self, ms: u64) {
         self.now.time = self.now.time.plus_ms(ms);
         self.now.wall.0 += ms;
@@ -201,7 +200,7 @@ impl Cluster {
         }
     }
 
-    /// Takes what is on its way to a node off the wire, to be given back later.
+    /// Takes the messages for a node off the wire, to be delivered later.
     pub fn hold_back(&mut self, to: NodeId) -> Vec<(NodeId, NodeId, Box<Envelope>)> {
         let (held, rest) = std::mem::take(&mut self.wire)
             .into_iter()
@@ -224,7 +223,7 @@ impl Cluster {
         }
     }
 
-    /// The replicas of a key, in order, and the nodes that may stand in for them.
+    /// The replicas of a key, in order, and its fallbacks.
     pub fn preference_list(&self, bucket: BucketId, key: &str) -> (Vec<NodeId>, Vec<NodeId>) {
         let bucket = self.ring().catalog().bucket(bucket).expect("a bucket");
         let hash = placement_hash(&bucket.name, key.as_bytes());
@@ -254,7 +253,7 @@ impl Cluster {
         }
     }
 
-    /// What a disk says that lacks nothing.
+    /// The replica states of a disk that lacks nothing.
     pub fn all_complete(&self, node: NodeId) -> Vec<(Place, ReplicaState)> {
         let places = Routing::new(node, Arc::clone(self.ring())).own_places();
         places
@@ -275,7 +274,7 @@ impl Cluster {
         self.restart(id, boot);
     }
 
-    /// A node that is cut off starts anew, on the records that it has. Without a log it gets the newest page.
+    /// Restarts a node that is cut off, on the records that it has. Without a log it gets the newest snapshot.
     pub fn restart(&mut self, id: NodeId, mut boot: BootState) {
         let seed = boot.lineage.iter().sum();
         if boot.logs.is_empty() {
@@ -343,7 +342,7 @@ impl Cluster {
         self.outcomes.contains_key(&id)
     }
 
-    /// Reads that nobody has heard yet.
+    /// Reads that have not been delivered yet.
     pub fn reads_on_the_wire(&self) -> usize {
         let is_read = |envelope: &Envelope| matches!(envelope.message, Message::Read(_));
         self.wire.iter().filter(|(.., envelope)| is_read(envelope)).count()

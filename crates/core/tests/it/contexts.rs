@@ -1,4 +1,4 @@
-//! Contexts that lives and key epochs make long: what keeps them short.
+//! Contexts grow with actor epochs and key epochs; folding and pruning keep them short.
 
 use torc_core::base::id::NodeId;
 use torc_core::model::causality::{ClientContext, Context, ContextLimits, SiblingsRecord};
@@ -22,7 +22,7 @@ fn held(cluster: &Cluster) -> Vec<SiblingsRecord> {
     records.collect()
 }
 
-/// Crashes a node that comes back on the disk it had, under a new life.
+/// Crashes a node, which comes back on the disk it had, under a new actor epoch.
 fn crash(cluster: &mut Cluster, node: NodeId, lineage: &[u64]) {
     cluster.cut(node);
     let boot = BootState {
@@ -36,7 +36,7 @@ fn crash(cluster: &mut Cluster, node: NodeId, lineage: &[u64]) {
     cluster.run_for_ms(2_000);
 }
 
-/// A key that one node has stamped in this many lives, each of which replaced what was there.
+/// A key that one node has stamped in this many actor epochs, each of which replaced what was there.
 fn after_actor_epochs(actor_epochs: u64) -> (Cluster, NodeId, ClientContext) {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
@@ -54,7 +54,7 @@ fn after_actor_epochs(actor_epochs: u64) -> (Cluster, NodeId, ClientContext) {
 fn entries_of_actor_epochs_that_are_over_are_folded_at_all_replicas_together() {
     let (mut cluster, node, context) = after_actor_epochs(12);
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 12));
-    // A walk, the age that all replicas must have held it for, and three words of the lead.
+    // Time for a walk, the grace period, and three messages of the leading replica.
     cluster.run_for_ms(600_000);
     let held_after = held(&cluster);
     assert!(held_after.iter().all(|record| *record == held_after[0]));
@@ -71,10 +71,9 @@ fn entries_of_actor_epochs_that_are_over_are_folded_at_all_replicas_together() {
     assert_eq!(found.siblings.len(), 1);
 }
 
-/// It holds what the others have folded. A comparison gives them all of it back; it holds nothing that anybody had
-/// replaced. The next walk folds it everywhere.
+/// It still holds the entries that the others have folded. Anti-entropy gives them all of these back, but no value that anybody had replaced. The next walk folds them everywhere.
 #[test]
-fn a_replica_that_misses_the_last_word_gives_the_entries_back_until_the_next_walk() {
+fn a_replica_that_misses_the_last_message_gives_the_entries_back_until_the_next_walk() {
     let (mut cluster, ..) = after_actor_epochs(12);
     // The primary replica leads the folding.
     let deaf = cluster.preference_list(DEFAULT, "k").0[1];
@@ -134,8 +133,7 @@ fn a_context_above_its_bound_is_pruned_by_a_put_at_all_replicas_and_told_of() {
     );
 }
 
-/// What a put replaces had not grown for longest, as a rule, and was the first to be dropped by the same put: the other
-/// replicas kept it beside what had replaced it.
+/// The entry that a put replaces is usually the stalest. If the same put pruned it, the other replicas would keep the old sibling beside the new one.
 #[test]
 fn a_put_that_prunes_replaces_what_it_replaces_everywhere() {
     let (mut cluster, node, context) = after_actor_epochs(6);

@@ -1,4 +1,4 @@
-//! Damaged records and damaged files: found by whoever meets them, repaired from the other replicas, never absent.
+//! Corrupt records and files: detected by whichever operation meets them, repaired from the other replicas, and never treated as absent.
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
@@ -65,7 +65,7 @@ fn a_scrub_finds_a_damaged_record_and_repairs_it_from_the_other_replicas() {
     );
 }
 
-/// A read at all replicas failed at once when one replica's record was damaged, repaired nothing, and so failed for ever.
+/// A read at all replicas fails when one replica's record is damaged. Unless it also repairs the record, it fails for ever.
 #[test]
 fn a_read_that_needs_the_damaged_replica_fails_once_and_is_answered_soon_after() {
     let mut cluster = Cluster::new(3);
@@ -86,7 +86,7 @@ fn a_read_that_needs_the_damaged_replica_fails_once_and_is_answered_soon_after()
     );
 }
 
-/// Each waited for the other to say what it held, and none was ever repaired.
+/// If each waited for the other to say what it holds, neither would ever be repaired.
 #[test]
 fn a_record_that_is_damaged_at_two_replicas_is_repaired_from_the_third() {
     let mut cluster = Cluster::new(3);
@@ -143,7 +143,7 @@ fn what_a_node_stamps_after_a_repair_it_stamps_under_a_new_actor() {
     assert!(cluster.disks[&node].damaged.is_empty());
     let after = cluster.put(node, DEFAULT, "k", "v2", Some(before.clone()));
     assert_ne!(before, after);
-    // Whoever stamped it: if it was this node, it has another life now.
+    // Whoever stamped it: if it was this node, it has another actor epoch now.
     if cluster.nodes[&node].actor_epoch() == actor_epoch {
         let found = cluster.get(node, DEFAULT, "k");
         assert!(found.siblings.iter().all(|sibling| sibling.dot.actor.node != node));
@@ -196,7 +196,7 @@ fn corrupt_everything(cluster: &mut Cluster, node: NodeId) {
     cluster.control(node, Work::Scrub, RUN);
 }
 
-/// The copy was complete when the read came, and was given up while the record was being loaded. The read took it for absent.
+/// The replica is complete when the read comes, and is given up while the record is being loaded. The read must not take it for absent.
 #[test]
 fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
     let mut cluster = Cluster::new(3);
@@ -271,8 +271,7 @@ fn a_single_node_gives_nothing_up() {
     );
 }
 
-/// A peer whose table was damaged failed every page of another node's rebuild, and nobody told it to look: both waited for
-/// ever. Found by the simulator.
+/// A peer whose table is damaged fails every page of another node's rebuild. Unless that starts a scrub, both wait for ever.
 #[test]
 fn a_page_that_cannot_be_read_begins_a_scrub() {
     let mut cluster = Cluster::new(3);
@@ -304,7 +303,7 @@ fn a_page_that_cannot_be_read_begins_a_scrub() {
     }
 }
 
-/// The replica that met the damage refused the put, although two others could have stamped it.
+/// The replica that meets the damage must not refuse the put while two others can stamp it.
 #[test]
 fn a_put_at_a_replica_whose_copy_is_damaged_is_stamped_by_another_replica() {
     let mut cluster = Cluster::new(3);
@@ -321,13 +320,12 @@ fn a_put_at_a_replica_whose_copy_is_damaged_is_stamped_by_another_replica() {
         let found = cluster.get(other, DEFAULT, &key);
         assert_eq!(found.siblings.len(), 1);
         assert_eq!(found.siblings[0].value.data, "new");
-        assert_ne!(found.siblings[0].dot.actor.node, replica, "signed elsewhere");
+        assert_ne!(found.siblings[0].dot.actor.node, replica, "stamped elsewhere");
         assert!(cluster.disks[&replica].damaged.is_empty(), "and repaired meanwhile");
     }
 }
 
-/// What was handed over said when it expires, and no more what had been asked for: a true repeat was told that its request
-/// id had been used for something else.
+/// A forwarded put carries its absolute expiry, not the TTL that was asked for. A true repeat must not be told that its request id was used for something else.
 #[test]
 fn a_put_that_was_handed_over_is_known_again_by_its_request_id() {
     let mut cluster = Cluster::new(3);
@@ -386,7 +384,7 @@ fn an_update_of_a_hash_with_a_damaged_record_is_run_whole_by_another_replica() {
     }
 }
 
-/// It could never be written again: the node waited for another replica to repair it, and there is none.
+/// Otherwise it could never be written again: there is no other replica to repair it from.
 #[test]
 fn the_only_copy_of_a_damaged_record_is_replaced_by_a_put_that_reads_nothing() {
     for bucket in [DEFAULT, REDIS] {
@@ -428,7 +426,7 @@ fn an_update_of_the_only_copy_of_a_damaged_record_is_refused() {
     assert_eq!(cluster.nodes[&node].stats().lost_records, 0);
 }
 
-/// A read that failed for want of a file handle was taken for damage, and a put replaced acknowledged siblings.
+/// If a read that fails for want of a file handle were taken for damage, a put would replace acknowledged siblings.
 #[test]
 fn the_only_copy_of_a_record_that_can_not_be_read_now_is_not_overwritten() {
     for bucket in [DEFAULT, REDIS] {

@@ -1,4 +1,4 @@
-//! Two data centres of three nodes: a local quorum is one of the data centre that was asked, whoever stamps.
+//! Local quorums, in two data centres of three nodes: the quorum is that of the data centre that was asked, whichever node stamps.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, NodeId};
@@ -11,9 +11,9 @@ use torc_core::protocol::message::Message;
 
 use crate::cluster::{Cluster, get, put, target};
 
-/// Two copies in each data centre.
+/// Two replicas in each data centre.
 const WIDE: BucketId = BucketId(10);
-/// One copy in all.
+/// One replica in all.
 const SINGLE: BucketId = BucketId(11);
 /// As wide, last writer wins.
 const REGISTERS: BucketId = BucketId(12);
@@ -54,7 +54,7 @@ fn failure(outcome: Outcome) -> (Cause, Certainty) {
     }
 }
 
-/// The node that is no replica sent the put to the primary replica of the list, which formed a local quorum of its own.
+/// A node that is no replica must not forward the put to a primary replica that forms a local quorum in its own data centre.
 #[test]
 fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
     for at in 0..12 {
@@ -202,9 +202,9 @@ fn updates_go_to_the_primary_whatever_their_quorum() {
     }
 }
 
-/// Whoever stood first in line did, wherever it stands.
+/// The first fallback in line won't do if it is in another data centre.
 #[test]
-fn who_stands_in_counts_for_a_replica_of_its_own_data_centre() {
+fn a_fallback_counts_for_a_replica_of_its_own_data_centre() {
     for at in 0..12 {
         let mut cluster = cluster();
         let key = format!("k{at}");
@@ -226,7 +226,7 @@ fn who_stands_in_counts_for_a_replica_of_its_own_data_centre() {
     }
 }
 
-/// The primary replica in line had whoever was left, though a later one could have counted with it.
+/// The first replica in line must not take a leftover fallback that could count for a later replica of the same data centre.
 #[test]
 fn a_replica_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
     for at in 0..12 {

@@ -1,4 +1,4 @@
-//! Puts that no replica can stamp: a node that stands in for one does.
+//! Sloppy quorums: a put that no replica can stamp is stamped by a fallback.
 
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
@@ -46,7 +46,7 @@ fn failed(outcome: Outcome) -> Failure {
     }
 }
 
-/// Everybody is back, and what was kept has been handed over.
+/// Brings everybody back, and lets hinted handoff finish.
 fn back_together(cluster: &mut Cluster) {
     cluster.repair();
     cluster.run_for_ms(20_000);
@@ -215,7 +215,7 @@ fn where_all_replicas_are_full_nobody_stands_in() {
 /// More than are looked at in one step.
 const HINTS: usize = 2_500;
 
-/// All hints of a replica that holds them were looked through every second while the other replicas were away.
+/// Hints that wait for unreachable replicas must not all be scanned every second.
 #[test]
 fn hints_that_wait_for_other_replicas_are_seldom_looked_at() {
     let mut cluster = Cluster::new(5);
@@ -249,7 +249,7 @@ fn hints_that_wait_for_other_replicas_are_seldom_looked_at() {
     back_together(&mut cluster);
 }
 
-/// It was to compare copies that it does not have, and `dirty_ranges` never fell to 0.
+/// It can't compare replicas that it does not have, so `dirty_ranges` must fall to 0 without that.
 #[test]
 fn a_node_that_stamped_for_others_knows_of_nothing_that_differs_once_they_are_back() {
     let (mut cluster, _, others) = without_replicas(DEFAULT);

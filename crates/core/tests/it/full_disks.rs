@@ -1,4 +1,4 @@
-//! What passes where no disk has room: deletes, and what makes copies equal.
+//! Full disks still take deletes and repairs.
 
 use torc_core::model::command::{Options, PutContext};
 use torc_core::model::outcome::{Cause, Outcome};
@@ -19,8 +19,7 @@ fn fill(cluster: &mut Cluster) {
     }
 }
 
-/// The other replicas looked at the record that it left, not at what was asked for: beside a value a tombstone was refused,
-/// and stood at the replica that had stamped it alone.
+/// The other replicas must judge by what was asked for, not by the resulting record. Otherwise a tombstone beside a value would be refused, and exist only at the replica that stamped it.
 #[test]
 fn a_delete_that_leaves_a_value_passes_on_full_disks() {
     let mut cluster = Cluster::new(3);
@@ -39,7 +38,7 @@ fn a_delete_that_leaves_a_value_passes_on_full_disks() {
     assert!(matches!(outcome, Outcome::Failed(failure) if failure.cause == Cause::DiskFull));
 }
 
-/// A strict read that finds replicas to differ makes them equal before it answers, and was refused.
+/// A strict read that finds that replicas differ repairs them before it answers, which must not be refused.
 #[test]
 fn a_strict_read_writes_back_on_full_disks() {
     let mut cluster = Cluster::new(3);

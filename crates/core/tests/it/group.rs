@@ -1,4 +1,4 @@
-//! The cluster group inside nodes: who votes, how news spread, and that no data wait for it.
+//! The cluster group inside nodes: who votes, how decisions spread, and that data requests never wait for it.
 
 use torc_core::base::id::{NodeId, PartitionId};
 use torc_core::base::limits::FRAME_BYTES_MAX;
@@ -8,7 +8,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, DEFAULT};
 
-/// Nodes that have talked long enough to choose all their voters.
+/// Nodes that have run long enough to choose all their voters.
 fn founded(count: usize) -> Cluster {
     let mut cluster = Cluster::new(count);
     let voters = [0, 1, 1, 3, 3, 5, 5, 5][count];
@@ -195,7 +195,7 @@ fn a_node_without_a_vote_does_not_rescue_a_group_that_works() {
     );
 }
 
-/// It led at once, wrote an entry of its own where the others had another one, and never learnt of that one.
+/// If it led at once, it would write an entry of its own where the others have another one, and never learn of that one.
 #[test]
 fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
     let mut cluster = founded(3);
@@ -212,7 +212,7 @@ fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
     cluster.run_until(|cluster| capacity(cluster, founder) == Some(7));
 }
 
-/// Only writes of records took a node out of service. An idle one stayed ready, and `may-stop` counted on it.
+/// Otherwise an idle node with a failed store would stay ready, and `may-stop` would count on it.
 #[test]
 fn a_node_that_cannot_write_the_log_of_the_group_is_not_ready() {
     let mut cluster = founded(3);
@@ -229,7 +229,7 @@ fn a_node_that_cannot_write_the_log_of_the_group_is_not_ready() {
     );
 }
 
-/// It went on leading, and could apply nothing. So its planner planned on an old cluster for ever, and no lost copy was replaced.
+/// As leader it could apply nothing, so its planner would plan on an old cluster for ever, and no lost replica would be replaced.
 #[test]
 fn a_leader_whose_store_has_failed_lets_another_lead() {
     let mut cluster = founded(3);
@@ -242,8 +242,7 @@ fn a_leader_whose_store_has_failed_lets_another_lead() {
     assert!(leading.len() == 1 && leading != [leader], "{leading:?}");
 }
 
-/// Five voters were to become three. The leader took the vote of a sound node first, since the one with the failed store still answered.
-/// Of the four that were left only two could write, and nothing was decided any more.
+/// Five voters are to become three. If the leader removed a sound node first, because the one with the failed store still answers, only two of the remaining four could write, and nothing would be decided any more.
 #[test]
 fn a_voter_whose_store_has_failed_counts_for_no_majority() {
     let mut cluster = founded(5);
@@ -258,7 +257,7 @@ fn a_voter_whose_store_has_failed_counts_for_no_majority() {
     cluster.run_until(|cluster| capacity(cluster, leader) == Some(7));
 }
 
-/// Each entry waited for its disk. With syncs of 20 s a join was still not planned after a minute and a half.
+/// Each entry waits for the leader's disk, so syncs of 20 s would hold up even the plan of a join.
 #[test]
 fn a_leader_whose_syncs_are_slow_hands_over() {
     let mut cluster = founded(3);

@@ -1,4 +1,4 @@
-//! Commands that are large run in parts, and whoever asks after them has a turn between the parts.
+//! Fairness: large commands run in parts, and later requests have a turn between the parts.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ fn messages_until_answered(cluster: &mut Cluster, id: RequestId) -> usize {
     unreachable!("the wire is empty before")
 }
 
-/// All parts were begun at once: every other client of every node waited for all of them.
+/// If all parts began at once, every other client of every node would wait for all of them.
 #[test]
 fn a_small_request_is_answered_between_the_parts_of_a_large_batch() {
     let mut cluster = Cluster::new(3);
@@ -102,7 +102,7 @@ fn what_a_batch_has_not_begun_by_its_deadline_was_not_applied() {
     assert_eq!(cluster.nodes[&node].in_flight(), 0);
 }
 
-/// Records of deleted keys, on every disk.
+/// Puts tombstones on every disk.
 fn bury(cluster: &mut Cluster, count: usize) {
     let hlc = Hlc::at(Wall(1_600_000_000_000));
     let timestamp = Timestamp { hlc, ..Timestamp::ZERO };
@@ -118,7 +118,7 @@ fn bury(cluster: &mut Cluster, count: usize) {
     }
 }
 
-/// All keys, and of how many pages.
+/// All keys, and the number of pages.
 fn walk(cluster: &mut Cluster, want: KeysWant) -> (Vec<String>, usize) {
     let node = cluster.names[0];
     let mut start = KeysStart::Beginning;
@@ -148,7 +148,7 @@ fn walk(cluster: &mut Cluster, want: KeysWant) -> (Vec<String>, usize) {
     unreachable!("it ends")
 }
 
-/// A page went on until it had found a key, or was given up after five seconds, whatever had been asked for.
+/// A page must not go on until it has found a key, or until it is given up after five seconds.
 #[test]
 fn a_page_over_many_deleted_keys_ends_and_the_next_one_goes_on() {
     for partitions in [1, 16] {
@@ -167,7 +167,7 @@ fn a_page_over_many_deleted_keys_ends_and_the_next_one_goes_on() {
     }
 }
 
-/// After a FLUSHDB the walk read all that had been there.
+/// After a FLUSHDB the walk must not read all that was there.
 #[test]
 fn what_was_cleared_is_not_read() {
     let mut cluster = Cluster::new(3);
@@ -185,7 +185,7 @@ fn what_was_cleared_is_not_read() {
     assert_eq!((&found[..], pages), (&["new".to_owned()][..], 1));
 }
 
-/// The page that reached it found nothing to show, and gave the cursor that it had begun with.
+/// The page that reaches it finds nothing to show, and must still advance the cursor.
 #[test]
 fn a_walk_gets_past_a_large_hash_that_was_cleared() {
     let mut cluster = Cluster::with_partitions(3, 1);
@@ -203,8 +203,7 @@ fn a_walk_gets_past_a_large_hash_that_was_cleared() {
     }
 }
 
-/// A page ended where a cursor of SCAN can stand, which is not inside a hash: with millions of fields that nobody had collected
-/// yet, SCAN, KEYS and DBSIZE ran into their deadline.
+/// If a page ended only where a cursor of SCAN can stand, which is not inside a hash, millions of uncollected fields would make SCAN, KEYS and DBSIZE run into their deadline.
 #[test]
 fn a_walk_gets_past_a_hash_of_many_deleted_fields_page_by_page() {
     for partitions in [1, 16] {
@@ -236,7 +235,7 @@ fn a_walk_gets_past_a_hash_of_many_deleted_fields_page_by_page() {
     }
 }
 
-/// Hundreds of thousands of fields were read to say that there is a hash.
+/// Finding out that there is a hash must not take reading all its fields.
 #[test]
 fn a_walk_over_keys_reads_a_hash_no_further_than_to_its_first_fields() {
     let mut cluster = Cluster::new(3);
@@ -278,7 +277,7 @@ fn update(cluster: &mut Cluster, key: &str, update: Update) -> UpdateReply {
     }
 }
 
-/// Its fields were read eight at a time to say that none of them is left: whoever asked for the key got no answer for minutes.
+/// Reading its fields eight at a time, to find that none is left, would keep a client waiting for minutes.
 #[test]
 fn a_key_whose_large_hash_was_deleted_can_be_used_at_once() {
     let mut cluster = Cluster::new(3);

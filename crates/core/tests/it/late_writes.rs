@@ -1,4 +1,4 @@
-//! Writes that reach a replica after another write that had seen them: they came first, and must not stand above it in the end.
+//! Reordered writes: a write that reaches a replica after another one that had seen it came first, and must not win in the end.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
@@ -17,8 +17,7 @@ const ALL: Options = Options {
     timeout_ms: None,
 };
 
-/// What a write is answered at one replica that all others hold, but for the last replica, to which it comes when a delete at `deleted_at`
-/// is there already.
+/// Runs a write that all replicas hold except the last, which gets it only after a delete at `deleted_at` has arrived there.
 fn overtaken(command: Command, deleted_at: impl Fn(&[NodeId]) -> NodeId) -> (Cluster, Outcome) {
     let mut cluster = Cluster::new(3);
     let replicas = cluster.preference_list(REDIS, "k").0;
@@ -46,7 +45,7 @@ fn assert_deleted(cluster: &mut Cluster) {
     }
 }
 
-/// It was stamped anew above the delete: the value was back.
+/// If it were stamped again above the delete, the value would be back.
 #[test]
 fn a_put_that_comes_late_does_not_undo_a_delete_that_had_seen_it() {
     for deleted_at in [0, 1] {
@@ -57,7 +56,7 @@ fn a_put_that_comes_late_does_not_undo_a_delete_that_had_seen_it() {
     }
 }
 
-/// It was computed anew and applied twice.
+/// If it were computed again, it would be applied twice.
 #[test]
 fn an_update_that_comes_late_does_not_undo_a_delete_that_had_seen_it() {
     for deleted_at in [0, 1] {

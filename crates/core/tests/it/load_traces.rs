@@ -1,4 +1,4 @@
-//! Loads over days, and what is decided of them. The load is what all nodes together have to do: 1 is what one node can.
+//! The autoscaling policy on load traces of days. The load is what all nodes together have to do: 1 is what one node can.
 
 use torc_core::base::id::NodeId;
 use torc_core::base::random::Random;
@@ -35,7 +35,7 @@ impl Trace {
         }
     }
 
-    /// `loads`: what each node says at a time, if there are so many.
+    /// `loads`: what each node reports at a time, given the number of nodes.
     fn run(&mut self, hours: u64, mut loads: impl FnMut(u64, usize) -> Vec<(f64, f64)>) {
         let end = self.now + hours * HOUR;
         while self.now < end {
@@ -70,7 +70,7 @@ impl Trace {
     }
 }
 
-/// Each node has its share of the load, and says up to a fifth more or less.
+/// Each node has its share of the load, and reports up to a fifth more or less.
 fn shared(load: f64, nodes: usize, random: &mut Random) -> Vec<(f64, f64)> {
     let noise = 0.8 + random.below(401) as f64 / 1_000.0;
     vec![(load / nodes as f64 * noise, 0.01); nodes]
@@ -157,7 +157,7 @@ fn a_cluster_under_one_wave_grows_and_shrinks_in_few_steps() {
     );
 }
 
-/// Nodes left as soon as the crest was out of sight, by the measure of the wave's tail. A second step moved their bytes again.
+/// If nodes left as soon as the crest is out of the window, sized by the wave's tail, a second step would move their bytes again.
 #[test]
 fn after_a_wave_that_ebbs_for_some_minutes_nodes_leave_in_one_step() {
     for minutes in [1, 5, 15] {
@@ -194,7 +194,7 @@ fn nothing_is_decided_while_a_node_is_away_or_a_partition_moves() {
     for is_away in [false, true] {
         let mut trace = Trace::new(4);
         trace.moving_until = if is_away { 0 } else { 5 * HOUR };
-        // A node that is away says nothing; the next one goes every five minutes.
+        // A node that is away reports nothing; the next one goes every five minutes.
         trace.run(5, |now, nodes| {
             let gone = usize::from(is_away && now / (5 * MINUTE) % 2 == 1);
             vec![(0.95, 0.9); nodes - gone]

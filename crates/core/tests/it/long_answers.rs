@@ -1,4 +1,4 @@
-//! Long values, and many fields: replicas send them once there is room for all of them at the node that asks.
+//! The memory budget for reads: replicas send long values and many fields only once the coordinator has reserved memory for all of them.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
@@ -37,9 +37,9 @@ fn outcomes(cluster: &mut Cluster, ids: &[RequestId]) -> (usize, usize) {
     (found, refused)
 }
 
-/// All replicas sent their values at once, to each of the clients.
+/// Otherwise all replicas would send their values at once, for each of the clients.
 #[test]
-fn of_many_reads_of_long_values_so_many_run_at_a_time_as_have_room() {
+fn of_many_reads_of_long_values_so_many_run_at_a_time_as_fit_the_budget() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
@@ -62,9 +62,9 @@ fn of_many_reads_of_long_values_so_many_run_at_a_time_as_have_room() {
     assert_eq!(cluster.nodes[&node].in_flight(), 0);
 }
 
-/// Each looked by its own clock whether its turn had come. Meanwhile there was room, and the last ones were refused.
+/// If each waiter only polled on its own timer, budget would lie idle, and the last ones would be refused.
 #[test]
-fn those_that_wait_for_room_follow_one_another_at_once() {
+fn those_that_wait_for_memory_follow_one_another_at_once() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
@@ -77,9 +77,9 @@ fn those_that_wait_for_room_follow_one_another_at_once() {
     assert_eq!(outcomes(&mut cluster, &ids), (100, 0));
 }
 
-/// The later parts of each batch waited behind the first parts of all others, whose room they needed: most were refused.
+/// If the later parts of each batch waited behind the first parts of all others, whose budget they need, most would be refused.
 #[test]
-fn of_many_batches_that_need_room_the_first_are_done_first() {
+fn of_many_batches_that_need_memory_the_first_are_done_first() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let keys: Vec<String> = (0..60).map(|at| format!("k{at}")).collect();
@@ -104,9 +104,9 @@ fn of_many_batches_that_need_room_the_first_are_done_first() {
     assert_eq!(ids.iter().filter(|id| is_whole(id)).count(), 4);
 }
 
-/// A value that is longer than all the room there is could never be read.
+/// Otherwise a value that is longer than the whole budget could never be read.
 #[test]
-fn one_read_alone_is_answered_however_little_room_there_is() {
+fn one_read_alone_is_answered_however_small_the_budget_is() {
     let mut cluster = Cluster::new(3);
     for node in cluster.names.clone() {
         cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
@@ -115,7 +115,7 @@ fn one_read_alone_is_answered_however_little_room_there_is() {
     }
 }
 
-/// Everything was read, to say that it was too much.
+/// Finding out that it is too much must not take reading everything.
 #[test]
 fn what_a_batch_finds_has_a_limit_and_beyond_it_nothing_is_read() {
     let mut cluster = Cluster::new(3);
@@ -143,9 +143,9 @@ fn what_a_batch_finds_has_a_limit_and_beyond_it_nothing_is_read() {
     assert_eq!(cluster.nodes[&node].room_taken(), 0);
 }
 
-/// HLEN and HSCAN of large hashes were refused while other clients held much.
+/// HLEN and HSCAN of large hashes must not be refused while other clients hold much of the budget.
 #[test]
-fn a_hash_is_read_in_short_parts_while_there_is_no_room_for_long_ones() {
+fn a_hash_is_read_in_short_parts_while_there_is_no_memory_for_long_ones() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let field = |at: usize| (Bytes::from(format!("f{at}")), Bytes::from(vec![b'v'; 1_000]));
@@ -162,7 +162,7 @@ fn a_hash_is_read_in_short_parts_while_there_is_no_room_for_long_ones() {
     }
     let long_parts = parts(&mut cluster, node);
     assert!(long_parts.iter().any(|&fields| fields > 100), "{long_parts:?}");
-    // One read holds all the room there is, for as long as others don't answer it.
+    // One read holds the whole budget, for as long as others don't answer it.
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
     cluster.nodes.get_mut(&node).expect("a node").set_room(0);
     cluster.silent = cluster.names[1..].to_vec();

@@ -1,5 +1,4 @@
-//! Stories told with a few whole nodes whose messages and disks are perfect and instant: the core's logic without the
-//! simulator's weather.
+//! Integration tests on a few whole nodes, whose network and disks are perfect and instant unless a test says otherwise: the core's logic without the simulator's random faults.
 
 mod anti_entropy;
 mod ask;

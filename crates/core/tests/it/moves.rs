@@ -1,4 +1,4 @@
-//! Partitions get other replicas while clients write.
+//! Partition moves while clients write.
 
 use torc_core::base::id::{BucketId, NodeId, PartitionId};
 use torc_core::cluster::ring::Wanted;
@@ -32,7 +32,7 @@ pub fn goal(replicas: &[NodeId]) -> impl FnOnce(u64) -> Command {
     |expected| Command::Plan { expected, goals }
 }
 
-/// Five nodes, of which the last three have the only partition. Nothing but moves makes their copies equal.
+/// Five nodes, of which the last three have the only partition. Nothing but moves makes their replicas equal.
 fn cluster() -> (Cluster, [NodeId; 3], NodeId) {
     let mut cluster = Cluster::with_partitions(5, 1);
     let replicas = [3, 4, 5].map(NodeId);
@@ -78,7 +78,7 @@ fn a_replica_hands_its_partition_to_another_node_and_each_record_is_sent_once() 
     assert_eq!(cluster.get(gives, DEFAULT, "meanwhile").siblings.len(), 1);
 }
 
-/// The source's disk takes longer for a record than the whole move. Its copy no longer counts then, and the target's does.
+/// The source's disk takes longer for a record than the whole move. Its replica no longer counts then, and the target's does.
 #[test]
 fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     let (mut cluster, [gives, a, b], takes) = cluster();
@@ -104,7 +104,7 @@ fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     );
 }
 
-/// It can't note a new ring. The replicas refused what it planned, and it let each client wait until the deadline.
+/// It can't store a new ring, so the replicas refuse what it plans. It must not let each client wait until the deadline.
 #[test]
 fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_moved() {
     let (mut cluster, [gives, a, b], takes) = cluster();
@@ -128,9 +128,9 @@ fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_mov
     }
 }
 
-/// A replica that does not know of the change may still acknowledge a write, behind the newcomer's last look.
+/// A replica that does not know of the change may still acknowledge a write after the target's last comparison.
 #[test]
-fn a_newcomer_waits_until_the_replica_whose_place_it_takes_knows_of_it() {
+fn a_target_waits_until_the_replica_whose_place_it_takes_knows_of_it() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     cluster.uninformed = vec![gives];
     cluster.decide(goal(&[takes, a, b]));
@@ -181,7 +181,7 @@ fn a_move_waits_for_a_source_that_is_away_and_reads_all_others_once_it_is_remove
 }
 
 #[test]
-fn a_newcomer_copies_nothing_while_it_is_paused_or_its_disk_is_full() {
+fn a_target_copies_nothing_while_it_is_paused_or_its_disk_is_full() {
     let (mut cluster, [_, a, b], takes) = cluster();
     cluster.put(a, DEFAULT, "k", "v", None);
     cluster.control(takes, Work::Transfers, PAUSE);
@@ -238,7 +238,7 @@ fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped()
     cluster.run_until(|cluster| cluster.names.iter().all(|node| held(cluster, *node) == 0));
 }
 
-/// The source went on to clear out, and the only copy was that of the removed node.
+/// Otherwise the source would go on to clean up, and the only copy would be that of the removed node.
 #[test]
 fn a_source_stays_if_its_successor_is_removed_at_the_last_moment() {
     let (mut cluster, [gives, ..], takes) = cluster();
@@ -266,7 +266,7 @@ fn a_source_that_can_not_read_its_copy_is_passed_over_after_a_minute() {
     assert_eq!(held(&cluster, takes), 1);
 }
 
-/// The hint waited for w replicas, of which one lived; and its keeper could not become the second before the hint was gone.
+/// Otherwise the hint would wait for w replicas, of which one is alive; and its keeper can't become the second before the hint is gone.
 #[test]
 fn a_hint_for_a_removed_replica_does_not_keep_a_node_from_clearing_out() {
     let bucket = Bucket {
@@ -284,8 +284,7 @@ fn a_hint_for_a_removed_replica_does_not_keep_a_node_from_clearing_out() {
     cluster.come_to_rest();
 }
 
-/// The others no longer named what they had promised of the bucket. The returning node told them that their disks were old ones, and
-/// both gave up their copies and their votes.
+/// The others no longer name their GC promises for the bucket. If the returning node concluded that their disks are old, both would give up their replicas and their votes.
 #[test]
 fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_disks() {
     let mut cluster = Cluster::with_partitions(3, 1);
@@ -332,7 +331,7 @@ fn a_change_does_not_end_before_the_source_knows_that_reads_ask_others() {
     cluster.come_to_rest();
 }
 
-/// The write would become durable, and be acknowledged, behind the newcomer's last look.
+/// The write would become durable, and be acknowledged, after the target's last comparison.
 #[test]
 fn a_source_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     let (mut cluster, [gives, ..], takes) = cluster();
@@ -349,7 +348,7 @@ fn a_source_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     assert_eq!(held(&cluster, takes), 1);
 }
 
-/// The newcomer has no clients yet. It took all the time that the source's clients left, and more.
+/// The target has no clients yet. It must not take all the time that the source's clients leave, let alone more.
 #[test]
 fn a_move_is_slower_while_the_source_has_clients() {
     let [idle_ms, busy_ms] = [0, 5].map(|reads| {
@@ -384,8 +383,7 @@ fn a_move_is_slower_while_the_source_has_clients() {
     );
 }
 
-/// Seed 1000020210. A wiped node got its ring from a peer on a restored disk, and was the only replica by that ring. It answered a strict
-/// read with nothing, and acknowledged a write that it then cleared out.
+/// A wiped node gets its ring from a peer on a restored disk, and is the only replica by that ring. It must not answer a strict read with nothing, nor acknowledge a write that it then cleans up.
 #[test]
 fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     let bucket = Bucket {
@@ -415,9 +413,9 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     assert_eq!(cluster.get(replica, DEFAULT, "new").siblings.len(), 1);
 }
 
-/// Whole partitions in one page, and fifty new rings a second, made the slowest requests five times slower.
+/// Whole partitions in one page, and many new rings a second, would raise the clients' tail latency.
 #[test]
-fn beside_clients_pages_are_short_and_steps_keep_the_beat() {
+fn beside_clients_pages_are_short_and_steps_are_paced() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     for number in 0..1_000 {
         cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
@@ -448,9 +446,9 @@ fn beside_clients_pages_are_short_and_steps_keep_the_beat() {
     assert!(matches!(before.0, [0, 1_000, (1_000..)]), "{before:?}");
 }
 
-/// Each node's steps were an entry of their own. Every node then synced, and built a ring, several times a beat.
+/// If each node's steps were an entry of their own, every node would sync, and build a ring, several times per pacing interval.
 #[test]
-fn the_steps_of_all_nodes_share_one_entry_a_beat() {
+fn the_steps_of_all_nodes_share_one_entry_per_interval() {
     let mut cluster = Cluster::with_partitions(3, 16);
     (0..3).for_each(|_| _ = cluster.join());
     let pass = |cluster: &mut Cluster| {

@@ -1,4 +1,4 @@
-//! A node comes back on an older copy of its disk, and removes what the others may have forgotten since.
+//! Restored disks: a node comes back on an older copy of its disk, and removes what the others may have collected since.
 
 use torc_core::base::id::{Epoch, NodeId};
 use torc_core::model::command::Options;
@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, DEFAULT, put};
 
 const RECORDS: usize = 500;
 
-/// A boot under this life with a whole copy, which knows of a forgetting or does not.
+/// A boot under this actor epoch with a complete replica, which knows of a tombstone GC run or does not.
 fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collected: u64) -> BootState {
     let replica_states = cluster.all_complete(node);
     let generation = Generation {
@@ -28,8 +28,7 @@ fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collecte
     }
 }
 
-/// One replica knows that the disk is old, and another one, which holds what the first has missed, does not. What that one gave was removed
-/// with the old records, and the copy was then taken for complete.
+/// One replica knows that the disk is old; another one, which holds what the first has missed, does not. What that one sends must not be removed with the old records, with the replica then counting as complete.
 #[test]
 fn what_comes_while_an_old_disk_is_cleared_stays() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! What an operator does to the nodes of a story.
+//! Operator actions on the test cluster.
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
-//! Updates that a replica outbids with something that their read had not seen: computed anew, they do not take what they
-//! wrote before for somebody else's.
+//! Update retries: a replica outbids an update with a record that its read had not seen. Computed again, the update must not mistake its own earlier write for somebody else's.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
@@ -15,7 +14,7 @@ use crate::cluster::{Cluster, REDIS, put, target};
 /// An hour after the clocks of these clusters.
 const FAST: ClientContext = ClientContext::Clock(Hlc::at(Wall(1_700_003_600_000)));
 
-/// Reads its own copy and writes all of them.
+/// Reads its own replica and writes all of them.
 const ONE_AND_ALL: Options = Options {
     read: Some(QuorumSize::One),
     write: Some(QuorumSize::All),
@@ -27,7 +26,7 @@ const ONE_AND_ALL: Options = Options {
 /// A replica of the key `k`, when another one has acknowledged alone what a fast clock stamped under this sort key.
 fn with_a_greater_record(mut cluster: Cluster, sort: &'static [u8]) -> (Cluster, NodeId) {
     let [replica, other, ..] = cluster.preference_list(REDIS, "k").0[..] else {
-        panic!("three homes")
+        panic!("three replicas")
     };
     let alone = Options {
         write: Some(QuorumSize::One),

@@ -1,4 +1,4 @@
-//! Overload and slow nodes: who waits, who is turned away, and who is avoided.
+//! Admission control and circuit breakers: who waits, who is turned away, and which slow nodes are avoided.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, OpId};
@@ -21,7 +21,7 @@ const SLOW: StoreHealth = StoreHealth {
     is_damaged: false,
 };
 
-/// How a node finds that a peer answers reads.
+/// A node's circuit breaker for reads from a peer.
 fn circuit(cluster: &Cluster, node: NodeId, peer: NodeId) -> CircuitView {
     let mut circuits = cluster.nodes[&node].circuits();
     circuits.find(|circuit| circuit.0 == peer).expect("a peer").1
@@ -167,7 +167,7 @@ fn where_all_replicas_are_slow_they_stamp() {
         for node in cluster.names.clone() {
             cluster.step(node, Input::StoreHealth(SLOW));
         }
-        // Nobody has heard of the others' trouble yet.
+        // Nobody has heard yet that the others are slow.
         for node in cluster.names.clone() {
             let outcome = write(&mut cluster, node, &format!("early{}", node.0));
             assert!(matches!(outcome, Outcome::Written(_)), "{count} nodes: {outcome:?}");
@@ -258,7 +258,7 @@ fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::base::id::Re
     }
 }
 
-/// A replica that refused the read late, for a long queue, was taken to have refused the write that followed.
+/// A replica that refuses the read late, because of a long queue, has not refused the write that follows.
 #[test]
 fn the_refusal_of_a_read_is_not_taken_for_one_of_the_write_that_follows() {
     for is_of_the_read in [true, false] {

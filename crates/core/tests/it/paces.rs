@@ -1,4 +1,4 @@
-//! A bound on background work holds for as long as it is set, and no longer.
+//! Rate limits on background work hold for as long as they are set, and no longer.
 
 use torc_core::base::id::NodeId;
 use torc_core::model::command::PutContext;
@@ -34,7 +34,7 @@ fn with_keys(nodes: usize) -> Cluster {
     cluster
 }
 
-/// The pause after the last part was reckoned at the old rate: hours, weeks.
+/// The pause after the last part must not stay computed at the old rate, which makes it hours or weeks.
 #[test]
 fn a_scrub_that_was_slowed_down_goes_on_at_the_new_rate() {
     let mut cluster = with_keys(1);

@@ -30,8 +30,7 @@ fn written(cluster: &mut Cluster, node: NodeId, command: Command) -> Context {
     }
 }
 
-/// The answer named all that its replica had found, and that to a repeat also what had been written since: whoever used it
-/// dropped a value that nobody had been shown.
+/// If the answer's context covered all that its replica has found, including what was written since, a client that used it would drop a value that nobody has seen.
 #[test]
 fn a_repeat_is_answered_as_the_first_was_and_names_nothing_that_came_since() {
     let mut cluster = Cluster::new(3);
@@ -48,8 +47,7 @@ fn a_repeat_is_answered_as_the_first_was_and_names_nothing_that_came_since() {
     assert_eq!(values(&cluster.get(names[0], DEFAULT, "k")), ["beside", "next"]);
 }
 
-/// Looking for an earlier answer to the request, which takes one replica where all were to write it, was taken for the read of
-/// what it replaces.
+/// The lookup of an earlier answer to the request, which asks one replica where all were to write it, must not pass for the read of what the put replaces.
 #[test]
 fn a_request_id_does_not_make_the_read_smaller() {
     let mut cluster = Cluster::new(3);

@@ -1,5 +1,4 @@
-//! A request that is stamped at a replica which nobody hears, and again at another when its client repeats it, is one write:
-//! what replaces it there replaces it everywhere.
+//! Idempotent retries: a request that is stamped at a replica which nobody hears, and again at another when its client repeats it, is one write. What replaces it at one replica replaces it everywhere.
 
 use torc_core::base::id::{ClientRequestId, NodeId};
 use torc_core::model::causality::ClientContext;
@@ -65,7 +64,7 @@ fn assert_gone(cluster: &mut Cluster, key: &str) {
     }
 }
 
-/// It drew its timestamp when the disk answered, long after the delete.
+/// It must not draw its timestamp when the disk answers, long after the delete.
 #[test]
 fn a_put_that_waited_for_the_disk_does_not_undo_a_delete_of_its_repeat() {
     let mut cluster = Cluster::new(3);
@@ -140,7 +139,7 @@ fn a_repeat_that_comes_after_the_delete_brings_nothing_back() {
     }
 }
 
-/// The replica was away while the key went on being written with ids: more of them than a record remembers whole.
+/// The replica was away while the key went on being written with ids: more of them than a record remembers in full.
 #[test]
 fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     let mut cluster = Cluster::new(3);
@@ -162,7 +161,7 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     }
 }
 
-/// The replica that stamped was heard by those who stand in for the others, and they hand over what they keep when all is over.
+/// The replica that stamped was heard only by the fallbacks of the others, and they hand off their hints when all is over.
 #[test]
 fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
     let mut cluster = Cluster::new(5);

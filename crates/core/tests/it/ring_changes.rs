@@ -1,5 +1,4 @@
-//! The order of a key's replicas changes, and nodes hear of it one after the other: what was planned before is refused by those who
-//! know it, and planned anew by whoever asked.
+//! Ring changes during requests: the order of a key's replicas changes, and nodes learn of it one after the other. Those that know refuse what was planned before, and the coordinator plans it again.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
@@ -12,7 +11,7 @@ use torc_core::protocol::effect::Input;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 use crate::moves::goal;
 
-/// The cluster of one partition after `first` became its primary replica. Nodes hear of it only from the story.
+/// The cluster of one partition after `first` became its primary replica. Nodes learn of it only when the test tells them.
 fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Snapshot> {
     cluster.uninformed = cluster.names.clone();
     let mut snapshot = cluster.newest().snapshot();
@@ -34,7 +33,7 @@ fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Snapshot> {
     Box::new(snapshot)
 }
 
-/// The replicas of everything, the first one first.
+/// The replicas of everything, the primary first.
 fn replicas(cluster: &Cluster) -> Vec<NodeId> {
     cluster.preference_list(REDIS, "k").0
 }
@@ -82,7 +81,7 @@ fn a_write_waits_for_replicas_that_have_yet_to_hear_of_a_change() {
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
 }
 
-/// Its record was being loaded when the replica heard of the change: it would have come behind what others had compared by then.
+/// Its record is being loaded when the replica hears of the change: it would land after the others' comparison.
 #[test]
 fn a_write_that_loads_while_the_ring_changes_is_not_taken_and_comes_again() {
     let mut cluster = Cluster::with_partitions(3, 1);
@@ -103,7 +102,7 @@ fn a_write_that_loads_while_the_ring_changes_is_not_taken_and_comes_again() {
     assert!(cluster.disks[&replicas[1]].records.contains_key(&name));
 }
 
-/// The former primary replica had read, and would have written beside the one that is first by now.
+/// The former primary replica has read, and would write concurrently with the new one.
 #[test]
 fn an_update_is_run_by_the_replica_that_is_first_when_it_is_written() {
     let mut cluster = Cluster::with_partitions(3, 1);
@@ -127,8 +126,7 @@ fn an_update_is_run_by_the_replica_that_is_first_when_it_is_written() {
     assert_eq!(record.timestamp.dot.actor.node, replicas[2]);
 }
 
-/// Those that were being written at that moment ended `unknown`. And one that was planned on the new ring failed as unreadable if an
-/// older one had taken it along.
+/// Updates that are being written at that moment must not end `unknown`, and one that was planned on the new ring must not fail as unreadable because it was coalesced with an older one.
 #[test]
 fn no_update_fails_while_the_primary_changes() {
     let mut cluster = Cluster::with_partitions(4, 1);
@@ -136,7 +134,7 @@ fn no_update_fails_while_the_primary_changes() {
     let mut appends = Vec::new();
     cluster.is_slow = true;
     for (number, wanted) in goals.iter().cycle().take(18).enumerate() {
-        // Without the beat, a change that takes a second has waited for a handover that did not come.
+        // Without pacing, a change that takes a second has waited for a handover that did not come.
         let keeps_beat = number < 4;
         if !keeps_beat {
             cluster.nodes.values_mut().for_each(|node| node.skip_beat());

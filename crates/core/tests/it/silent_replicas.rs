@@ -1,4 +1,4 @@
-//! A replica that says nothing any more, though its connections are up: a process that stands still, a host that hangs.
+//! Unresponsive replicas whose connections stay up: a paused process, a host that hangs.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
@@ -31,7 +31,7 @@ fn waited_ms(cluster: &mut Cluster, asked: RequestId) -> u64 {
     panic!("no answer within ten seconds");
 }
 
-/// Each waited for its whole deadline, and so did all that came until gossip suspected the replica: seconds without progress.
+/// Otherwise each would wait for its whole deadline, until gossip suspects the replica: seconds without progress.
 #[test]
 fn updates_pass_a_primary_that_has_fallen_silent() {
     let mut cluster = Cluster::new(3);
@@ -79,8 +79,7 @@ fn a_replica_that_is_merely_slow_is_waited_for() {
     assert_eq!(reply, UpdateReply::Integer(1));
 }
 
-/// A command that one replica had refused was looked after twice as often. So a pause of the node that asks looked like two silences of
-/// the next replica at once, before anything that had come from it was read.
+/// A command that one replica has refused must not be checked twice as often. Otherwise a pause of the coordinator would look like two silences of the next replica at once, before anything from it is read.
 #[test]
 fn a_node_that_stood_still_itself_gives_up_no_replica() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! The stories.
+//! Basic scenarios of reads and writes on a few nodes.
 
 use bytes::Bytes;
 use torc_core::base::id::{ActorEpoch, ActorId, ClientRequestId};
@@ -53,7 +53,7 @@ fn a_key_that_was_never_written_has_no_context() {
 
 /// The worked example of the Dynamo paper (section 4.4, figure 3) holds exactly.
 #[test]
-fn the_vector_clock_story_d1_to_d5_holds() {
+fn the_vector_clock_example_d1_to_d5_holds() {
     let mut cluster = Cluster::new(3);
     let [sx, sy, sz] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     let d1 = cluster.put(sx, DEFAULT, "cart", "D1", None);
@@ -208,7 +208,7 @@ fn a_repeated_request_id_answers_the_first_context_at_any_node() {
     assert_eq!(failure.cause, Cause::RequestIdReused);
 }
 
-/// The time to live and the single dots of a context were left out of what a repeat must repeat.
+/// The time to live and the single dots of a context are part of what a repeat must repeat.
 #[test]
 fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_later_is_not() {
     let mut cluster = Cluster::new(5);
@@ -295,8 +295,7 @@ fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_l
     }
 }
 
-/// Versions' timestamps at a replica run ahead of the calendar once it has written above a timestamp from a fast clock: the age of
-/// a request is not theirs.
+/// A replica's version timestamps run ahead of the wall clock once it has written above a timestamp from a fast clock, so they don't give the age of a request.
 #[test]
 fn a_request_that_two_replicas_stamped_stands_once_though_a_fast_clock_wrote_at_one_of_them() {
     let mut cluster = Cluster::new(2);
@@ -469,7 +468,7 @@ fn nothing_is_in_flight_on_an_idle_cluster() {
     assert!(cluster.nodes.values().all(|node| node.readiness().is_ok()));
 }
 
-/// The simulator doubled a forward: its replica stamped the put twice, and a key held one value two times.
+/// Otherwise its replica would stamp the put twice, and a key would hold one value two times.
 #[test]
 fn a_forward_that_arrives_twice_is_run_once() {
     let mut cluster = Cluster::new(5);

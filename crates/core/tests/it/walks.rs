@@ -1,4 +1,4 @@
-//! Walks over the keys of a bucket, page by page: what applications list and what backups begin with.
+//! Paged scans over the keys of a bucket: what applications list and what backups begin with.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -53,7 +53,7 @@ fn fields(names: impl Iterator<Item = String>) -> Update {
     )
 }
 
-/// Each page began at the head of the hash again, and ended after so many records that it never got beyond them.
+/// If each page began at the head of the hash again, the record limit would keep the walk from ever getting further.
 #[test]
 fn a_hash_of_many_fields_is_walked_to_its_end() {
     let mut cluster = Cluster::new(3);

@@ -1,6 +1,4 @@
-//! For tests: the fewest copies that a change needs, by another way than the placement's own. All that may go anywhere flows
-//! from the partitions through data centres and racks to the nodes (the picture in `spread.rs`), by the cheapest ways (Ahuja,
-//! Magnanti, Orlin, "Network Flows", ch. 9.7).
+//! A minimum-cost flow oracle for the fewest copies that a change needs, independent of the placement's own algorithm. Replicas flow from the partitions through data centres and racks to the nodes (the picture in `spread.rs`) along the cheapest paths (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.7).
 
 use std::collections::VecDeque;
 
@@ -10,11 +8,11 @@ use torc_core::cluster::ring::{Before, Placement, RingNode, Wanted};
 /// More than all copies together cost.
 const MUCH: i64 = 1_000_000;
 
-/// Each pipe is followed by the one back.
+/// Each edge is followed by its reverse edge.
 #[derive(Default)]
 struct Network {
     pipes: Vec<Pipe>,
-    /// For each point the pipes that begin there.
+    /// For each vertex the edges that begin there.
     points: Vec<Vec<usize>>,
 }
 
@@ -37,7 +35,7 @@ impl Network {
         }
     }
 
-    /// Lets one unit flow the cheapest way.
+    /// Sends one unit along the cheapest path.
     fn flow(&mut self, from: usize, to: usize) -> Option<i64> {
         let mut costs = vec![i64::MAX; self.points.len()];
         let mut ways = vec![usize::MAX; self.points.len()];

@@ -1,4 +1,4 @@
-//! What every placement keeps, checked against definitions that share no code with it.
+//! Property tests of replica placement, checked against definitions that share no code with it.
 
 mod least;
 
@@ -44,7 +44,7 @@ fn partition_counts() -> impl Strategy<Value = u32> {
     prop_oneof![Just(16_u32), Just(64), Just(256), Just(1024)]
 }
 
-/// True if moving one copy from a fuller place to one with room would make the counts more even.
+/// True if moving one replica from a fuller failure domain to one with a node to spare would make the counts more even.
 fn could_be_more_even(counts: &[(usize, usize)]) -> bool {
     counts
         .iter()
@@ -74,7 +74,7 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
             copies.min(members.len() - copies),
             "each replica has a fallback"
         );
-        prop_assert!(fallbacks.is_disjoint(&distinct), "no replica stands in");
+        prop_assert!(fallbacks.is_disjoint(&distinct), "no replica is a fallback");
         let in_dc = |dc: &str, of: &[&RingNode]| of.iter().filter(|member| &*member.dc == dc).count();
         let everyone: Vec<&RingNode> = members.iter().collect();
         let counts: Vec<_> = dcs
@@ -123,7 +123,7 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
     Ok(())
 }
 
-/// Who has a copy of each partition.
+/// The holders of each partition.
 fn held(placement: &Placement) -> Vec<Before> {
     let id = |&replica: &u16| placement.nodes()[usize::from(replica)];
     let replicas = (0..placement.partitions()).map(|partition| placement.replicas(PartitionId(partition as u16)));
@@ -177,7 +177,7 @@ fn no_node_of_an_even_cluster_holds_five_percent_more_than_its_ideal() {
 }
 
 #[test]
-fn a_newcomer_changes_the_fallbacks_only_where_it_is_one() {
+fn a_joining_node_changes_the_fallbacks_only_where_it_is_one() {
     let mut members: Vec<RingNode> = (0..20).map(|i| member(i, 0, 0, 1)).collect();
     let before = Placement::new(&members, 256, &Wanted::Copies(3));
     members.push(member(20, 0, 0, 1));
@@ -197,7 +197,7 @@ fn a_newcomer_changes_the_fallbacks_only_where_it_is_one() {
             changed += u32::from(old != new);
         }
     }
-    assert!((20..60).contains(&changed), "it stands in for its share: {changed}");
+    assert!((20..60).contains(&changed), "it is a fallback for its share: {changed}");
 }
 
 proptest! {
