@@ -1,5 +1,4 @@
-//! The simulated world: nodes of Torc's core in virtual time on a hostile network and hostile disks, clients, and
-//! checkers that judge what the clients were promised. One seed gives one run, always the same.
+//! Deterministic simulation testing: nodes of Torc's core in virtual time, on a faulty network and faulty disks, with clients, and checkers of what the clients were promised. One seed gives one run, always the same.
 
 pub mod checkers;
 pub mod consistent;

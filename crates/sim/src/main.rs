@@ -44,7 +44,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Plain words, and options with their numbers.
+/// Splits the arguments into positional ones, and options with their numbers.
 fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
     let (mut words, mut options) = (Vec::new(), Vec::new());
     let mut arguments = arguments.iter();
@@ -110,7 +110,7 @@ fn rate_command() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Plays every scenario with so many seeds. A scenario that fails names its line.
+/// Runs every scenario with so many seeds. A scenario that fails names its line.
 fn scenarios_command(seeds: u64) -> ExitCode {
     let failures = torc_sim::scenarios::failures(seeds);
     println!("scenarios that failed: {failures:#?}");
@@ -180,12 +180,12 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
     }
 }
 
-/// What a plan costs at each size, in CPU time, and how many copies it moves.
+/// What a plan costs at each size, in CPU time, and how many replicas it moves.
 fn placement_command() -> ExitCode {
     use torc_sim::measure::placements::{ChangeRequest, World};
     println!(
         "{:>6} {:>10}  {:<24} {:>9} {:>8}",
-        "nodes", "partitions", "wish", "copies", "seconds"
+        "nodes", "partitions", "change", "copies", "seconds"
     );
     for (nodes, partitions) in [(3, 256), (10, 256), (100, 1_024), (1_000, 4_096), (1_000, 16_384)] {
         let before = cpu_seconds();

@@ -1,4 +1,4 @@
-//! Planted bugs: each must be caught by some checker within a bounded number of seeds, or that checker proves nothing.
+//! Mutation testing with planted bugs: each must be caught by some checker within a bounded number of seeds, or that checker proves nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -1,9 +1,8 @@
-//! Where a run's choices come from: one seed, cut into streams, so that what one part of the world draws does not shift
-//! what another gets.
+//! A run's randomness: one seed, split into independent streams, so that what one part of the world draws does not shift what another gets.
 
 use torc_core::base::random::Random;
 
-/// A stream of choices.
+/// One stream of random numbers.
 #[derive(Clone, Debug)]
 pub struct Rng(Random);
 

@@ -1,5 +1,4 @@
-//! One seed from beginning to end: clients and faults go on for a while, faults stop, the cluster comes to rest, every
-//! key is read at all replicas, the checkers judge.
+//! The run of one seed: clients and faults go on for a while, faults stop, the cluster comes to rest, every key is read at all replicas, and the checkers give their verdict.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -36,17 +35,17 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, Loss, World};
 
-/// Of its own, so that it moves nothing else.
+/// A separate random stream, so that it shifts no other draws.
 const DECISIONS_STREAM: u64 = 33;
 /// A node trusts its clock again this long after its peers' clocks have come right, in microseconds.
 const CLOCKS_SETTLE_US: u64 = 45_000_000;
-/// How long anti-entropy is given to make copies equal, in microseconds: rounds begin every five seconds.
+/// How long anti-entropy is given to make replicas equal, in microseconds: rounds begin every five seconds.
 const HEAL_US_MAX: u64 = 60_000_000;
-/// How often it is looked whether they are.
+/// How often that is checked, in microseconds.
 const ROUND_US: u64 = 1_000_000;
 /// Everything must be rebuilt, and have moved, this long after that, in microseconds.
 const REBUILD_US_MAX: u64 = 400_000_000;
-/// How long it takes at most to forget what is dead in a calm cluster, in microseconds.
+/// The longest that tombstone GC takes in a calm cluster, in microseconds.
 const GC_US: u64 = 260_000_000;
 /// How much longer than clients go on a host is away, in microseconds.
 const AWAY_US: u64 = 230_000_000;
@@ -57,21 +56,21 @@ const STEPS_MAX: u64 = 3_000_000;
 #[derive(Debug)]
 pub struct Report {
     pub seed: u64,
-    /// Of everything that happened.
+    /// A hash of everything that happened.
     pub hash: u64,
-    /// Of all nodes.
+    /// The steps of all nodes.
     pub steps: u64,
     /// What was broken, if anything.
     pub violation: Option<Violation>,
-    /// The last steps of each node, if words were kept.
+    /// The last steps of each node, if a text trace was kept.
     pub last_steps: Vec<Vec<String>>,
-    /// All that befell the nodes, if words were asked for.
+    /// All that happened to the nodes, if a text trace was kept.
     pub befell: Vec<String>,
-    /// Every key's puts, if words were kept.
+    /// Every key's puts, if a text trace was kept.
     pub traces: Vec<String>,
 }
 
-/// Runs a seed, and keeps so many steps of each node in words.
+/// Runs a seed, and keeps so many steps of each node as text.
 #[must_use]
 pub fn run(seed: u64, steps_kept: usize) -> Report {
     let world = World::new(Setup::draw(seed), steps_kept);
@@ -156,7 +155,7 @@ impl Run {
         if self.world.setup.compares_late {
             (0..self.world.hosts.len()).for_each(|host| self.world.pause_work(host, Work::AntiEntropy, false));
         }
-        // Clients rest, while now and then something goes on going wrong, for as long as it takes to forget something.
+        // Clients rest, with an occasional fault, for as long as tombstone GC takes.
         let faulty_us = self.world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
         self.go_on_for(faulty_us)?;
         self.calm()?;
@@ -179,7 +178,7 @@ impl Run {
         self.heal_unread()
     }
 
-    /// Everything dead is forgotten; then the one disk that is ever replaced is replaced by the copy of long ago.
+    /// Everything dead is collected; then the one disk that is ever replaced is restored from its old copy.
     fn gc_in_calm(&mut self) -> Result<(), Violation> {
         self.go_on_for(GC_US)?;
         if self.world.setup.ring.is_some() {
@@ -206,7 +205,7 @@ impl Run {
         self.go_on_for(ROUND_US)
     }
 
-    /// Operators look for what may be forgotten, again and again.
+    /// Operators trigger tombstone GC, again and again.
     fn look_for_dead(&mut self) {
         let Some(plan) = self.world.setup.tombstone_gc.clone() else {
             return;
@@ -241,7 +240,7 @@ impl Run {
         }
     }
 
-    /// Lets everything happen until a time.
+    /// Runs the world until a time.
     fn go_on_until(&mut self, until_us: u64) -> Result<(), Violation> {
         while let Some(alarm) = self.world.advance(until_us) {
             match alarm {
@@ -275,7 +274,7 @@ impl Run {
         Ok(())
     }
 
-    /// Looks at what the last event brought about.
+    /// Checks what the last event brought about.
     pub(crate) fn look(&mut self) -> Result<(), Violation> {
         while !self.world.happenings.is_empty() {
             for happening in std::mem::take(&mut self.world.happenings) {
@@ -380,7 +379,7 @@ impl Run {
             self.history.on_lost(host, &before, Loss::Known, &self.world);
             return Ok(());
         }
-        // A node that reads don't ask may clear out: it has left, or begins its copy anew.
+        // A node that reads don't ask may clean up: it has left, or restarts its transfer.
         if is_clearing
             && self
                 .world

@@ -1,4 +1,4 @@
-//! Many seeds on all cores.
+//! Seed sweep: runs many seeds in parallel on all cores.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;

@@ -1,6 +1,4 @@
-//! Acknowledged means there: when a put is answered, w replicas have said that they hold it durably (in buffered and memory
-//! buckets: that they applied it), and what they said is so as far as their disks can be believed. Unless the put was
-//! strict, a node that keeps it durably for a replica stands in for that replica. Where a quorum counts by data centre, so does this.
+//! Write quorum checker: when a put is acknowledged, w replicas have confirmed that they hold it durably (in buffered and memory buckets: that they applied it), and that is true as far as their disks can be believed. Unless the put was strict, a fallback with a durable hint counts for its replica. Where a quorum counts by data centre, so does this check.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +6,7 @@ use crate::checkers::Violation;
 use crate::history::{History, PutId};
 use crate::world::{World, data_centres};
 
-/// Judges a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its answer names.
+/// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its answer names.
 pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, world: &World) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
@@ -52,7 +50,7 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
             .iter()
             .filter(|replica| is_there(replica) && held(**replica))
             .count();
-        // By data centre, who stands in counts for a replica of its own alone.
+        // By data centre, a fallback counts only for a replica of its own data centre.
         let fallbacks = history.keepers_for(id, world, |replica| is_there(&replica));
         // By the end of a batch a fallback for a removed replica may have handed the put to the others.
         let earlier = key

@@ -1,4 +1,4 @@
-//! Everything ends: an answer comes by the deadline, and an idle node has nothing in flight.
+//! Termination checker: every request is answered by its deadline, and an idle node has nothing in flight.
 
 use crate::checkers::Violation;
 use crate::world::World;

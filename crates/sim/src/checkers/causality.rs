@@ -1,5 +1,4 @@
-//! No put removes a sibling that its client had not seen: whenever a store drops a value, some put that may have been
-//! applied had been shown it.
+//! Causality checker: no put removes a sibling that its client had not seen. Whenever a store drops a value, some put that may have been applied had been shown it.
 
 use torc_core::model::causality::Record;
 

@@ -1,5 +1,4 @@
-//! A clear of the whole bucket hides what was acknowledged before it began, whatever clock that was stamped by, and nothing
-//! that begins after it was acknowledged, where the quorums of replicas meet.
+//! FLUSHDB checker. Where quorums overlap, a clear of the whole bucket hides what was acknowledged before it began, whatever clock stamped that, and hides nothing that begins after it was acknowledged.
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;

@@ -1,4 +1,4 @@
-//! At rest each record is on exactly its replicas, as the same bytes; after every key was read at all replicas, nothing is damaged.
+//! Convergence checker: at rest each record is on exactly its replicas, as the same bytes. After every key was read at all replicas, nothing is damaged.
 
 use std::collections::BTreeSet;
 

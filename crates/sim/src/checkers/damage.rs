@@ -1,12 +1,11 @@
-//! Only what is proven to be damaged is treated so: a read that failed for another reason may succeed the next time, and what
-//! it did not show is neither given up nor written anew.
+//! Corruption checker: only what is proven to be damaged is treated so. A read that failed for another reason may succeed the next time, so its record is neither given up nor rewritten.
 
 use torc_core::protocol::effect::Notice;
 
 use crate::checkers::Violation;
 use crate::world::World;
 
-/// Judges what a host says to its operator.
+/// Checks a host's notice to its operator.
 pub fn check(host: usize, notice: &Notice, world: &World) -> Result<(), Violation> {
     if *notice == Notice::Regressed && !world.has_lost_disk {
         return Violation::new(

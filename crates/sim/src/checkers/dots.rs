@@ -1,4 +1,4 @@
-//! A dot names one write: it is never stamped twice, whatever was lost or restored.
+//! Dot uniqueness checker: a dot names one write, and is never stamped twice, whatever was lost or restored.
 
 use std::collections::BTreeMap;
 

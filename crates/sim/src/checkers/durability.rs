@@ -1,5 +1,4 @@
-//! An acknowledged write is there at the end, unless a put that may have been applied had seen it (siblings) or a
-//! greater timestamp won (lww), its time has come, or every copy was destroyed.
+//! Durability checker: an acknowledged write is there at the end, unless a put that may have been applied had seen it (siblings), a greater timestamp won (lww), it has expired, or every copy was destroyed.
 
 use crate::checkers::{Violation, clearing};
 use crate::history::shown::Shown;
@@ -56,7 +55,7 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
     let others = || key.puts.iter().map(|&other| &history.puts[other]);
     if let Some(&winner) = shown.puts.first() {
         let winner = &history.puts[winner];
-        // Quorums that meet: the later put saw the earlier one, whatever the clocks said.
+        // With overlapping quorums the later put saw the earlier one, whatever the clocks said.
         let must_lose = winner.fate == Fate::Acknowledged
             && winner.ended_us < put.started_us
             && winner.w + put.w > key.n

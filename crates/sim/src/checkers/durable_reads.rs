@@ -1,5 +1,4 @@
-//! A read of a synced bucket answers durable state: what it shows is on the disk of some replica, or of a node that keeps it
-//! for one, as far as disks can be believed.
+//! Durable read checker: what a read of a synced bucket returns is on the disk of some replica or fallback, as far as disks can be believed.
 
 use crate::checkers::Violation;
 use crate::history::shown::Shown;
@@ -27,7 +26,7 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
                     .any(|record| holds(history, id, Some(record)))
             })
         };
-        // Replaced and pruned since, or cleared out while the answer was on its way.
+        // Replaced and pruned since, or cleaned up while the answer was in flight.
         let mut cleared = key.cleared_out.iter().filter(|copy| copy.0 >= sent_us);
         let mut is_gone = || history.was_pruned(id) || cleared.any(|copy| holds(history, id, Some(&copy.1)));
         if !is_durable && !is_kept() && !is_gone() {

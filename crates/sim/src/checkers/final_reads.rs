@@ -1,5 +1,4 @@
-//! The last questions to a cluster at rest: every key at one replica, which repairs the others, then at all replicas, then
-//! listings. They are asked as clients ask, again if they fail: at rest, they must be answered in the end.
+//! Final reads of a cluster at rest: every key at one replica, which repairs the others, then at all replicas, then listings. They are sent as clients send them, and retried if they fail: at rest, they must be answered in the end.
 
 use std::collections::BTreeSet;
 
@@ -15,10 +14,10 @@ use crate::history::shown::Shown;
 use crate::run::Run;
 use crate::world::membership::Standing;
 
-/// How often a question is asked.
+/// How often a request is tried.
 const ASKED_MAX: usize = 12;
 const TIMEOUT_MS: u32 = 2_000;
-/// Small pages: their seams are what is tested.
+/// Small pages: their boundaries are what is tested.
 const PAGE: u32 = 2;
 
 impl Run {

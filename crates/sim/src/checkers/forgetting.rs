@@ -1,6 +1,4 @@
-//! What a record has seen it goes on having seen, with two exceptions. A client's put may prune the context,
-//! never of an actor with a sibling, and says so. And what all replicas hold may lose the entries of lives that are over, when
-//! nothing is left anywhere that they had replaced.
+//! Context monotonicity checker: a record's context never shrinks, with two exceptions. A client's put may prune it, never of an actor with a sibling, and must report that. And a record that all replicas hold may lose the entries of finished actor epochs, when nothing that they replaced is left anywhere.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +11,14 @@ use crate::history::{History, KeyId, covers, short};
 use crate::world::World;
 use crate::world::disk::Changed;
 
-/// How a record came to forget.
+/// How a record's context shrank.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Forgot {
     /// It did not.
     Nothing,
     /// Some entries, in a put.
     Pruned,
-    /// Entries of lives that are over.
+    /// Entries of finished actor epochs.
     Folded,
 }
 
@@ -87,7 +85,7 @@ fn check_folded(
     for actor in gone {
         let node = world.hosts[world.index_of(actor.node)].node.as_ref();
         if node.map(Node::actor_epoch) == Some(actor.actor_epoch) {
-            let words = format!("host {host} has forgotten {actor:?} of {:?}, who lives", key.name);
+            let words = format!("host {host} has forgotten {actor:?} of {:?}, which is still in use", key.name);
             return Violation::new("forgetting", words);
         }
     }

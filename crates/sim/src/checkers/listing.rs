@@ -1,5 +1,4 @@
-//! A listing of a cluster at rest shows every key with something to show exactly once, in order, however small its pages
-//! are.
+//! Listing checker: a listing of a cluster at rest returns every live key exactly once, in order, however small its pages are.
 
 use crate::checkers::Violation;
 use crate::history::History;

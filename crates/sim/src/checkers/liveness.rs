@@ -1,4 +1,4 @@
-//! At rest everybody believes that everybody is alive, and would ask them: whatever was cut, paused, killed or wiped.
+//! Failure detector checker: at rest every node takes every other for alive and reachable, whatever was cut, paused, killed or wiped.
 
 use torc_core::gossip::liveness::Liveness;
 

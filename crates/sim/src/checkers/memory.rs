@@ -1,5 +1,4 @@
-//! What a node holds stays within its bounds, however slow its disk is. The disk counts for itself what it was handed and has not
-//! answered for, so a node can't pass by leaving something out of its own count.
+//! Memory checker: what a node holds stays within its bounds, however slow its disk is. The disk keeps its own count of what it was handed and has not answered for, so a node can't pass by leaving something out of its count.
 
 use crate::checkers::Violation;
 use crate::world::World;

@@ -1,5 +1,4 @@
-//! One property a file. A checker sees what clients see, and where it must look into stores it reasons for itself: it
-//! shares no decision with the core that it judges.
+//! The checkers, one property per file. A checker sees what clients see. Where it must look into stores it reasons for itself: it shares no decision with the core that it checks.
 
 pub mod acknowledged;
 pub mod bounds;
@@ -38,7 +37,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Says so.
+    /// An `Err` with this violation.
     pub fn new<T>(property: &'static str, what: String) -> Result<T, Self> {
         Err(Self { property, what })
     }

@@ -1,5 +1,4 @@
-//! Replicas change, and what was acknowledged does not: as soon as reads ask other replicas, w of these hold it. In the end every
-//! change is over.
+//! Move checker: acknowledged writes survive changes of replicas. As soon as reads ask other replicas, w of these hold each such write. In the end every change is over.
 
 use crate::checkers::Violation;
 use crate::history::{Fate, History, KeyId};
@@ -38,7 +37,7 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
     Ok(())
 }
 
-/// What keeps the ring from being at rest, in words.
+/// What keeps the ring from being at rest, as text.
 #[must_use]
 pub fn unrest(world: &World) -> Option<String> {
     let cluster = world.ring.cluster();

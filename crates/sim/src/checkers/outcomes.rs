@@ -1,4 +1,4 @@
-//! Three outcomes, never confused: what was said not to be applied is never seen.
+//! Outcome checker: of the three outcomes, "not applied" is definite. A write that was answered so is never seen.
 
 use crate::checkers::Violation;
 use crate::history::shown::Shown;

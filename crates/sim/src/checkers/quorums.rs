@@ -1,5 +1,4 @@
-//! A strict read with r + w > n sees every write that was acknowledged, strict, before it began, or something that had
-//! seen it; and everything that an earlier strict read had shown.
+//! Quorum overlap checker: a strict read with r + w > n sees every strict write that was acknowledged before it began, or something that had seen it. It also sees everything that an earlier strict read returned.
 
 use torc_core::base::time::Hlc;
 

@@ -1,6 +1,4 @@
-//! A strict put that reads first (SET and DEL of Redis in a bucket with siblings) replaces every strict write that was
-//! acknowledged before it was sent, where its r and that write's w meet. That it replaces nothing that no read
-//! could have found when it was stamped, `causality` judges: only what could be found it is taken to have seen.
+//! Checker of puts that read first (SET and DEL of Redis in a bucket with siblings). A strict one replaces every strict write that was acknowledged before it was sent, where its r and that write's w overlap. `causality` checks the converse, that it replaces nothing that no read could have found when it was stamped: it counts as having seen only what could be found.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,7 +43,7 @@ impl Stamps {
                     }
                 }
                 Some(_) => {}
-                // Whose it is its answer will tell.
+                // Its answer will tell which put it belongs to.
                 None => {
                     let since_us = history.first_unclaimed_us(key).unwrap_or(world.now_us);
                     let stamp = history.stamp_of(key, record, since_us, world);

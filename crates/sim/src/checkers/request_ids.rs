@@ -1,5 +1,4 @@
-//! A request is applied once: a put is not found under two dots at the end, and a repeat of an acknowledged request is
-//! answered what the first was.
+//! Idempotency checker: a request is applied once. A put is not found under two dots at the end, and a repeat of an acknowledged request gets the same answer as the first.
 
 use torc_core::model::causality::ClientContext;
 

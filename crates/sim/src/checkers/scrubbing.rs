@@ -1,5 +1,4 @@
-//! After everybody has scrubbed while all nodes were up, no disk has a damaged record or file: every record in it has
-//! copies elsewhere (the faults damage no other).
+//! Scrub checker: after every node has scrubbed while all were up, no disk has a damaged record or file. Faults damage only records that have replicas elsewhere.
 
 use crate::checkers::Violation;
 use crate::world::World;

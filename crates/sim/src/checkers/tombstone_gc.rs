@@ -1,4 +1,4 @@
-//! What is forgotten is dead, and nothing is left anywhere that could bring back what it had replaced.
+//! Tombstone GC checker: only dead records are collected, and nothing is left anywhere that could resurrect what they replaced.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::world::clock::EPOCH_MS;
 /// How far a sound clock may be off, with what its median may be off, in milliseconds.
 const SKEW_MS_MAX: u64 = 30_000;
 
-/// Judges a host that has forgotten a record.
+/// Checks a host that has collected a record.
 pub fn check_removed(
     history: &History,
     host: usize,
@@ -34,7 +34,7 @@ pub fn check_removed(
     let is_cleared = record.as_lww().is_some_and(|lww| lww.timestamp.hlc <= cleared_at);
     if is_shown(record, world.now_us) && !is_cleared {
         return Violation::new(
-            "reaping",
+            "tombstone GC",
             format!("host {host} forgets {name:?}, which is not dead: {record:?}"),
         );
     }
@@ -42,7 +42,7 @@ pub fn check_removed(
     if key.lost_at_us.is_some() || key.is_pruned() {
         return Ok(());
     }
-    // Also a node that copies the partition, or has yet to clear it out.
+    // Also a node that copies the partition, or has yet to clean it up.
     for replica in (0..world.hosts.len()).filter(|other| !world.is_removed(*other)) {
         if let Some(held) = world.current(replica, name)
             && !world.hosts[replica].disk.is_damaged(name)
@@ -77,7 +77,7 @@ fn is_shown(record: &Record, now_us: u64) -> bool {
     }
 }
 
-/// True if `old` holds a value that the forgotten record had replaced.
+/// True if `old` holds a value that the collected record had replaced.
 fn would_revive(old: &Record, forgotten: &Record) -> bool {
     match (old, forgotten) {
         (Record::Siblings(old), Record::Siblings(forgotten)) => old.siblings.iter().any(|(dot, version)| {

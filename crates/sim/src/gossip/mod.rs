@@ -1,6 +1,4 @@
-//! Gossip alone, for many nodes and for long: the same state machine that runs in every node, with a network that loses,
-//! delays and is cut, and nothing else. Answers how fast news spreads, how often the living are called dead, and what it
-//! costs.
+//! Gossip simulation, for many nodes and long times: the state machine that runs in every node, on a network with loss, delay and partitions, and nothing else. It measures how fast news spreads, how often live nodes are declared dead, and what gossip costs.
 
 pub mod rules;
 
@@ -29,7 +27,7 @@ const MEASURED_ONE_OF: u64 = 16;
 pub struct Weather {
     /// Of a thousand messages so many are lost.
     pub loss_per_mille: u64,
-    /// The shortest and the longest way, in microseconds.
+    /// The shortest and the longest delay, in microseconds.
     pub delay_us: (u64, u64),
 }
 
@@ -66,7 +64,7 @@ pub struct Turn {
 struct Host {
     gossip: Option<Gossip>,
     boot: u64,
-    /// Stands still until then.
+    /// Paused until then.
     paused_until_us: u64,
     waiting: Vec<(NodeId, GossipMessage)>,
 }
@@ -107,7 +105,6 @@ impl Ord for Queued {
 
 #[derive(Debug)]
 pub struct GossipSim {
-    /// What the network does.
     pub weather: Weather,
     /// The true time, in microseconds.
     pub now_us: u64,
@@ -116,7 +113,7 @@ pub struct GossipSim {
     /// Messages sent.
     pub messages: u64,
     hosts: Vec<Host>,
-    /// Ways on which everything is lost.
+    /// Directed links on which everything is lost.
     cuts: BTreeSet<(usize, usize)>,
     queue: BinaryHeap<Reverse<Queued>>,
     order: u64,
@@ -161,7 +158,6 @@ impl GossipSim {
         self.hosts.len()
     }
 
-    /// True if there is no node.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty()
@@ -180,7 +176,7 @@ impl GossipSim {
         self.measured.1 as f64 / self.measured.0.max(1) as f64
     }
 
-    /// Starts a node anew.
+    /// Restarts a node.
     pub fn start(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         host.boot += 1;
@@ -204,12 +200,10 @@ impl GossipSim {
         self.schedule(at_us, Event::Tick(index, boot));
     }
 
-    /// Ends a node.
     pub fn kill(&mut self, index: usize) {
         self.hosts[index].gossip = None;
     }
 
-    /// Lets a node stand still.
     pub fn pause(&mut self, index: usize, for_us: u64) {
         let until = self.now_us + for_us;
         self.hosts[index].paused_until_us = until;
@@ -221,12 +215,12 @@ impl GossipSim {
         self.cuts.insert((from, to));
     }
 
-    /// Loses no more than the weather does.
+    /// Ends a cut: the link is back to the network's usual loss.
     pub fn repair(&mut self, from: usize, to: usize) {
         self.cuts.remove(&(from, to));
     }
 
-    /// Lets everything happen for so long.
+    /// Runs the simulation for so long.
     pub fn go_on_for(&mut self, us: u64) {
         let until_us = self.now_us + us;
         while self.queue.peek().is_some_and(|next| next.0.at_us <= until_us) {

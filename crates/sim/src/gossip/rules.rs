@@ -1,5 +1,4 @@
-//! What must hold of gossip whatever befalls a few nodes: small plays, each with the rule that it shows. Planted bugs in
-//! gossip are hunted with them.
+//! Properties of gossip under faults of a few nodes, each shown by a small scenario. They also catch the planted bugs in gossip.
 
 use torc_core::gossip::liveness::Liveness;
 
@@ -12,7 +11,7 @@ const SETTLE_US: u64 = 60 * SECOND_US;
 /// By then everybody believes the same again.
 const HEALED_US: u64 = 30 * SECOND_US;
 
-/// Plays everything once.
+/// Runs every scenario once.
 ///
 /// # Errors
 /// The first rule that was broken.
@@ -39,7 +38,7 @@ fn a_deaf_node_calls_nobody_dead_by_itself(seed: u64) -> Result<(), Violation> {
     Ok(())
 }
 
-/// A node that stood still finds everybody silent, and must not hold it against them.
+/// A node that was paused finds everybody silent, and must not hold it against them.
 fn a_pause_is_not_the_silence_of_the_others(seed: u64) -> Result<(), Violation> {
     let (mut sim, mut rng) = settled(seed);
     let paused = rng.index(sim.len());
@@ -56,7 +55,7 @@ fn a_pause_is_not_the_silence_of_the_others(seed: u64) -> Result<(), Violation> 
     all_alive(&sim, "liveness pause", seed)
 }
 
-/// Two halves that could not hear one another call one another dead, and must not for longer than that.
+/// Two halves of a network partition declare one another dead, and must take that back once it heals.
 fn halves_grow_together(seed: u64) -> Result<(), Violation> {
     let (mut sim, mut rng) = settled(seed);
     let nodes = sim.len();

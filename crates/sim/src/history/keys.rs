@@ -1,4 +1,4 @@
-//! A key of the history: its replicas, its puts, and what has befallen its copies.
+//! The history of one key: its replicas, its puts, and the faults that have hit its copies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,11 +12,10 @@ use torc_core::model::key::RecordKey;
 use crate::history::PutId;
 use crate::history::lookup::Lookup;
 
-/// One key.
 #[derive(Debug)]
 pub struct Key {
     pub bucket: Arc<Bucket>,
-    /// Copies, for telling whether quorums meet: see `Setup::copies`.
+    /// The replication factor, for telling whether quorums overlap (`Setup::copies`).
     pub n: u8,
     /// The bucket's w, as a number.
     pub w: u8,
@@ -26,7 +25,7 @@ pub struct Key {
     pub target: Target,
     /// Hosts of its replicas.
     pub replicas: Vec<usize>,
-    /// Who may stand in for them. Where the ring changes, any host may still keep a hint.
+    /// Hosts of its fallbacks. Where the ring changes, any host may still keep a hint.
     pub fallbacks: Vec<usize>,
     /// When it got one replica more, and its replicas before that.
     pub grown: Vec<(u64, Vec<usize>)>,
@@ -34,11 +33,11 @@ pub struct Key {
     pub changing_since_us: Option<u64>,
     /// All puts and deletes.
     pub puts: Vec<PutId>,
-    /// Ways to some of them.
+    /// Indexes into them.
     pub lookup: Lookup,
     /// When a replica last lost something of it.
     pub lost_at_us: Option<u64>,
-    /// Copies that hosts have cleared out because they were no replicas, and when.
+    /// Records that hosts have cleaned up because they were no replicas, and when.
     pub cleared_out: Vec<(u64, Arc<Record>)>,
     /// Hints for removed replicas that these hosts have handed to the other replicas.
     pub handed_over: Vec<(usize, Arc<Record>)>,

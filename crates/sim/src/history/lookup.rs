@@ -1,4 +1,4 @@
-//! Ways to the few puts of a key that matter for an answer. A key may have thousands, and every answer is judged.
+//! Indexes of the few puts of a key that matter for an answer. A key may have thousands, and every answer is checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 

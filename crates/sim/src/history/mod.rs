@@ -1,5 +1,4 @@
-//! What the clients know: every put with what its client had seen, how it ended, and what is promised of it. Built from
-//! commands and outcomes; of the core's own reasoning it uses nothing.
+//! The history of a run, as its clients know it: every put with what its client had seen, how it ended, and what is promised of it. It is built from commands and outcomes, and uses none of the core's own reasoning.
 
 pub mod keys;
 pub mod lookup;
@@ -28,7 +27,7 @@ use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::{Loss, World};
 
-/// What orders lww writes: clock, then the actor's node, life and key epoch, then its counter.
+/// What orders lww writes: clock, then the actor's node, actor epoch and key epoch, then its counter.
 pub type Order = (u64, u32, u64, u64, u64);
 
 fn order_of(timestamp: Timestamp) -> Order {
@@ -63,7 +62,6 @@ pub enum Fate {
 /// One put or delete.
 #[derive(Debug)]
 pub struct PutTrace {
-    /// Which key.
     pub key: KeyId,
     /// Writes a tombstone.
     pub is_delete: bool,
@@ -71,8 +69,7 @@ pub struct PutTrace {
     pub reads_first: bool,
     /// No record is left that has seen what it replaced.
     pub is_cover_void: bool,
-    /// It was stamped under a name that nobody remembers any more: the record that did was destroyed. A repeat that was stamped
-    /// under another name can't be known to be the same write.
+    /// It was stamped under a dot that nobody remembers any more: the record that did was destroyed. A repeat that was stamped under another dot can't be known to be the same write.
     pub has_lost_name: bool,
     /// What its client had been shown; of a put that reads first, what it replaced that its read could find.
     pub saw: Vec<PutId>,
@@ -92,7 +89,6 @@ pub struct PutTrace {
     pub started_us: u64,
     /// When its client knew how it had ended.
     pub ended_us: u64,
-    /// How it ended.
     pub fate: Fate,
     /// How often it was sent.
     pub attempts: u32,
@@ -106,7 +102,7 @@ pub struct PutTrace {
     pub timestamps: BTreeSet<Order>,
     /// Every copy that was promised is gone by a fault that no store can survive.
     pub is_void: bool,
-    /// It was dead, and a replica has forgotten it for good.
+    /// It was dead, and a replica has collected it.
     pub is_collected: bool,
     /// More replicas have forgotten it than a read quorum can bridge.
     pub is_quorum_void: bool,
@@ -161,7 +157,7 @@ impl PutTrace {
         self.fate != Fate::NotApplied || self.may_be_applied
     }
 
-    /// Its time may have come by `now_us`, on the fastest sound clock.
+    /// It may have expired by `now_us`, on the fastest sound clock.
     #[must_use]
     pub fn may_have_expired(&self, now_us: u64) -> bool {
         const SKEW_MS_MAX: u64 = 30_000;
@@ -177,7 +173,6 @@ pub struct Flush {
     pub started_us: u64,
     /// When its client knew how it had ended.
     pub ended_us: u64,
-    /// How it ended.
     pub fate: Fate,
     /// Replicas that it asks for what they hold.
     pub r: u8,
@@ -191,7 +186,6 @@ pub struct Flush {
 
 #[derive(Debug, Default)]
 pub struct History {
-    /// All keys.
     pub keys: Vec<Key>,
     /// All puts and deletes.
     pub puts: Vec<PutTrace>,
@@ -285,7 +279,7 @@ impl History {
             _ => Fate::Unknown,
         };
         let Some(answer) = answer else { return };
-        // No replica may have it yet: others may have taken it for them.
+        // No replica may have it yet: fallbacks may have taken it for them.
         let dots = own_dots(put.sent.as_ref(), &answer);
         put.answers.push(answer);
         let key = &self.keys[put.key];
@@ -350,7 +344,7 @@ impl History {
         }
     }
 
-    /// The only copy of some keys is an older one: nobody else remembers what had been forgotten of them.
+    /// The only copy of some keys is an older one: nobody else remembers what had been collected of them.
     fn on_rolled_back(&mut self, host: usize, world: &World) {
         for key in self.keys.iter_mut().filter(|key| key.replicas == [host]) {
             key.lost_at_us = Some(world.now_us);
@@ -360,7 +354,7 @@ impl History {
         }
     }
 
-    /// A replica has forgotten a dead record: nothing of it is promised any more, but that it does not come back.
+    /// A replica has collected a dead record: the only promise left is that it does not come back.
     pub fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
@@ -401,7 +395,7 @@ impl History {
         pruned.any(|(_, actor)| put.dots.iter().any(|dot| dot.actor == *actor))
     }
 
-    /// A host lost what it kept of these records for others. That may have been all there was.
+    /// A host lost its hints of these records. They may have been all there was.
     pub fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
         for key in names.iter().filter_map(|name| self.key_of(name)).collect::<Vec<_>>() {
             self.on_copy_gone(key, world);
@@ -518,7 +512,7 @@ impl History {
         }
     }
 
-    /// Every put of a key, in words.
+    /// Every put of a key, as text.
     #[must_use]
     pub fn trace_of(&self, key: KeyId) -> String {
         let mut trace = format!(

@@ -1,4 +1,4 @@
-//! Replicas by time: the history follows the world's ring.
+//! Replica sets over time: the history follows the world's ring.
 
 use torc_core::model::quorum::QuorumSize;
 
@@ -7,7 +7,7 @@ use crate::history::{History, KeyId, answers_of};
 use crate::world::{World, data_centres};
 
 impl Key {
-    /// How many of its n copies a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
+    /// How many of its n replicas a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
     #[must_use]
     pub fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
         match asked {

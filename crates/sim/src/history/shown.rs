@@ -1,4 +1,4 @@
-//! What a client sees of its own and others' puts: each writes a value that names it, and a read shows which there are.
+//! Read results in terms of puts: each put writes a value that identifies it, so a read tells which puts are visible.
 
 use bytes::Bytes;
 

@@ -1,5 +1,4 @@
-//! What a put that reads first has seen: its client does not know. What its new version replaced shows when it is stamped, and
-//! of that it is taken to have seen what a read of some replica could find at that moment.
+//! Inference of what a put that reads first has seen, which its client does not know. What its new version replaced shows when it is stamped; of that, it counts as having seen what a read of some replica could find at that moment.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +42,7 @@ impl History {
         stamp
     }
 
-    /// The versions that a read of some replica, or of who stands in for one, can find: it answers what is durable.
+    /// The versions that a read of some replica or fallback can find: it returns what is durable.
     fn findable(&self, key: KeyId, world: &World) -> BTreeSet<Dot> {
         let key = &self.keys[key];
         // A node that has not heard of a change still reads the replica that goes.

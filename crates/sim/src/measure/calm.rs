@@ -1,5 +1,4 @@
-//! Nodes that talk without delay, over disks that answer at once and keep everything: for measuring the core, and
-//! for what clients may do to it without any help from faults.
+//! A fault-free cluster, with no network delay and disks that answer at once and keep everything. It serves to measure the core, and to test what clients can do to it without any help from faults.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -143,7 +142,7 @@ impl Calm {
         }
     }
 
-    /// What a node has said since the last turn arrives as something else, or not at all.
+    /// Alters or drops the messages that a node has sent since the last turn.
     pub fn alter_words(&mut self, of: usize, mut alter: impl FnMut(&Envelope) -> Option<Envelope>) {
         let speaker = self.ids[of];
         self.inputs.retain_mut(|(_, input)| match input {
@@ -217,7 +216,7 @@ impl Calm {
     }
 }
 
-/// Trees are counted and compared now and then; seldom enough that a disk need not be in order for it.
+/// Merkle trees are built and compared so seldom that the disk need not be sorted for this.
 fn scan(disk: &FastMap<RecordKey, Arc<Record>>, range: &Range, records_max: usize) -> ScanPage {
     let is_within = |key: &RecordKey| {
         let name = key.as_bytes();

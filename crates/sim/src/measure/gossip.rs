@@ -1,28 +1,27 @@
-//! What is measured of gossip: how long until all know of a death, how often the living are called dead at a fifth of all
-//! messages lost, and the bytes that it takes.
+//! Gossip measurements: how long until all nodes know of a death, how often live nodes are declared dead when a fifth of all messages is lost, and the bytes that it takes.
 
 use torc_core::gossip::liveness::Liveness;
 
 use crate::gossip::{GossipSim, Weather};
 
 const SECOND_US: u64 = 1_000_000;
-/// How long a village lives before it is looked at: the detector knows the intervals by then.
+/// The warm-up before a measurement: the failure detector knows the intervals by then.
 const SETTLE_US: u64 = 90 * SECOND_US;
 
 /// How a death became known.
 #[derive(Clone, Copy, Debug)]
 pub struct DeathNews {
-    /// Nodes of the village.
+    /// Nodes in the simulation.
     pub nodes: usize,
     /// From the death until one node suspected it, in seconds.
     pub suspected_s: f64,
-    /// From the death until one node called it so, in seconds.
+    /// From the death until one node declared it, in seconds.
     pub noticed_s: f64,
     /// From there until all did, in periods of a second.
     pub rounds: f64,
 }
 
-/// Kills one node of a village and waits until all the others know.
+/// Kills one node and waits until all the others know.
 ///
 /// # Panics
 /// If they do not within ten minutes.
@@ -58,13 +57,13 @@ pub fn death(nodes: usize, weather: Weather, seed: u64) -> DeathNews {
     panic!("after ten minutes not all of {nodes} nodes know of a death");
 }
 
-/// How a village without any death fared.
+/// How a cluster without any death fared.
 #[derive(Clone, Copy, Debug)]
 pub struct Peace {
     pub nodes: usize,
     /// How long it was watched, in seconds.
     pub seconds: u64,
-    /// How often a living node was called dead.
+    /// How often a live node was declared dead.
     pub false_deaths: usize,
     /// How often one was suspected.
     pub suspicions: usize,
@@ -74,7 +73,7 @@ pub struct Peace {
     pub messages_a_second: f64,
 }
 
-/// Watches a village in which nobody dies.
+/// Watches a cluster in which nobody dies.
 #[must_use]
 pub fn peace(nodes: usize, weather: Weather, seconds: u64, seed: u64) -> Peace {
     let mut sim = GossipSim::new(nodes, weather, seed);

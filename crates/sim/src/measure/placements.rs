@@ -1,4 +1,4 @@
-//! Clusters of which it is measured what a plan costs.
+//! Clusters for measuring what a rebalancing plan costs.
 
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::ring::Wanted;
@@ -17,7 +17,7 @@ pub enum ChangeRequest {
 }
 
 impl ChangeRequest {
-    /// For people.
+    /// Its name in reports.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -28,14 +28,14 @@ impl ChangeRequest {
     }
 }
 
-/// Nodes over two data centres of ten racks each, and a bucket of three copies.
+/// Nodes over two data centres of ten racks each, and a bucket of three replicas.
 pub struct World {
     cluster: Cluster,
     nodes: u32,
 }
 
 impl World {
-    /// See [`World`].
+    /// Founds a cluster of this size.
     ///
     /// # Panics
     /// If the cluster refuses it.
@@ -90,7 +90,7 @@ impl World {
         world
     }
 
-    /// How many copies a plan moves.
+    /// How many replicas a plan moves.
     ///
     /// # Panics
     /// If there is none.

@@ -1,5 +1,4 @@
-//! How many steps a core takes per second of CPU time: calm nodes, clients that ask as fast as they are answered, nobody
-//! who checks.
+//! Throughput of the core, in steps per second of CPU time: fault-free nodes, closed-loop clients, and no checkers.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};

@@ -48,7 +48,7 @@ pub fn the_source_is_wanted_back_at_once(seed: u64) {
     assert_eq!(set.get(SOURCE, All, &[]), ["v"]);
 }
 
-/// The copy shows the first write that the target has stamped. The second one is still a hint when it stamps the third.
+/// The transferred records show the first write that the target has stamped. The second one is still a hint when it stamps the third.
 pub fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
@@ -136,7 +136,7 @@ pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["new"]);
 }
 
-/// The plan dismissed fallbacks at once, while the replicas that they stood in for could not go. Requests failed.
+/// If the plan dismissed the fallbacks at once, while the replicas that they substitute for can't leave, requests would fail.
 pub fn n_is_lowered_while_replicas_are_down(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.is_strict = false;
@@ -158,7 +158,7 @@ pub fn n_is_lowered_while_replicas_are_down(seed: u64) {
     assert_eq!((set.part().replicas.len(), set.part().fallbacks.len()), (1, 1));
 }
 
-/// The source switched as soon as the empty target was back, and cleared out the only copy.
+/// If the source switched as soon as the empty target is back, it would clean up the only copy.
 pub fn the_target_is_ready_and_loses_its_disk(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.put(SOURCE, "v", All, &[]);
@@ -173,7 +173,7 @@ pub fn the_target_is_ready_and_loses_its_disk(seed: u64) {
     set.pass_ms(2_000);
     set.world.add(TARGET);
     set.until(|set| set.world.hosts[TARGET].node.is_some());
-    // So its new copy takes a while.
+    // So its new transfer takes a while.
     set.world.hosts[TARGET].disk.space = DiskSpace::Gone;
     set.world.tell_health(TARGET);
     set.pass_ms(5_000);

@@ -1,4 +1,4 @@
-//! Scenarios in which somebody acts on a ring that has changed.
+//! Fencing scenarios: a node acts on a ring that has changed.
 
 use torc_core::cluster::{Command, Stage, Step};
 use torc_core::model::outcome::Outcome;
@@ -85,7 +85,7 @@ pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
-/// The node acknowledged the write on its old ring, heard of the new one, and cleared the write out.
+/// The node must not acknowledge a write on its old ring, hear of the new one, and then clean the write up.
 pub fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.world.hosts[SOURCE].copy = Some(set.world.hosts[SOURCE].disk.copy());

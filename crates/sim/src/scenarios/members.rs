@@ -10,7 +10,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
 
-/// It stood still, so its connections are open, and its partition has not changed yet.
+/// It was paused, so its connections are open, and its partition has not changed yet.
 pub fn a_removed_node_returns(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.keep_news_from(&[SOURCE]);
@@ -26,7 +26,7 @@ pub fn a_removed_node_returns(seed: u64) {
     set.until(|set| set.world.hosts[SOURCE].node.is_none());
 }
 
-/// The operator first asks a survivor whose ring names a replica that has cleared out since.
+/// The operator first asks a survivor whose ring names a replica that has cleaned up since.
 pub fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     let mut set = Set::new(seed, &[A]);
     set.put(A, "v", All, &[]);
@@ -45,7 +45,7 @@ pub fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     assert_eq!(set.get(B, All, &[]), ["v"]);
 }
 
-/// An abort, a long absence of the target or another plan made the target clear out the last copy.
+/// No abort, long absence of the target or other plan may make the target clean up the last copy.
 pub fn the_only_replica_is_removed_in_a_move(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.put(SOURCE, "v", All, &[]);
@@ -68,7 +68,7 @@ pub fn the_only_replica_is_removed_in_a_move(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
-/// The goal was void, so the other target cleared out the last copy.
+/// If the goal became void, the other target would clean up the last copy.
 pub fn all_replicas_and_a_target_are_removed(seed: u64) {
     let mut set = Set::new(seed, &[A, SOURCE]);
     set.put(SOURCE, "v", All, &[]);
@@ -88,7 +88,7 @@ pub fn all_replicas_and_a_target_are_removed(seed: u64) {
     assert_eq!(set.get(TARGET, All, &[]), ["v"]);
 }
 
-/// The plan dismissed the fallback. It found no living replica, and dropped an acknowledged write.
+/// If the plan dismissed the fallback, it would find no living replica, and drop an acknowledged write.
 pub fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;

@@ -86,12 +86,11 @@ pub fn catching(mutant: Mutant) -> Option<Scenario> {
         .map(|scenario| scenario.1)
 }
 
-/// Plays one scenario.
 pub fn play(scenario: Scenario, seed: u64) -> Result<(), Violation> {
-    catch_unwind(|| scenario(seed)).or_else(|panic| Violation::new("scene", Violation::of_panic(&*panic).what))
+    catch_unwind(|| scenario(seed)).or_else(|panic| Violation::new("scenario", Violation::of_panic(&*panic).what))
 }
 
-/// Plays all scenarios with so many seeds; gives the first failure of each, in words.
+/// Runs all scenarios with so many seeds; returns the first failure of each, as text.
 #[must_use]
 pub fn failures(seeds: u64) -> Vec<String> {
     let first = |&(bug, scenario): &(Mutant, Scenario)| {

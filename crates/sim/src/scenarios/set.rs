@@ -1,5 +1,4 @@
-//! The set of a scenario: a world with one partition and one key, in which nothing goes wrong unasked. Anti-entropy is paused, so it
-//! covers up for no move. The voters hold no data, so a scenario can keep news from any replica.
+//! The fixture of a scenario: a world with one partition and one key, and no faults but those that the scenario injects. Anti-entropy is paused, so it hides no bug of a move. The voters hold no data, so a scenario can keep the cluster group's decisions from any replica.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -278,7 +277,7 @@ impl Set {
         Command::Get(Get { target, options })
     }
 
-    /// What a host answers within 50 ms, in which all that it says to the `unreached` is lost.
+    /// What a host answers within 50 ms, in which all its messages to the `unreached` are lost.
     pub fn ask(&mut self, host: usize, command: Command, unreached: &[usize]) -> Option<Outcome> {
         unreached.iter().for_each(|other| self.world.network.cut(host, *other));
         let request = self.world.request(host, command).expect("the host runs");

@@ -1,5 +1,4 @@
-//! Scenarios in which clients write more than a disk takes, with values that grow. The checker of memory looks after every event.
-//! Bounds and values are a hundredth of real ones.
+//! Backpressure scenarios: clients write more than a disk takes, with values that grow. The memory checker runs after every event. Bounds and values are a hundredth of real ones.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};
@@ -113,7 +112,7 @@ pub fn a_burst_meets_sound_disks(seed: u64) {
     assert!(node.stats().merges_refused > 0, "no replica was ever full");
 }
 
-/// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs no copy.
+/// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs no snapshot transfer.
 pub fn a_follower_is_slow(seed: u64) {
     let mut set = Set::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
     let first = set.world.request(0, set.to_set(0, 1)).expect("the host runs");

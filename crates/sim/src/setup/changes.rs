@@ -1,4 +1,4 @@
-//! How the ring changes in a run: the part of the setup that [`crate::workloads::operator`] carries out.
+//! The ring changes of a run: the part of the setup that [`crate::workloads::operator`] carries out.
 
 use std::ops::Range;
 
@@ -13,20 +13,20 @@ use crate::setup::{FaultKind, Setup, draw_network};
 
 /// In all runs from this seed on, partitions move beside all faults.
 pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
-/// Those of them in which clients also delete their keys, and nodes forget them.
+/// Those of them in which clients also delete their keys, and tombstone GC collects them.
 pub const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
 /// From this seed up to those of consistent buckets, the ring changes and nothing else goes wrong.
 pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
-/// Of its own, so that it moves nothing else.
+/// A separate random stream, so that it shifts no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
-/// Named quorums meet at every number of replicas if they meet at this one.
+/// Named quorums overlap at every number of replicas if they overlap at this one.
 const ANY_COPIES: u8 = 5;
 
 /// What an operator may do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
-    /// Other replicas become the first of their partitions.
+    /// Other replicas become the primaries of their partitions.
     Reorder,
     /// Some partitions get another replica, and other fallbacks.
     Move,
@@ -52,7 +52,7 @@ pub struct RingPlan {
     pub gap_us: (u64, u64),
     /// The cluster group's messages reach some hosts up to so much later, in microseconds.
     pub late_us_max: u64,
-    /// Nothing else goes wrong: updates must be answered as by one server, whoever is first.
+    /// Nothing else goes wrong: updates must be answered as by one server, whichever replica is primary.
     pub is_all: bool,
     /// What is drawn from.
     pub actions: Vec<Action>,
@@ -203,7 +203,7 @@ impl Setup {
         self.ring.as_ref().is_some_and(|plan| plan.is_all)
     }
 
-    /// True if the members or the number of copies change. Then the leader's planner makes plans.
+    /// True if the members or the replication factor change. Then the leader's planner makes plans.
     #[must_use]
     pub fn has_planner(&self) -> bool {
         self.ring.as_ref().is_some_and(|plan| plan.spares > 0)
@@ -215,8 +215,7 @@ impl Setup {
         self.nodes + self.ring.as_ref().map_or(0, |plan| plan.spares)
     }
 
-    /// The n by which checkers tell whether a bucket's quorums meet. Where it changes, clients name their quorums, and are
-    /// promised what holds at every n.
+    /// The n by which checkers tell whether a bucket's quorums overlap. Where it changes, clients name their quorums, and are promised what holds at every n.
     #[must_use]
     pub fn copies(&self, bucket: &Bucket) -> u8 {
         if self.has_planner() {

@@ -1,4 +1,4 @@
-//! Three kinds of runs in which a write takes effect long after it was sent or taken. Other runs hardly ever get there.
+//! Setups for delayed writes: three kinds of runs in which a write takes effect long after it was sent or accepted. Other runs hardly ever get there.
 
 use std::ops::Range;
 
@@ -13,13 +13,12 @@ use crate::setup::{FaultKind, GcPlan, Setup};
 
 /// Partitions move while writes wait in the queues of the stores.
 pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
-/// Keys are deleted and forgotten while older writes are still in the network.
+/// Keys are deleted and collected while older writes are still in the network.
 pub const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
-/// Disks are slow, and nodes have room for very few writes: they refuse those of others, and make their own wait.
-/// In the second range the ring changes, too.
+/// Disks are slow, and nodes have a memory budget for very few writes: they refuse those of others, and make their own wait. In the second range the ring changes, too.
 pub const BACKLOG_SEEDS: [Range<u64>; 2] = [900_000_000..MOVING_SEEDS_FROM, 1_300_000_000..QUEUED_SEEDS.start];
 
-/// Of its own, so that it moves nothing else.
+/// A separate random stream, so that it shifts no other draws.
 const BACKLOG_STREAM: u64 = 61;
 
 impl Setup {
@@ -44,7 +43,7 @@ impl Setup {
         self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
     }
 
-    /// No scan finds a write that is still queued. A source must not acknowledge it after the target's last look.
+    /// No scan finds a write that is still queued. A source must not acknowledge it after the target's last comparison.
     fn queue_writes(&mut self) {
         self.leave_out_faults(4, 2, QuorumSize::All);
         self.disk.queue_us_max = 200_000;
@@ -61,7 +60,7 @@ impl Setup {
         });
     }
 
-    /// A node agrees to forget nothing in its first 185 seconds, so clients must work for longer than that.
+    /// A node agrees to no tombstone GC in its first 185 seconds, so clients must work for longer than that.
     fn overtake_writes(&mut self) {
         self.leave_out_faults(3, 3, QuorumSize::Quorum);
         self.network.duplicates = 500;

@@ -1,5 +1,4 @@
-//! What one seed is about: the cluster, its buckets, how its network, disks and clocks behave, which faults strike, and
-//! what the clients do. Drawn once, before the run begins.
+//! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and clocks behave, which faults strike, and what the clients do.
 
 pub mod changes;
 pub mod delays;
@@ -18,7 +17,7 @@ use crate::setup::changes::{GC_SEEDS, RingPlan};
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
 
-/// Of its own, so that it moves nothing else; this one leaves the seeds that tell a story their runs.
+/// A separate random stream, so that it shifts no other draws; this number leaves the runs of the regression seeds unchanged.
 const CLEARS_STREAM: u64 = 272;
 
 const FAILING_READS_STREAM: u64 = 15;
@@ -38,7 +37,7 @@ pub enum FaultKind {
     PowerLoss,
     /// A process is stopped in order and started again.
     CleanStop,
-    /// A process stands still for a while (SIGSTOP).
+    /// A process is paused for a while (SIGSTOP).
     Pause,
     /// Messages between two nodes are dropped, one way or both, while the connection stays up.
     Cut,
@@ -58,7 +57,7 @@ pub enum FaultKind {
     FailingSync,
     /// Syncs take long.
     SlowSync,
-    /// Everything that a host says or is told takes long, although it lives: slow and not dead.
+    /// All messages from and to a host take long, although it is alive.
     SlowPeer,
     /// Some or all reads of a disk fail for a while, with an error that proves no damage.
     FailingReads,
@@ -123,16 +122,16 @@ pub struct LoadPlan {
     pub reads_first: u64,
 }
 
-/// How dead records are forgotten in a run. It takes minutes, so not every run is about it.
+/// Tombstone GC in a run. It takes minutes, so not every run has it.
 #[derive(Clone, Debug)]
 pub struct GcPlan {
-    /// Every host looks for what may be forgotten this often, in microseconds.
+    /// Every host starts a tombstone GC run this often, in microseconds.
     pub every_us: u64,
     /// How long clients rest while faults go on, in microseconds.
     pub faulty_us: u64,
     /// A host that goes away while clients are busy, for minutes.
     pub away: Option<usize>,
-    /// Operators keep hints from being handed over.
+    /// Operators pause hinted handoff.
     pub hints_are_paused: bool,
     /// Every other key is not deleted in the end: there is something to fold.
     pub keys_live_on: bool,
@@ -144,21 +143,18 @@ pub struct Setup {
     pub seed: u64,
     /// 1 to 7.
     pub nodes: usize,
-    /// Data centres that they stand in, in turn; often 1.
+    /// Data centres, to which nodes are assigned in turn; often 1.
     pub dcs: usize,
     /// Of the ring.
     pub partitions: u32,
     /// Buckets with siblings first.
     pub buckets: Vec<Bucket>,
-    /// Messages.
     pub network: NetworkPlan,
-    /// Disks.
     pub disk: DiskPlan,
     /// Largest difference of two clocks at the start, in milliseconds.
     pub skew_ms_max: u64,
     /// Fastest drift of a clock, in parts per million.
     pub drift_ppm_max: u64,
-    /// Clients.
     pub load: LoadPlan,
     /// Some clients repeat what they put at other nodes, delete it and leave the key alone for ever.
     pub has_leavers: bool,
@@ -166,7 +162,7 @@ pub struct Setup {
     pub running_max: usize,
     /// Bytes of other nodes' writes that may wait for a disk.
     pub backlog_bytes_max: usize,
-    /// What a replica may answer to a read for which no room was taken.
+    /// What a replica may answer to a read that has reserved no memory budget.
     pub short_answer_bytes: usize,
     /// What may happen.
     pub faults: Vec<FaultKind>,
@@ -178,10 +174,9 @@ pub struct Setup {
     pub fault_gap_us: (u64, u64),
     /// How long clients and faults go on, in microseconds.
     pub hostile_us: u64,
-    /// How long nobody touches anything before the last look, in microseconds: in some runs long enough for nodes to forget
-    /// by themselves what is dead.
+    /// How long nothing is touched before the final checks, in microseconds: in some runs long enough for tombstone GC to run by itself.
     pub rest_us: u64,
-    /// Whether and how dead records are forgotten.
+    /// Whether and how tombstone GC runs.
     pub tombstone_gc: Option<GcPlan>,
     /// Whether and how the ring changes.
     pub ring: Option<RingPlan>,
@@ -194,13 +189,13 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// What this seed is about.
+    /// Draws the setup of a seed.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
         let mut rng = Rng::new(seed, 1);
         let nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
         let mut faults = draw_faults(&mut rng);
-        // Of its own, so that it moves nothing else.
+        // A separate random stream, so that it shifts no other draws.
         let mut overload = Rng::new(seed, 6);
         if !faults.is_empty() && overload.percent(25) {
             faults.push(FaultKind::SlowPeer);
@@ -315,8 +310,7 @@ impl Setup {
         self.load.think_us_max = 200_000;
     }
 
-    /// One busy host restarts again and again, in less time than its messages may take: what was meant for an earlier life
-    /// arrives while a later one waits for something like it.
+    /// One busy host restarts again and again, in less time than its messages may take: what was meant for an earlier boot arrives while a later one waits for something like it.
     fn restart_quickly(&mut self) {
         self.victim.get_or_insert(0);
         self.fault_gap_us = (20_000, 200_000);
@@ -343,7 +337,7 @@ fn draw_data_centres(seed: u64, nodes: usize) -> usize {
     }
 }
 
-/// Nodes that crash leave an entry for each life; in these runs few of them are many.
+/// Nodes that crash leave a context entry for each actor epoch; in these runs the limits are so low that a few entries reach them.
 fn draw_contexts(rng: &mut Rng, folds: bool) -> ContextLimits {
     let usual = ContextLimits::default();
     let is_pruned = rng.percent(30);

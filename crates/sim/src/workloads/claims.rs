@@ -1,7 +1,4 @@
-//! Whole requests, over HTTP and the Redis protocol, of clients that send back what nodes gave them, changed: contexts,
-//! cursors, records. A script of any bytes is a play. Whatever was asked, every request must have an answer, no node may
-//! come to a conclusion about itself, all clocks must stay near the wall, and what an honest client writes afterwards must
-//! be there.
+//! Fuzzing with hostile clients, over HTTP and the Redis protocol: they send back altered versions of what nodes gave them (contexts, cursors, records). Any byte string is a script. Whatever was asked, every request must be answered, no node may conclude that its own state is faulty, all clocks must stay near the wall clock, and what an honest client writes afterwards must be there.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -27,18 +24,18 @@ use crate::rng::Rng;
 use crate::workloads::forgery::{Ending, Script};
 
 const PARTITIONS: u32 = 16;
-/// The node whose words are changed, if one's are.
+/// The node whose messages are altered, if there is one.
 const BROKEN: usize = 2;
 const TURN_MS: u64 = 20;
 /// Nodes know one another by then.
 const START_MS: u64 = 2_500;
 /// Longer than any deadline of these clients.
 const PATIENCE_MS: u64 = 10_000;
-/// Actions of a play, at most.
+/// Most actions of a script.
 const ACTIONS_MAX: usize = 64;
 /// What clients write to; the last one is a field's name as well.
 const KEYS: [&str; 4] = ["a", "b", "c", "f"];
-/// A key that no play touches before its end.
+/// A key that no script touches before its end.
 const FRESH: &str = "fresh";
 
 #[derive(Debug)]
@@ -61,7 +58,7 @@ struct Play<'a> {
 /// What a client or a peer could do that none may.
 pub fn check(seed: u64) -> Result<(), Violation> {
     let mut rng = Rng::new(seed, 1);
-    // What a peer says uses up the script quickly.
+    // A peer's messages use up the script quickly.
     let (bytes_max, play_it): (_, fn(&[u8]) -> _) = if seed.is_multiple_of(4) {
         (3_000, play_beside_a_broken_peer)
     } else {
@@ -84,8 +81,7 @@ pub fn play(script: &[u8]) -> Result<(), String> {
     play.judge()
 }
 
-/// Plays a script while one node has a bug: some of its words arrive changed, in a form that can be read. Nobody can do without
-/// its peers, but no word of theirs may end a node, leave a client without an answer, or move a clock for ever.
+/// Plays a script while one node has a bug: some of its messages arrive altered, but well-formed. A node has to rely on its peers, but no message of theirs may crash it, leave a client without an answer, or move a clock for ever.
 ///
 /// # Errors
 /// What a peer could do that none may.

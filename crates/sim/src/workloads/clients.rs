@@ -1,5 +1,4 @@
-//! The clients: each does one thing at a time at a node of its choice, keeps the contexts that it was given (and
-//! sometimes another client's), retries by request id elsewhere, and gives up on nodes that stay silent.
+//! The key-value workload. Each client sends one request at a time to a node of its choice, keeps the contexts that it was given (and sometimes another client's), retries by request id elsewhere, and gives up on nodes that stay silent.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +25,7 @@ use crate::world::{Alarm, Event, World};
 const PATIENCE_US: u64 = 2_000_000;
 /// Request ids used on one key: a record remembers sixteen, and a retry may leave two.
 const REQUEST_IDS_MAX: usize = 5;
-/// Where something is to be forgotten, clients end with deleting what they see, for as long as this, in microseconds.
+/// In runs with tombstone GC, clients end by deleting what they see, for as long as this, in microseconds.
 const CLEANING_US: u64 = 6_000_000;
 /// A batch names no timeout: it has the default.
 const BATCH_TIMEOUT_MS: u64 = 5_000;
@@ -80,7 +79,7 @@ pub struct Clients {
     shared: BTreeMap<KeyId, Token>,
     reads: Vec<Vec<StrictRead>>,
     rng: Rng,
-    /// Decides who reads first: of its own, so that it moves nothing else.
+    /// Decides who reads first. A separate stream, so that it shifts no other draws.
     reading_rng: Rng,
     /// Decides which quorums count by data centre, where there are several.
     places_rng: Rng,

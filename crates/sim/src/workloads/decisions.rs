@@ -1,5 +1,4 @@
-//! What the cluster group decides. With every fault somebody wants a change; most get lost, or come too late. In the calm a
-//! last one must reach every node, and all must know the same cluster. No node forgets what it has shown: it may have acted on it.
+//! Workload of the cluster group. With every fault a change is proposed; most get lost, or come too late. Once faults have stopped a last one must reach every node, and all must know the same cluster. No node may forget a decision that it has exposed: it may have acted on it.
 
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;
@@ -8,7 +7,7 @@ use crate::checkers::Violation;
 use crate::run::Run;
 use crate::world::membership::Standing;
 
-/// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some questions.
+/// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.
 const KNOWN_US_MAX: u64 = 60_000_000;
 /// An address that nobody has asked for before.
 const LAST: &str = "last";
@@ -56,7 +55,7 @@ impl Run {
         self.world.step(host, Input::Propose(Box::new(command)));
     }
 
-    /// What each running node knows of the group, in words.
+    /// What each running node knows of the group, as text.
     pub(crate) fn groups(&self) -> Vec<String> {
         let nodes = self.world.hosts.iter().filter_map(|host| host.node.as_ref());
         nodes.map(|node| node.group().to_string()).collect()

@@ -1,5 +1,4 @@
-//! A script of any bytes as choices, and how clients change what they were given: bytes here and there, numbers at their
-//! ends, and then a checksum that fits, where a client can make one.
+//! Mutation of client tokens for fuzzing. A script of arbitrary bytes supplies the choices: bytes are changed here and there, numbers set to their extremes, and the checksum fixed up where a client can make one.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -137,7 +136,7 @@ impl<'a> Script<'a> {
         Some(T::closed(bytes))
     }
 
-    /// What a node says, changed now and then; `None`: nobody can read it. It knows which ring it is in: else nobody would listen.
+    /// A node's message, altered now and then; `None` if it can't be decoded. Its ring epoch stays right, or nobody would listen.
     pub fn altered(&mut self, envelope: &Envelope) -> Option<Envelope> {
         if self.below(4) != 1 {
             return Some(envelope.clone());
@@ -160,13 +159,13 @@ impl<'a> Script<'a> {
             0 => bytes[at] = self.byte(),
             1 => bytes.insert(at, self.byte()),
             2 => drop(bytes.remove(at)),
-            // Eight bytes of fixed size: a clock, a life.
+            // Eight bytes of fixed size: a clock, an actor epoch.
             3 | 4 => {
                 let number = self.number().to_le_bytes();
                 let end = bytes.len().min(at + number.len());
                 bytes[at..end].copy_from_slice(&number[..end - at]);
             }
-            // A number of unknown size in the place of a small one: a counter, a key epoch.
+            // A variable-length integer in place of a small one: a counter, a key epoch.
             _ => {
                 let mut number = self.number();
                 let mut spelled = Vec::new();

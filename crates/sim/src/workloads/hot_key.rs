@@ -1,6 +1,4 @@
-//! Many Redis clients that update one key at the same moment: whoever takes turns there, and whoever shares a turn, the replies
-//! must be those of one server that did them one after another, and what was acknowledged must be there afterwards.
-//! The model of `redis.rs` replays one client in its own order. Here the order is unknown, so the judges work it out from the replies.
+//! Hot-key workload: many Redis clients update one key at the same moment. However their updates are queued or coalesced, the replies must be those of one server that ran them one after another, and what was acknowledged must be there afterwards. The model of `redis.rs` replays one client in its own order; here the order is unknown, so the checks infer it from the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +15,7 @@ use crate::rng::Rng;
 use crate::world::disk::Changed;
 use crate::world::{Alarm, Event, World};
 
-/// Some wait less than the one that they go along with, some more.
+/// Some wait less than the update that they are coalesced with, some more.
 const TIMEOUTS_MS: [u32; 4] = [400, 1_000, 1_500, 3_000];
 const PATIENCE_US: u64 = 2_000_000;
 const REST_US_MAX: u64 = 2_000_000;
@@ -30,7 +28,7 @@ const TOKEN_BYTES: usize = 6;
 /// A field that all of them write.
 const HOT: &str = "hot";
 
-/// What all of a crowd do.
+/// What all clients of a burst do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Doing {
     /// Each appends a token of its own.
@@ -41,7 +39,7 @@ enum Doing {
     Delete,
 }
 
-/// What became of one's update.
+/// What became of one client's update.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Told {
     Number(i64),
@@ -85,8 +83,7 @@ fn have_all_met(world: &World) -> bool {
 }
 
 impl HotKeyWorkload {
-    /// A crowd that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of the bucket meets each
-    /// write and nobody clears it.
+    /// A workload that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of the bucket overlaps each write and nobody clears it.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
@@ -196,7 +193,7 @@ impl HotKeyWorkload {
             Outcome::Updated(UpdateReply::Integer(number), _) => Told::Number(*number),
             Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => Told::NotApplied,
             Outcome::Failed(_) => Told::Unknown,
-            other => return Some(Violation::new("crowd", format!("an update was answered {other:?}"))),
+            other => return Some(Violation::new("hot key", format!("an update was answered {other:?}"))),
         };
         self.told(at, told, world);
         Some(in_time)
@@ -274,7 +271,7 @@ impl HotKeyWorkload {
         self.wait(longest_us + PATIENCE_US, world);
     }
 
-    /// All have been told: what is there?
+    /// All clients have their answers: reads the key.
     fn look_at_it(&mut self, world: &mut World) {
         if world.now_us >= self.until_us {
             self.start_over(world);
@@ -345,7 +342,7 @@ impl HotKeyWorkload {
                 self.doing,
                 told.join(", ")
             );
-            return Violation::new("crowd", words);
+            return Violation::new("hot key", words);
         }
         // What nobody could tell may still come.
         if is_exact && !self.rng.percent(20) {

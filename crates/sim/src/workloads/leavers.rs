@@ -1,6 +1,4 @@
-//! Clients that leave their keys for good. Each puts a value under a request id, repeats that at other nodes until it is
-//! answered, deletes what the answer names, sometimes repeats the put once more, and never touches the key again: what comes
-//! back later, no other write covers up.
+//! Workload of clients that leave their keys for good. Each puts a value under a request id, repeats that at other nodes until it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches the key again. So no later write hides a resurrected value.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +13,7 @@ use crate::history::{Fate, History, PutId, PutTrace};
 use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
-/// Of their own.
+/// A separate random stream.
 const STREAM: u64 = 21;
 const CLIENTS: usize = 3;
 /// Short: a repeat finds the network as the first found it.

@@ -1,4 +1,4 @@
-//! What acts on the cluster in a run: clients of several kinds, and the operator.
+//! Workloads, which act on the cluster in a run: clients of several kinds, and the operator.
 
 pub mod claims;
 pub mod clients;

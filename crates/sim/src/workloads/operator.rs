@@ -16,7 +16,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, World};
 
-/// Of its own, so that it moves nothing else.
+/// A separate random stream, so that it shifts no other draws.
 const STREAM: u64 = 32;
 /// How often the operator and the planners look at the cluster, in microseconds.
 const TEND_US: u64 = 250_000;
@@ -223,8 +223,7 @@ impl Operator {
         }
     }
 
-    /// Shortly before clients delete their keys, a host that is no replica of what it holds goes away for minutes. Or its disk is
-    /// copied, and comes back when the keys are forgotten.
+    /// Shortly before clients delete their keys, a host that is no replica of what it holds goes away for minutes. Or its disk is copied, and restored once the keys are collected.
     fn catch(&mut self, world: &mut World) {
         if self.has_caught || world.setup.tombstone_gc.is_none() || world.now_us < world.setup.hostile_us / 2 {
             return;

@@ -1,7 +1,4 @@
-//! Redis clients, one to a key: each does one thing at a time, so as long as it is told every outcome and no replica has lost
-//! anything, each reply must be exactly what one Redis server would give. After an outcome that nobody can tell, it goes
-//! on with a new key. Sometimes one clears the whole bucket: then the other's key is gone as well, unless it was being
-//! asked something at the same time.
+//! Redis workload, checked against a model, with one client per key. Each sends one command at a time, so as long as it is told every outcome and no replica has lost anything, each reply must be exactly what one Redis server would give. After an unknown outcome it goes on with a new key. Sometimes one clears the whole bucket: then the other's key is gone as well, unless a command on it was in flight at the same time.
 
 use std::collections::BTreeMap;
 
@@ -72,9 +69,9 @@ pub struct RedisClients {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, usize>,
     bucket: BucketId,
-    /// Only replicas count. In some runs others may stand in, and nothing is expected of what is read.
+    /// Only replicas count. In some runs fallbacks count too, and nothing is expected of what is read.
     is_strict: bool,
-    /// Quorums of replicas that meet: only then each read sees the write before.
+    /// Quorums of replicas that overlap: only then does each read see the write before.
     is_quorate: bool,
     /// The same, as long as nobody can tell what became of a clear.
     is_exact: bool,

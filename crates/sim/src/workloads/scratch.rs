@@ -1,5 +1,4 @@
-//! A bucket that is made and dropped again and again while it is used. Every request must end, and at rest nothing of a dropped
-//! bucket may be left on any disk. What the requests are answered is not judged.
+//! Bucket churn: a bucket is created and dropped again and again while it is used. Every request must end, and at rest nothing of a dropped bucket may be left on any disk. The answers to the requests are not checked.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;

@@ -13,7 +13,7 @@ use crate::world::World;
 /// A node's table of presence.
 pub type Table = BTreeMap<Bytes, Bytes>;
 
-/// What a node has said in its effects.
+/// What a node has reported in its effects.
 #[derive(Debug, Default)]
 pub struct Told {
     /// Where clients are sent.

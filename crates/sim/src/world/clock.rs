@@ -1,8 +1,8 @@
-//! A host's clocks: a monotonic one that starts anew with each boot, and a wall clock that may be off, drift and jump.
+//! A host's clocks: a monotonic one that restarts with each boot, and a wall clock that may be off, drift and jump.
 
 use torc_core::base::time::{Now, Time, Wall};
 
-/// What the calendar says when a run begins, in milliseconds since the Unix epoch.
+/// The wall-clock time at which a run begins, in milliseconds since the Unix epoch.
 pub const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// The clocks of one host.

@@ -1,11 +1,10 @@
-//! Data centres: which host stands in which, and how many copies of each a quorum asks for. By the words of its name alone: no
-//! code of the core's.
+//! Data centres: which host is in which, and how many replicas of each a quorum asks for. This follows from the quorum's name alone, and uses no code of the core.
 
 use torc_core::model::quorum::QuorumSize;
 
 use crate::history::answers_of;
 
-/// The data centre of a host; neighbours stand in different ones.
+/// The data centre of a host; neighbours are in different ones.
 #[must_use]
 pub fn dc_of(host: usize, dcs: usize) -> usize {
     host % dcs

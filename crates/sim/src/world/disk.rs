@@ -1,5 +1,4 @@
-//! A simulated disk with a store on it. Commits are applied and synced in the order in which they were asked for; a
-//! crash keeps what was synced and any beginning of the rest.
+//! A simulated disk with a store on it. Commits are applied and synced in the order of their requests; a crash keeps what was synced and an arbitrary prefix of the rest.
 //!
 //! ```text
 //! asked ──batch──▶ applied, in the log ──sync──▶ durable
@@ -59,11 +58,11 @@ pub struct Changed {
 pub struct Batch {
     /// In order.
     pub changed: Vec<Changed>,
-    /// Records that are no more, as they were.
+    /// Records that were removed, as they were.
     pub removed: Vec<(RecordKey, Arc<Record>)>,
-    /// What is kept for others, as it was for the same replica and as it is.
+    /// Hints that were stored, each with the one that it replaces for the same replica.
     pub kept: Vec<Changed>,
-    /// What is not kept for others any more.
+    /// Hints that were dropped.
     pub delivered: Vec<HintMemory>,
     /// Commits that are answered now.
     pub answers: Vec<(Token, StoreReply)>,
@@ -81,9 +80,9 @@ pub struct Disk {
     applied: Records,
     /// Records of memory buckets.
     memory: Records,
-    /// What is kept for others, as it was applied.
+    /// Hints, as they were applied.
     hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
-    /// What of it whoever trusts the answers believes to be durable.
+    /// Those of them that whoever trusts the answers believes to be durable.
     believed_hints: Hints,
     log: VecDeque<Entry>,
     /// How many log entries the sync in flight covers.
@@ -95,7 +94,6 @@ pub struct Disk {
     /// The bytes of what waits for the sync in flight.
     waiting_bytes: usize,
     is_busy: bool,
-    /// How syncs go.
     pub mode: SyncMode,
     /// What it has space for.
     pub space: DiskSpace,
@@ -253,7 +251,7 @@ impl Disk {
         !self.is_busy && self.asked.is_empty()
     }
 
-    /// The process died. A beginning of the log survives: all of it, if only the process died.
+    /// The process died. A prefix of the write-ahead log survives: all of it, if only the process died.
     pub fn crash(&mut self, loses_power: bool, rng: &mut Rng) {
         let kept = if loses_power {
             rng.index(self.log.len() + 1)
@@ -367,7 +365,7 @@ impl Disk {
         !self.durable.logs.is_empty()
     }
 
-    /// True if it says that a place is being cleared out.
+    /// True if it says that a partition is being cleaned up.
     #[must_use]
     pub fn is_clearing(&self, place: Place) -> bool {
         self.durable.replica_states.get(&place) == Some(&ReplicaState::Clearing)
@@ -428,13 +426,13 @@ impl Disk {
         self.believed.get(key)
     }
 
-    /// What it keeps for others and is believed to be durable.
+    /// The hints that are believed to be durable.
     #[must_use]
     pub fn believed_hints(&self) -> &Hints {
         &self.believed_hints
     }
 
-    /// The number of records that it keeps for others.
+    /// The number of hints.
     #[must_use]
     pub fn hints(&self) -> usize {
         self.hints.len()

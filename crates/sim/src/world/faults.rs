@@ -1,9 +1,4 @@
-//! What goes wrong, and when. Every kind of fault that the setup allows strikes at random hosts at random times; the
-//! history works out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions:
-//! at most a minority of clocks is off at once (a median is all that a node can trust), at most one replica's copy of a
-//! record is damaged at once, only one host's disk is ever replaced by an older copy (two such disks may vouch for one
-//! another's lives: that a life has ended is told by peers that remember it),
-//! and the last disk that knows the newest ring is not wiped.
+//! Fault injection. Every kind of fault that the setup allows strikes random hosts at random times. The history works out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions. At most a minority of clocks is off at once, since a median is all that a node can trust. At most one replica of a record is damaged at once. Only one host's disk is ever replaced by an older copy: a node learns that an actor epoch has ended from peers that remember it, and two such disks could vouch for one another. The last disk that knows the newest ring is not wiped.
 
 use torc_core::model::storage::{DiskSpace, StoreError};
 
@@ -17,7 +12,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, Loss, World};
 
-/// How much more seldom faults strike while clients rest.
+/// How much rarer faults are while clients rest.
 const REST_FACTOR: u64 = 100;
 
 /// Decides when a whole data centre is cut off.

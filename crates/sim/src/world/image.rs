@@ -1,4 +1,4 @@
-//! What a disk holds when nothing is in flight, and the log whose entries change it.
+//! A disk image, which is what a disk holds when nothing is in flight, and the write-ahead log entries that change it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use torc_core::model::storage::{
 /// Records by name.
 pub type Records = BTreeMap<RecordKey, Arc<Record>>;
 
-/// Records kept for others, by replica and name.
+/// Hints, by replica and name.
 pub type Hints = BTreeMap<(NodeId, RecordKey), Arc<Record>>;
 
 /// What a disk holds when nothing is in flight.
@@ -30,13 +30,12 @@ pub struct Image {
     pub marker: Option<CleanMarker>,
     /// What is remembered of peers.
     pub peers: BTreeMap<NodeId, PeerMemory>,
-    /// What it holds.
+    /// The state of each replica that it holds.
     pub replica_states: BTreeMap<Place, ReplicaState>,
     /// Where the scrub was.
     pub scrub: ScrubMemory,
-    /// Trees, as the last clean stop kept them.
+    /// Merkle trees, as the last clean stop kept them.
     pub trees: Vec<u8>,
-    /// Records kept for other hosts.
     pub hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
     /// GC generations.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,

@@ -1,4 +1,4 @@
-//! How hosts start, stop, die, stand still and hear of one another.
+//! Host lifecycle: how hosts start, stop, crash, pause and connect to one another.
 
 use torc_core::metadata::group::known;
 use torc_core::model::key::RecordKey;
@@ -53,7 +53,7 @@ impl World {
         this.undisturbed_since_us = now_us;
         this.clock.origin_us = origin_us;
         this.clock.booted_us = now_us;
-        // Different for every boot of every host; drawn from no chance, so that it moves nothing else.
+        // Different for every boot of every host; not drawn from an rng, so that it shifts no other draws.
         let nonce = twox_hash::XxHash3_64::oneshot_with_seed(now_us, &[host as u8]) | 1;
         let image = this.disk.boot(nonce);
         let mut out = Outbox::new();
@@ -245,7 +245,7 @@ impl World {
         }
     }
 
-    /// A host looks at once for what may be forgotten.
+    /// A host starts a tombstone GC run at once.
     pub fn gc(&mut self, host: usize) {
         self.control(
             host,
@@ -273,7 +273,7 @@ impl World {
         }
     }
 
-    /// A process stands still.
+    /// Pauses a process.
     pub fn pause(&mut self, host: usize, for_us: u64) {
         if self.hosts[host].node.is_some() && !self.hosts[host].is_paused {
             self.trace.event(self.now_us, host, || "stands still".into());
@@ -413,7 +413,7 @@ impl World {
         }
     }
 
-    /// Which of these it does not keep any more as they were.
+    /// Which of these hints it no longer keeps as they were.
     fn gone_of(&self, host: usize, before: Hints) -> Vec<RecordKey> {
         let after = self.hosts[host].disk.believed_hints();
         let gone = before.into_iter().filter(|hint| after.get(&hint.0) != Some(&hint.1));

@@ -1,5 +1,4 @@
-//! Who is a member, and what the server does for that beside the core: it founds and joins, dials members, and ends when its node
-//! is removed. The world's ring is the newest one that any node has applied.
+//! Membership in the simulated world, with what the server does for it outside the core: it founds and joins, dials members, and exits when its node is removed. The world's ring is the newest one that any node has applied.
 
 use std::sync::Arc;
 
@@ -37,7 +36,7 @@ fn member(host: usize, dcs: usize) -> Member {
     let number = host + 1;
     Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
-        // Neighbours stand in different racks, also those of one data centre.
+        // Neighbours are in different racks, also those of one data centre.
         rack: format!("r{}", number / dcs % 3).into(),
         ..Member::named(&format!("n{number}"))
     }
@@ -191,7 +190,7 @@ impl World {
     }
 }
 
-/// What is new in a ring, in words.
+/// What is new in a ring, as text.
 fn changes(before: &Ring, ring: &Ring) -> String {
     let members: Vec<String> = ring
         .members()

@@ -53,13 +53,12 @@ pub struct Host {
     pub node: Option<Node>,
     /// Outlives the node.
     pub disk: Disk,
-    /// Its clocks.
     pub clock: Clock,
     /// What its node has told it for its clients.
     pub told: Told,
     /// Counts starts: news for an earlier one is dropped.
     pub boot: u32,
-    /// The process stands still; what comes in waits.
+    /// The process is paused; what comes in waits.
     pub is_paused: bool,
     /// No client is let in: it is being stopped.
     pub is_closed: bool,
@@ -67,7 +66,7 @@ pub struct Host {
     pub has_stranger: bool,
     /// The cluster group's messages reach it so much later, in microseconds.
     pub hears_late_us: u64,
-    /// When the process stood still last, or started.
+    /// When the process was last paused, or started.
     pub undisturbed_since_us: u64,
     /// Its disk was replaced by an older copy, or lied.
     pub has_old_disk: bool,
@@ -103,23 +102,23 @@ pub enum Happening {
     Asked(RecordKey, Arc<Record>),
     /// A record changed in a store.
     Applied(usize, Changed),
-    /// A host keeps a record for another.
+    /// A host has stored a hint.
     Kept(usize, Changed),
-    /// A record is no more in a store, as it was.
+    /// A record was removed from a store; this is what it was.
     Removed(usize, RecordKey, Arc<Record>),
-    /// A host does not keep this for another any more.
+    /// A host has dropped a hint.
     Delivered(usize, HintMemory),
     /// A host lost some of what it was believed to hold.
     Lost {
         host: usize,
         /// What it was believed to hold.
         before: Records,
-        /// Records that it was believed to keep for others and does not keep any more, as they were.
+        /// Hints that it was believed to keep and has lost, as they were.
         hints: Vec<RecordKey>,
         /// What it knows of that.
         loss: Loss,
     },
-    /// A node says something to its operator.
+    /// A node's notice to its operator.
     Noticed(usize, Notice),
     /// The ring has changed.
     Moved,
@@ -152,18 +151,18 @@ pub enum Event {
     Outside(Alarm),
 }
 
-/// An appointment of somebody outside the world.
+/// A timer of something outside the world.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Alarm {
     /// A client, and which of its waits this is.
     Client(usize, u64),
     /// A Redis client, and which of its waits this is.
     Redis(usize, u64),
-    /// A crowd of them, and which of its waits this is.
+    /// The hot-key workload, and which of its waits this is.
     HotKeyWorkload(u64),
     /// A client that leaves its keys for good, and which of its waits this is.
     Leaver(usize, u64),
-    /// Operators look for what may be forgotten.
+    /// Operators trigger tombstone GC.
     Gc,
     /// The ring changes.
     Ring,
@@ -195,10 +194,10 @@ pub struct World {
     pub now_us: u64,
     index_of: BTreeMap<NodeId, usize>,
     queue: Queue,
-    /// Empty between steps, and kept for its room.
+    /// Empty between steps, and kept for its capacity.
     outbox: Outbox,
     rng: Rng,
-    /// Decides which reads fail: of its own, so that it moves nothing else.
+    /// Decides which reads fail. A separate stream, so that it shifts no other draws.
     read_rng: Rng,
     next_request: u64,
     generation: u32,
@@ -357,7 +356,7 @@ impl World {
         }
     }
 
-    /// What a host keeps of a record for its replicas, and is believed to be durable.
+    /// A host's hints of a record that are believed to be durable.
     pub fn kept<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = &'a Record> {
         self.kept_for(host, key).map(|(_, record)| record)
     }

@@ -1,5 +1,4 @@
-//! The network between hosts: how long each message takes, which are lost or doubled, which ways are cut, and what each
-//! end believes of its connections. A message once sent may arrive whatever has happened to both ends since.
+//! The simulated network: how long each message takes, which are lost or duplicated, which directions are cut, and what each end believes of its connections. A message once sent may arrive whatever has happened to both ends since.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +19,7 @@ pub struct Network {
     /// How messages travel now; calm once faults have stopped.
     pub plan: NetworkPlan,
     ends: Vec<Vec<End>>,
-    /// Ways on which everything is dropped while connections stay up.
+    /// Directed links on which everything is dropped while connections stay up.
     cuts: BTreeSet<(usize, usize)>,
     /// Pairs that can't connect.
     severed: BTreeSet<(usize, usize)>,
@@ -67,7 +66,7 @@ impl Network {
         self.ends[host][peer] = end;
     }
 
-    /// Drops messages on one way.
+    /// Drops messages in one direction.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.cuts.insert((from, to));
     }
@@ -98,7 +97,7 @@ impl Network {
         self.severed.contains(&(a.min(b), a.max(b)))
     }
 
-    /// No cut, loss, copy or tail from now on.
+    /// No cut, loss, duplicate or tail latency from now on.
     pub fn calm(&mut self) {
         self.cuts.clear();
         self.severed.clear();

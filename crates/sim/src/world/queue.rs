@@ -1,4 +1,4 @@
-//! What is to happen, by time. What is due at the same time happens in the order in which it was queued.
+//! The event queue, ordered by time. Events that are due at the same time happen in the order in which they were queued.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};

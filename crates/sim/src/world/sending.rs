@@ -1,4 +1,4 @@
-//! What nodes send: how it is packed, and to whom it comes when.
+//! Message delivery: how messages are encoded, and when they reach whom.
 
 use std::iter::repeat_n;
 
@@ -9,7 +9,7 @@ use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
 
 use crate::world::{Event, World};
 
-/// A message on its way, as it is or as bytes.
+/// A message in flight, as it is or as bytes.
 #[derive(Clone, Debug)]
 pub enum Parcel {
     /// As it is.

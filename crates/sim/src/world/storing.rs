@@ -1,4 +1,4 @@
-//! What nodes ask of their stores: when it is done, what others learn of it, and which reads fail.
+//! Store effects in the simulated world: when they complete, what checkers learn of them, and which reads fail.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What happened, as one number to compare two runs by, and, for `repro`, as the last steps of each node in words.
+//! The trace of a run: one hash to compare two runs by and, for `repro`, the last steps of each node as text.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Keeps so many steps of each node in words; with 0 no words at all.
+    /// Keeps so many steps of each node as text; with 0 no text at all.
     #[must_use]
     pub fn new(hosts: usize, steps_kept: usize) -> Self {
         Self {
@@ -49,7 +49,7 @@ impl Trace {
         }
     }
 
-    /// Something befalls a node.
+    /// Something happens to a node.
     pub fn event(&mut self, at_us: u64, host: usize, words: impl FnOnce() -> String) {
         self.fold(at_us ^ ((host as u64) << 48));
         if self.kept.is_some() {
@@ -59,7 +59,7 @@ impl Trace {
         }
     }
 
-    /// All that befell the nodes and all that they noticed, from the start.
+    /// All that happened to the nodes and all that they noticed, from the start.
     #[must_use]
     pub fn befell(&self) -> &[String] {
         &self.befell
@@ -75,7 +75,7 @@ impl Trace {
         self.hash = (self.hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(17);
     }
 
-    /// The number.
+    /// The hash of everything so far.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.hash

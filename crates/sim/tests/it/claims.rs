@@ -1,5 +1,4 @@
-//! Clients that send back changed what nodes gave them. `cargo xtask mutants` shows that these plays find what such clients could
-//! once do.
+//! Tests with clients that send back altered versions of what nodes gave them. `cargo xtask mutants` shows that these scripts catch the bugs that such clients could exploit.
 
 use torc_sim::workloads::claims::check;
 

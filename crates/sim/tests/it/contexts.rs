@@ -1,4 +1,4 @@
-//! What keeps contexts short happens in the runs: checkers that have nothing to judge prove nothing.
+//! Coverage check: contexts are in fact pruned and folded in the runs. Checkers that have nothing to check prove nothing.
 
 use torc_sim::run::run;
 

@@ -1,4 +1,4 @@
-//! Gossip alone: how news spreads, and who is suspected when nobody has died.
+//! Tests of the gossip simulation: how news spreads, and who is suspected when nobody has died.
 
 use torc_core::gossip::liveness::Liveness;
 use torc_sim::gossip::{GossipSim, Turn, Weather, rules};
@@ -47,8 +47,7 @@ fn in_ten_minutes_of_a_hundred_nodes_no_living_one_is_called_dead() {
     assert!(peace.bytes_a_second < 8_000.0, "{peace:?}");
 }
 
-/// Nobody knows yet at what intervals news of the others comes. With a thousand nodes one was called dead by some that
-/// had heard of it a few times in quick succession and then not for a while.
+/// Nobody knows yet at what intervals news of the others comes. A node that is heard of a few times in quick succession, and then not for a while, must not be declared dead.
 #[test]
 fn a_large_cluster_that_starts_calls_nobody_dead() {
     for seed in 1..=3 {

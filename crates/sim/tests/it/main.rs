@@ -1,4 +1,4 @@
-//! The simulator itself: one seed is one run, and the seeds that once found something stay clean.
+//! Tests of the simulator itself: runs are deterministic, and the regression seeds stay clean.
 
 mod claims;
 mod contexts;

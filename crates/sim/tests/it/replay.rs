@@ -1,4 +1,4 @@
-//! One seed gives one trace, in one process and in two; another seed gives another.
+//! Determinism: one seed gives one trace, in one process and in two; another seed gives another.
 
 use std::process::Command;
 
@@ -39,7 +39,7 @@ fn another_seed_gives_another_trace() {
     assert_ne!(run(1, 0).hash, run(2, 0).hash);
 }
 
-/// It had long ended in a panic that nobody saw, since trees were counted.
+/// Nothing else runs this measurement, so a panic in it would go unnoticed.
 #[test]
 fn the_rate_of_steps_can_be_measured() {
     let rate = torc_sim::measure::rate::measure(100_000, 1);

@@ -1,5 +1,4 @@
-//! Seeds that found something, each with its story; each was seen to fail without its fix. A change of the scenarios gives
-//! them other runs: then they are only seeds among others.
+//! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups or workloads gives them other runs: then they are only seeds among others.
 
 use torc_sim::consistent::SEEDS_FROM;
 use torc_sim::run::run;
@@ -24,17 +23,15 @@ fn a_read_that_overlaps_a_commit_waits_for_it() {
     is_clean(38);
 }
 
-/// A wiped node was killed again two milliseconds after its first start: its boot had been counted, that its copies were
-/// being rebuilt had not. It came back empty and counted for reads.
+/// A wiped node was killed again two milliseconds after its first start: its boot had been recorded, but not that its replicas were being rebuilt. It came back empty and counted for reads.
 #[test]
 fn a_new_directory_that_is_left_at_once_is_still_new() {
     is_clean(997);
 }
 
-/// A node was stopped in order, and the record of a memory bucket was gone with it. Its life went on; a client put with a
-/// context that had seen the first eleven dots of the record's actor, and the next put became the twelfth once more.
+/// A node was stopped cleanly, and the record of a memory bucket was gone with it. Its actor epoch went on; a client put with a context that had seen the first eleven dots of the record's actor, and the next put became the twelfth once more.
 #[test]
-fn a_actor_epoch_that_stamped_in_memory_ends_with_the_stop() {
+fn an_actor_epoch_that_stamped_in_memory_ends_with_the_stop() {
     is_clean(102_536);
 }
 
@@ -53,37 +50,33 @@ fn what_a_set_replaced_may_come_back_with_the_only_record_that_had_seen_it() {
     is_clean(1_154);
 }
 
-/// A hint for a memory bucket is on the disk of the node that keeps it. That disk was exchanged for an older one, when all replicas had
-/// forgotten the key: the node asked nobody what had been forgotten in a memory bucket, and handed the hint over.
+/// A hint for a memory bucket is on the disk of the node that keeps it. That disk was replaced by an older one after all replicas had collected the key. The node asked nobody what had been collected in a memory bucket, and handed the hint off.
 #[test]
 fn an_old_hint_of_a_memory_bucket_is_dropped() {
     is_clean(11_995);
 }
 
-/// A node was wiped, and while it was rebuilt its reads failed: what a page brought could not be merged with what could not be read, and
-/// was left out. The copy was called complete, and a strict read at it found nothing where three replicas had acknowledged a delete.
+/// A node was wiped, and while it was rebuilt its reads failed: what a page brought could not be merged with what could not be read, and was left out. The replica was called complete, and a strict read at it found nothing where three replicas had acknowledged a delete.
 #[test]
 fn a_rebuild_that_could_not_merge_all_begins_again() {
     is_clean(10_462);
 }
 
-/// A clear outbid the head of a hash, and HSET was computed anew over the fields that it had itself written: it said that none of them
-/// was new. A story of its own is in `core/tests/it/outbid_updates.rs`.
+/// A clear outbid the head of a hash, and HSET was computed again over the fields that it had itself written: it said that none of them was new. A direct test is in `core/tests/it/outbid_updates.rs`.
 #[test]
 fn an_update_that_is_outbid_does_not_count_its_own_fields() {
     is_clean(3_671);
 }
 
-/// A node of one data centre stood in for a replica of another, and its answer was counted in its own: a put with `each_quorum` was
-/// acknowledged although nobody held it in one of three. A story of its own is in `core/tests/it/data_centres.rs`.
+/// A node of one data centre was the fallback for a replica of another, and its answer was counted in its own: a put with `each_quorum` was acknowledged although nobody held it in one of three. A direct test is in `core/tests/it/data_centres.rs`.
 #[test]
-fn who_stands_in_for_a_replica_elsewhere_counts_nowhere() {
+fn a_fallback_for_a_replica_elsewhere_counts_nowhere() {
     is_clean(4_743);
 }
 
-/// The first part of a hash became short, and whoever judges a crowd took the part for all of it.
+/// The first part of a hash became short, and the hot-key workload's check took the part for all of it.
 #[test]
-fn a_crowd_is_judged_by_all_fields_of_a_large_hash() {
+fn a_hot_key_is_judged_by_all_fields_of_a_large_hash() {
     is_clean(7_181);
 }
 
@@ -99,13 +92,13 @@ fn a_node_without_a_vote_forgets_a_leader_that_is_lost() {
     is_clean(1_000_000_035);
 }
 
-/// A node asked for records in a comparison, left the partition and cleared it out. Then the answer came, and it kept the records.
+/// A node asked for records in anti-entropy, left the partition and cleaned it up. Then the answer came, and it kept the records.
 #[test]
 fn a_node_that_has_cleared_out_takes_no_late_answer() {
     is_clean(1_000_000_003);
 }
 
-/// A target found a file damaged just after it had proposed to join, and began its copy anew. The checker took that for tombstone GC.
+/// A target found a file damaged just after it had proposed to join, and restarted its transfer. The checker took that for tombstone GC.
 #[test]
 fn a_target_may_begin_its_copy_anew() {
     is_clean(1_500_000_022);
@@ -131,11 +124,11 @@ fn an_empty_copy_does_not_replace_the_last_disk() {
 
 /// A run without faults expects all updates at one replica. But it began before a node had met that replica, and the node chose another.
 #[test]
-fn a_crowd_begins_when_the_nodes_have_met() {
+fn the_hot_key_workload_begins_when_the_nodes_have_met() {
     is_clean(3_500);
 }
 
-/// A node had just taken the page of a rescue, and still believed that nobody led. It agreed to a second rescue, and two groups decided.
+/// A node had just taken the snapshot of a rescue, and still believed that nobody led. It agreed to a second rescue, and two groups decided.
 #[test]
 fn a_node_that_follows_a_rescue_begins_no_second_one() {
     is_clean(1_500_001_970);
@@ -161,8 +154,7 @@ fn only_clocks_of_members_make_a_majority() {
     is_clean(1_000_004_232);
 }
 
-/// A fallback stood still while a bucket went from one copy to two. It woke up, reached no replica, and acknowledged a put alone: that
-/// was a quorum by its ring. The checker asked for two nodes, which no node can promise that must take writes while it is cut off.
+/// A fallback was paused while a bucket went from one replica to two. It woke up, reached no replica, and acknowledged a put alone: that was a quorum by its ring. The checker asked for two nodes, which no node can promise that must take writes while it is cut off.
 #[test]
 fn a_fallback_that_reaches_no_replica_counts_by_the_ring_that_it_knows() {
     [2488, 1_000_023_549].into_iter().for_each(is_clean);
@@ -194,8 +186,7 @@ fn the_last_decision_is_asked_of_a_running_node() {
     is_clean(1_000_030_266);
 }
 
-/// Two replicas were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not
-/// clear out, so the partition never got new replicas.
+/// Two replicas were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not clean up, so the partition never got new replicas.
 #[test]
 fn a_damaged_record_that_nobody_can_repair_holds_up_no_move() {
     is_clean(1_000_003_579);

@@ -21,7 +21,7 @@ fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three
 
 #[test]
 fn a_node_that_joins_a_thousand_takes_its_share_and_nothing_else_moves() {
-    // It has a capacity of 2 among 2,001. Its share of 3 x 4,096 copies is 12.3.
+    // It has a capacity of 2 among 2,001. Its share of 3 x 4,096 replicas is 12.3.
     let moves = World::new(1_000, 4_096).with(ChangeRequest::OneJoins).moves();
     assert!((12..=13).contains(&moves), "{moves}");
 }
