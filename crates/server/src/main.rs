@@ -41,7 +41,7 @@ fn as_path(flag: clap::Arg) -> clap::Arg {
     flag.value_parser(config::home::parser())
 }
 
-/// What tells whether this program opens a directory, and which nodes it serves with.
+/// The version text, which tells which directories this program opens and which nodes it works with.
 fn version() -> &'static str {
     let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("TORC_BUILT_FROM"));
     let (format, protocol) = (torc_store::FORMAT, torc_core::cluster::handshake::PROTOCOL);

@@ -10,12 +10,12 @@ use serde_json::json;
 use crate::config::{Config, Layers, Problem, Problems, RedisMode, home, ignored_variables, list};
 use crate::{logging, shell};
 
-/// When the data directory is set aside, so that its copies are rebuilt.
+/// When the data directory is set aside, so that its replicas are rebuilt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Rebuild {
     /// If it can't be opened for damage.
     Damaged,
-    /// Whatever it holds, unless its copies are being rebuilt already.
+    /// Whatever it holds, unless its replicas are being rebuilt already.
     Always,
     /// For a cluster of one node: keep what can be read of damaged tables, and lose the rest.
     Salvage,
@@ -73,8 +73,7 @@ pub struct ServeArgs {
     #[arg(long, value_enum, value_name = "MODE")]
     redis: Option<RedisMode>,
 
-    /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's copies from the
-    /// other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of damaged tables
+    /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's replicas from the other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of damaged tables
     #[arg(long, value_enum, value_name = "WHEN", num_args = 0..=1, default_missing_value = "damaged")]
     rebuild: Option<Rebuild>,
 

@@ -1,4 +1,4 @@
-//! Which node the commands talk to.
+//! Address resolution: chooses the node that the commands talk to.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
@@ -7,11 +7,11 @@ use std::time::Duration;
 use super::terminal::note;
 use crate::config::{Config, HTTP_PORT, Layers, home, join_host};
 
-/// Where `torc serve` takes HTTP unless told otherwise.
+/// The default HTTP address of `torc serve`.
 const SERVE: &str = "127.0.0.1:7002";
-/// The same of the first node of `torc dev`.
+/// The default HTTP address of the first node of `torc dev`.
 pub const DEV_ADDRESS: &str = "127.0.0.1:7012";
-/// For a look at whether a node is there.
+/// The timeout for probing whether a node is there.
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// `HOST:PORT`, also as a browser or curl would write it.
@@ -34,10 +34,9 @@ pub fn parse(text: &str) -> Result<String, String> {
     }
 }
 
-/// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a `torc serve`
-/// on this machine, or else a `torc dev`, which is said.
+/// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a `torc serve` on this machine, or else a `torc dev`, of which the user is told.
 pub fn find(json: bool) -> String {
-    // With a mistyped TORC_ADDR, the command would go to another cluster without a word.
+    // With a mistyped TORC_ADDR, the command would silently go to another cluster.
     if let Some(warning) = crate::config::ignored_variables().filter(|_| !json) {
         note(&format!("torc: {warning}"));
     }
@@ -70,7 +69,7 @@ pub fn find(json: bool) -> String {
     address.to_owned()
 }
 
-/// Only `host` and `base_port` are judged: the rest may be completed by the flags of `torc serve`.
+/// Only `host` and `base_port` are validated: the rest may be completed by the flags of `torc serve`.
 fn configured(variables: &BTreeMap<String, String>) -> Result<String, String> {
     let mut layers = Layers::default();
     if let Some(path) = variables.get("TORC_CONFIG") {
@@ -114,7 +113,7 @@ fn own_entry<'a>(file: &'a toml::Table, name: Option<&String>) -> Option<&'a tom
     entries.find(|entry| name_in(entry) == name)
 }
 
-/// The first of some addresses that takes connections, or else the last.
+/// The first address that accepts connections, or else the last.
 pub fn first_served(addresses: &[String]) -> &String {
     let (last, others) = addresses.split_last().expect("there is an address");
     others.iter().find(|address| is_served(address)).unwrap_or(last)
@@ -127,7 +126,7 @@ fn choose(is_served: impl Fn(&str) -> bool) -> &'static str {
         .unwrap_or(SERVE)
 }
 
-/// True if a process takes connections there, even one that stands still.
+/// True if a process accepts connections there, even a frozen one.
 pub fn is_served(address: &str) -> bool {
     let mut sockets = address.to_socket_addrs().into_iter().flatten();
     sockets.any(|socket| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX).is_ok())

@@ -1,4 +1,4 @@
-//! `torc admin`: how a node's background work goes.
+//! `torc admin`: shows and controls a node's background work.
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
@@ -12,14 +12,14 @@ use crate::config::ByteSize;
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Work {
-    /// Delivering hints to their replicas
+    /// Hinted handoff: delivering hints to their replicas
     Hints,
-    /// Comparing trees with the other replicas
+    /// Comparing Merkle trees with the other replicas
     #[value(alias = "anti_entropy")]
     AntiEntropy,
     /// Verifying what is on disk
     Scrub,
-    /// Forgetting deleted and expired records
+    /// Tombstone GC: collecting deleted and expired records
     #[value(name = "reaping")]
     TombstoneGc,
     /// Copying partitions from other nodes, for moves and rebuilds
@@ -45,11 +45,11 @@ pub struct AdminArgs {
     #[arg(value_enum)]
     work: Work,
 
-    /// Begin nothing new
+    /// Start nothing new
     #[arg(long, conflicts_with = "resume")]
     pause: bool,
 
-    /// Go on after a pause
+    /// Resume after a pause
     #[arg(long)]
     resume: bool,
 

@@ -37,7 +37,7 @@ pub enum BucketCommand {
     },
 }
 
-/// A bucket's settings, named as over HTTP. The node judges them.
+/// A bucket's settings, named as over HTTP. The node validates them.
 #[derive(Debug, Args, Serialize)]
 pub struct Settings {
     /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
@@ -104,7 +104,6 @@ fn ttl(text: &str) -> Result<Value, String> {
     }
 }
 
-/// Runs it.
 pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         BucketCommand::List => {
@@ -137,7 +136,7 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             ask_about_fewer_copies(settings, session)?;
             put(settings, "if-match", session)?;
             let moves_data = settings.n.is_some() || settings.placement.is_some();
-            // The bucket is changed, whatever is in the way of its moves.
+            // The bucket has changed, even if something blocks its moves.
             if moves_data
                 && !session.json
                 && let Err(why) = cluster::plan(&json!({}), session)

@@ -17,7 +17,7 @@ use super::wrong_port;
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Longer than any deadline a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
-/// For a node that is only asked how it is.
+/// The timeout of a liveness probe.
 const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// An answer, whatever its status.
@@ -30,7 +30,6 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-/// Why there is no answer.
 #[derive(Debug)]
 pub enum CallError {
     /// Nothing was sent.
@@ -52,7 +51,7 @@ impl Client {
     /// A client of the node whose HTTP port is at `address`.
     ///
     /// # Errors
-    /// The system has no resources for it.
+    /// If the system lacks the resources.
     pub fn new(address: &str) -> std::io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         Ok(Self {
@@ -100,7 +99,7 @@ impl Client {
             let mut open = match kept {
                 Some(open) => open,
                 None => {
-                    // A frozen node accepts connections. A write that it was sent could go to no other node.
+                    // A frozen node accepts connections, and a write sent to it could not be retried on another node.
                     if *has_others {
                         look_at(address).await.map_err(CallError::NotSent)?;
                     }

@@ -1,4 +1,4 @@
-//! Asks before something is done that moves or deletes data.
+//! The confirmation prompt before anything that moves or deletes data.
 
 use clap::Args;
 

@@ -27,7 +27,7 @@ use super::terminal::note;
 use super::{Session, percent, print_line, values};
 use crate::config::home;
 
-/// The file that marks a directory whose export has not ended well.
+/// The file that marks a directory whose export did not finish.
 pub const INCOMPLETE: &str = "INCOMPLETE";
 /// Records that one request asks for.
 const PAGE_ITEMS: usize = 1_000;
@@ -38,13 +38,13 @@ const PAGE_ITEMS: usize = 1_000;
 pub struct ExportArgs {
     /// The bucket
     pub bucket: Option<String>,
-    /// The file to write; an older one stays until the new one is whole [default: standard output]
+    /// The file to write; an older one stays until the new one is complete [default: standard output]
     #[arg(long, short, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
     pub output: Option<PathBuf>,
     /// Export every bucket, each into a file of its name in this directory, and their settings
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
-    /// Homes to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a consistent bucket always needs its majority
+    /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a consistent bucket always needs its majority
     #[arg(long, default_value = "quorum", value_parser = values::quorum)]
     pub r: String,
 }
@@ -73,7 +73,7 @@ struct Part {
 /// Lines that still lack their proof, each with its digest.
 type Lines = Vec<(Vec<u8>, u64)>;
 
-/// The threads that make lines. Their only failure of their own is a signal.
+/// The threads that format lines. They fail only on a signal.
 type Scribes = Pool<Part, Result<Lines, Failure>>;
 
 /// Reads one bucket after another. One that can't be read does not keep the others from being exported.
@@ -134,7 +134,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
-/// All records of a bucket are written.
+/// Finishes a bucket whose records are all written.
 fn end(bucket: String, mut output: Output, prover: Prover, directory: Option<&mut Directory<'_>>) -> io::Result<()> {
     let (last_line, sum) = prover.finish();
     let needs_mark = sum.records == 0 && directory.is_none();
@@ -145,7 +145,7 @@ fn end(bucket: String, mut output: Output, prover: Prover, directory: Option<&mu
     directory.write_lists()
 }
 
-/// A backup of all buckets. Its lists say at each moment which files are new, so one that fails or is killed never looks whole.
+/// A backup of all buckets. Its lists always say which files are new, so a backup that fails or is killed never looks complete.
 struct Directory<'a> {
     path: &'a Path,
     settings: Settings,
@@ -204,7 +204,7 @@ fn copy(
         session,
         |mut items| {
             if is_consistent {
-                // Only the last key of a page can go on, and it does so at the start of the next page.
+                // Only the last key of a page can continue, and it does so at the start of the next page.
                 for item in items.first().into_iter().chain(items.iter().skip(1).next_back()) {
                     if let Some(piece) = STANDARD
                         .decode(&item.record)
@@ -215,7 +215,7 @@ fn copy(
                     }
                 }
             } else {
-                // The head of a hash stands on each page that has fields of it.
+                // A hash's head is repeated on each page that has fields of it.
                 items.retain(|item| {
                     std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
                 });
@@ -237,7 +237,7 @@ fn copy(
     scribes.take_all(write)
 }
 
-/// A node that lacks answers advises options of other commands.
+/// Rewords a quorum failure, because the node's advice names options of other commands.
 fn in_own_words(mut why: Failure, is_consistent: bool) -> Failure {
     if let (Some(needed), Some(answered)) = (why.error["needed"].as_u64(), why.error["answered"].as_u64()) {
         let or_less = if is_consistent || answered == 0 {
@@ -275,7 +275,7 @@ fn each_page(
 ) -> Result<(), Failure> {
     let (bucket, mut start) = (percent::encode(bucket.as_bytes()), None);
     loop {
-        // Strictly, so that it shows no state that a later read could miss. With fewer answers that would need more homes.
+        // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would need more replicas.
         let query = percent::query(&[
             ("start", start),
             ("limit", Some(PAGE_ITEMS.to_string())),

@@ -1,4 +1,4 @@
-//! How a command ends when it is not done: one clear line, or the error object, and an exit code that scripts can go by.
+//! Command failures: one clear line or the JSON error object, and an exit code that scripts can rely on.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure of this program's own making; nothing was sent.
+    /// A failure within this program; nothing was sent.
     pub fn local(error: &str, message: impl Into<String>) -> Self {
         let message = message.into();
         Self {
@@ -57,7 +57,7 @@ impl Failure {
         Self::told(error)
     }
 
-    /// What a node said of one operation of several.
+    /// A node's error for one operation of a batch.
     pub fn told(error: Value) -> Self {
         let unknown = error["outcome"] == "unknown";
         Self {
@@ -66,7 +66,7 @@ impl Failure {
         }
     }
 
-    /// The same may be done a moment later.
+    /// True if a retry may succeed in a moment.
     pub fn is_temporary(&self) -> bool {
         const TEMPORARY: [&str; 4] = ["busy", "not_enough_replicas", "unavailable", "deadline"];
         self.error["error"]
@@ -104,12 +104,12 @@ impl Failure {
         self.error["message"].as_str().unwrap_or_default()
     }
 
-    /// The same, and what helps.
+    /// The same failure, with advice appended.
     pub fn with_advice(self, advice: &str) -> Self {
         self.reworded(|message| format!("{message}; {advice}"))
     }
 
-    /// The same, with a message that is made of its present one.
+    /// The same failure, with its message rewritten.
     pub fn reworded(mut self, words: impl FnOnce(&str) -> String) -> Self {
         self.error["message"] = words(self.message()).into();
         self

@@ -22,7 +22,7 @@ pub struct GetArgs {
     /// Answers to wait for: a number or a name such as quorum
     #[arg(long, value_parser = values::quorum)]
     pub r: Option<String>,
-    /// The same by what it promises
+    /// The same, as a consistency level
     #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
     /// In a consistent bucket, let a follower answer alone, up to 3 s behind its leader

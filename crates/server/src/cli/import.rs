@@ -16,7 +16,7 @@ use super::terminal::note;
 use super::{Session, percent, print_line, values};
 use crate::config::home;
 
-/// One connection takes so many records at a time, or so many bytes.
+/// The most records and bytes that one connection sends at a time.
 const LINES_MAX: usize = 250;
 const BYTES_MAX: usize = 1 << 20;
 
@@ -32,7 +32,7 @@ pub struct ImportArgs {
     /// Import every file that `torc export --all` wrote into this directory, and create the buckets that are missing
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
-    /// Import what is there although it is not a whole export: lines that you chose or gave other keys, or what is left of a backup
+    /// Import what is there although it is not a complete export: lines that you chose or gave other keys, or what is left of a backup
     #[arg(long)]
     pub partial: bool,
     /// Answers to wait for: a number or a name such as quorum
@@ -152,7 +152,7 @@ impl Import {
         Ok(())
     }
 
-    /// A pipe shows its flaw when earlier lines are merged already.
+    /// A flaw in piped input is found only after earlier lines have been merged.
     fn broken_off(&mut self, flaw: Failure) -> Failure {
         if let Err(failure) = self.wait() {
             return failure;
@@ -195,7 +195,7 @@ fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &E
     match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
         Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),
         Err(failure) => Err(failure.reworded(|why| {
-            format!("line {number} of {origin}: {why}; when that is repaired import all again: what is merged already stays as it is")
+            format!("line {number} of {origin}: {why}; when that is fixed, import all again: what is merged already stays as it is")
         })),
     }
 }

@@ -1,5 +1,4 @@
-//! The lines of an export, written and read. `record` is what an import sends; the other fields show it to people and
-//! programs, and a line in which they say something else is refused.
+//! The export format: writes and reads its JSON lines. `record` is what an import sends. The other fields show it to people and programs, and a line in which they disagree with it is refused.
 
 use std::borrow::Cow;
 use std::io::{BufRead, ErrorKind, Read};
@@ -92,10 +91,10 @@ impl<'a> Line<'a> {
         line
     }
 
-    /// The first field that says something else than the record. One that is left out says nothing.
+    /// The first field that disagrees with the record. Omitted fields are ignored.
     fn edited_field(&self, stored: &[u8], content: &Content) -> Option<&'static str> {
         let told = Line::new("", "", "", content);
-        // A library has its name from its text.
+        // A library's name comes from its source text.
         let is_renamed_library = told.kind.as_deref() == Some("library")
             && self
                 .key
@@ -114,7 +113,7 @@ impl<'a> Line<'a> {
 
 /// A line that may be imported.
 pub struct Entry {
-    /// Where it stands in its file, from 1.
+    /// Its line number, from 1.
     pub number: u64,
     /// Percent-encoded.
     pub key: String,
@@ -137,12 +136,11 @@ pub struct Reader<R> {
     number: u64,
     /// The proof so far.
     pub verifier: Verifier,
-    /// The first stamp that it is not whole, if a part is allowed.
+    /// The first sign that the export is incomplete, if a partial one is allowed.
     pub gap: Option<String>,
 }
 
 impl<R: Read> Reader<R> {
-    /// At the first line.
     pub fn new(source: R, origin: &str, bucket_kind: &str, allows_part: bool) -> Self {
         Self {
             text: Text::new(source, None),
@@ -178,7 +176,7 @@ impl<R: Read> Reader<R> {
                     ));
                 }
             }
-            // Files that were joined have their marks in the middle.
+            // Concatenated files have byte order marks in the middle.
             let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
             if text.is_empty() {
                 continue;
@@ -232,8 +230,7 @@ impl<R: Read> Reader<R> {
         }))
     }
 
-    /// Names stand percent-encoded in an export, as a path wants them; anything else is not let into one.
-    /// The node judges their lengths, which depend on the kind of bucket: a consistent one may hold the empty key.
+    /// Checks that a name is percent-encoded, since it goes into a URL path. The node checks lengths, which depend on the kind of bucket: a consistent one may hold the empty key.
     fn name(&self, field: &str, text: Option<&str>) -> Result<String, Failure> {
         let is_encoded = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%".contains(&byte);
         let name = text.filter(|text| text.bytes().all(is_encoded) && percent_decode(text).is_ok());
@@ -412,7 +409,7 @@ mod tests {
         assert_eq!(keys(&with("key", json!("b")), true).as_deref(), Ok("b"));
     }
 
-    /// Backups that were written with these numbers must go on being whole.
+    /// Backups written with these checksums must still verify.
     #[test]
     fn the_checks_stay_as_they_are() {
         let (mut prover, mut out) = (Prover::default(), Vec::new());

@@ -19,19 +19,19 @@ pub struct ListArgs {
     pub bucket: String,
     /// List the sort keys of this key
     pub key: Option<String>,
-    /// Only sort keys that start so
+    /// Only sort keys with this prefix
     #[arg(long, requires = "key")]
     pub prefix: Option<String>,
     /// From this sort key on, or after the cursor of an earlier listing
     #[arg(long)]
     pub start: Option<String>,
-    /// Stop after so many
+    /// Stop after this many
     #[arg(long)]
     pub limit: Option<u64>,
     /// Answers to wait for: a number or a name such as quorum
     #[arg(long, value_parser = values::quorum)]
     pub r: Option<String>,
-    /// The same by what it promises
+    /// The same, as a consistency level
     #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
     /// In a consistent bucket, let a follower answer alone, up to 3 s behind its leader

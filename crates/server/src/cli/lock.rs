@@ -23,7 +23,7 @@ pub enum LockCommand {
         /// Who takes it; the same owner gets it again, with a new token [default: a random name]
         #[arg(long)]
         owner: Option<String>,
-        /// Keep trying for so long
+        /// Keep trying for this long
         #[arg(long, value_name = "SECONDS", default_value_t = 0)]
         wait: u64,
     },
@@ -79,7 +79,6 @@ impl Lock {
     }
 }
 
-/// Runs it.
 pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> {
     let named = |token: &u64| ("token", Some(token.to_string()));
     let done = match command {
@@ -108,7 +107,7 @@ pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> 
     Ok(())
 }
 
-/// Asking again is safe after an unknown outcome too, because the owner is the same.
+/// Retrying is safe even after an unknown outcome, because the owner is the same.
 fn acquire(lock: &Lock, lease: &Lease, owner: &str, patience: Duration, session: &mut Session) -> Result<(), Failure> {
     let began = Instant::now();
     let may_pass = |failure: &Failure| failure.is_temporary() || failure.error["error"] == "lock_held";

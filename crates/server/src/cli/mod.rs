@@ -1,4 +1,4 @@
-//! The commands that talk to a running cluster over HTTP, one file each.
+//! The command-line client: the commands that talk to a running cluster over HTTP, one file each.
 
 mod address;
 mod admin;
@@ -49,7 +49,7 @@ use nodes::Nodes;
 pub use terminal::plain_lines;
 use terminal::print_line;
 
-/// How long work of many requests goes on trying one that may succeed a moment later.
+/// How long a bulk operation keeps retrying a request that failed temporarily.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Which node, and how to answer.
@@ -146,7 +146,7 @@ impl Session {
         Ok(Self { nodes, json: self.json })
     }
 
-    /// Does something that does no harm when it is done twice, again while it fails for a moment's reason.
+    /// Runs idempotent work, and retries it on temporary failures.
     pub fn patiently<T>(&mut self, mut work: impl FnMut(&mut Self) -> Result<T, Failure>) -> Result<T, Failure> {
         let began = Instant::now();
         failure::retry(
@@ -191,7 +191,7 @@ impl Session {
         }
     }
 
-    /// Prints a result, in JSON or in words.
+    /// Prints a result, as JSON or as text.
     pub fn tell(&self, json: &Value, words: &str) {
         if self.json {
             print_line(&json.to_string());
@@ -206,7 +206,6 @@ fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
     parsed.map_err(|error| Failure::local("bad_answer", format!("{target} answered no JSON: {error}")))
 }
 
-/// Runs a command.
 pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
     let addresses = common.addresses();
     let mut session = Session {
@@ -234,10 +233,10 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// How sure a read or write wants to be.
+/// The flags for how strict a read or write is, and how long it waits.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Sureness {
-    /// Count replicas only, and fail clearly otherwise
+    /// Count the key's own replicas only, no fallbacks, and fail clearly otherwise
     #[arg(long)]
     pub strict: bool,
 

@@ -1,5 +1,4 @@
-//! The nodes that a command may talk to. It stays with one until that fails, and then goes on to the next. A request is sent
-//! again only if it reads, or if it is known that nothing was done.
+//! Client-side failover: a command stays with one node until that fails, then moves to the next. A request is retried only if it is a read, or is known to have had no effect.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! Where an export goes. A file takes the place of an older one only when it is whole and on disk: until then, and if the
-//! export fails, the older one stays as it is.
+//! An export's destination. A file replaces an older one only when it is complete and synced: until then, and if the export fails, the older one is untouched.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -11,7 +10,7 @@ use tempfile::NamedTempFile;
 pub enum Output {
     /// Standard output, a pipe, a device: written as it comes.
     Stream(Box<dyn Write>),
-    /// A file beside the one whose place it takes; removed when it is dropped before.
+    /// A temporary file beside the one that it will replace; removed if dropped before that.
     File(NamedTempFile, PathBuf),
 }
 
@@ -24,7 +23,7 @@ impl Output {
     /// The file at `path`, whether there is one or not.
     ///
     /// # Errors
-    /// The file system's, with the path.
+    /// The file system's error, with the path.
     pub fn create(path: &Path) -> io::Result<Self> {
         // What a link leads to is replaced, not the link.
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
@@ -47,7 +46,7 @@ impl Output {
     /// Writes all of it.
     ///
     /// # Errors
-    /// The system's.
+    /// If the write fails.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             Self::Stream(stream) => stream.write_all(bytes),
@@ -55,10 +54,10 @@ impl Output {
         }
     }
 
-    /// All is written: the file takes its place.
+    /// Renames the finished file into place.
     ///
     /// # Errors
-    /// The system's; the older file is still there.
+    /// If the file system fails. The older file is still there.
     pub fn finish(self) -> io::Result<()> {
         match self {
             Self::Stream(mut stream) => stream.flush(),

@@ -1,4 +1,4 @@
-//! Keys in paths and answers: percent-encoded outside RFC 3986 unreserved, upper-case hex.
+//! Percent-encoding of keys in paths and replies: all but RFC 3986's unreserved characters, in upper-case hex.
 
 pub use torc_frontends::http::percent_encode as encode;
 

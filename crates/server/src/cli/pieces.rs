@@ -1,4 +1,4 @@
-//! Follows the pieces of large keys through an export, and finds the keys that lack their last piece.
+//! Large keys that span several lines of an export: tracks their pieces, and finds the keys that lack the last one.
 
 /// The pieces of one bucket, as far as they have come.
 #[derive(Default)]
@@ -12,7 +12,7 @@ impl Pieces {
     /// Takes note of the next piece.
     pub fn note(&mut self, key: &str, is_last: bool) {
         let before = std::mem::replace(&mut self.open, (!is_last).then(|| key.to_owned()));
-        // A key that has changed its type begins again, and may still become whole.
+        // A key that has changed its type begins again, and may still be completed.
         self.unfinished.extend(before.filter(|before| before != key));
     }
 

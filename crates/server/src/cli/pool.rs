@@ -1,4 +1,4 @@
-//! Several connections to one node that work at the same time: each takes the next job, and all results come to one place.
+//! A worker pool with one connection per thread: each takes the next job, and all results go to one channel.
 
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +12,7 @@ const HANDS: usize = 8;
 /// Jobs under way at a time: each has its result or will have it.
 const JOBS_MAX: usize = 2 * HANDS;
 
-/// See the module. Its threads end with the program, or when nobody waits for what they do.
+/// Its threads end with the program, or when nobody waits for their results.
 pub struct Pool<J, R> {
     jobs: Sender<J>,
     results: Receiver<Result<R, Failure>>,
@@ -53,7 +53,7 @@ impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
         })
     }
 
-    /// One more thing to do. If enough is under way, a result of what was asked before is waited for first.
+    /// Submits a job. If too many are in flight, first waits for an earlier one's result.
     pub fn ask(&mut self, job: J) -> Result<Option<R>, Failure> {
         let result = if self.under_way == JOBS_MAX { self.take()? } else { None };
         // The threads live as long as this does, or have failed, which the next result says.

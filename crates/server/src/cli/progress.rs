@@ -22,7 +22,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Nothing is done yet. `whole`, if known, is how many parts (bytes, or whatever it is counted by) there are to do.
+    /// `whole`, if known, is the total number of parts (bytes, or whatever the unit is).
     pub fn new(what: &'static str, whole: Option<u64>) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let (bar, template) = match whole {
@@ -44,7 +44,7 @@ impl Progress {
         }
     }
 
-    /// So many records more, and so many of the parts.
+    /// Counts more records and parts as done.
     pub fn add(&mut self, records: u64, parts: u64) {
         self.records += records;
         self.done += parts;

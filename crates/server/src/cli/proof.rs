@@ -1,8 +1,6 @@
-//! How an export proves that it is whole, while each of its lines stays a record.
+//! An export's proof of completeness: a hash chain over its lines, each of which stays a record.
 //!
-//! Each line has its number as `line`, and as `check` a hash of its record, its names and the `check` before it. The last
-//! line has `"end":true`. So a line that is lost, moved or changed shows at once, and so does a lost end, in a pipe too.
-//! The hash finds accidents; it does not stop a forger. Lines of releases before 0.3.0 have none of these fields.
+//! Each line has its number as `line`, and as `check` a hash of its record, its names and the previous `check`. The last line has `"end":true`. So a lost, moved or changed line shows at once, and so does truncation, even in a pipe. The hash detects accidents; it does not stop a forger. Lines of releases before 0.3.0 have none of these fields.
 
 use std::io::Write;
 
@@ -102,7 +100,7 @@ impl Verifier {
     /// Takes the next line; it has no digest if it is [`NO_RECORDS`].
     ///
     /// # Errors
-    /// Why the export is not whole.
+    /// Why the export is incomplete.
     pub fn see(
         &mut self,
         line: Option<u64>,
@@ -137,7 +135,7 @@ impl Verifier {
     /// The file ends here.
     ///
     /// # Errors
-    /// Why the export is not whole.
+    /// Why the export is incomplete.
     pub fn finish(&self) -> Result<(), String> {
         let cut = |open: Sum| Err(format!("it is cut short after record {}", open.records));
         self.open.map_or(Ok(()), cut)

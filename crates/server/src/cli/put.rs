@@ -38,7 +38,7 @@ pub struct PutArgs {
     /// Replace exactly what this context has seen [default: what the key holds now]
     #[arg(long, conflicts_with = "blind")]
     pub context: Option<String>,
-    /// Replace nothing: in a bucket with siblings the value stands beside what is there
+    /// Replace nothing: in a bucket with siblings the value becomes a sibling of what is there
     #[arg(long)]
     pub blind: bool,
     /// Only if the key has this revision, as `torc get --json` shows it (consistent buckets)
@@ -112,7 +112,7 @@ pub struct Before {
     /// Answers that the read of what the key holds now waits for: a number or a name such as quorum
     #[arg(long, conflicts_with = "seen", value_parser = values::quorum)]
     r: Option<String>,
-    /// The same by what it promises
+    /// The same, as a consistency level
     #[arg(long, conflicts_with_all = ["seen", "r"], value_parser = values::CONSISTENCIES)]
     consistency: Option<String>,
 }

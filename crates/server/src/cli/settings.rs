@@ -1,5 +1,4 @@
-//! What a backup of all buckets holds beside their records: each bucket's settings, the buckets of the Redis databases,
-//! and the list of its files.
+//! A backup's manifest: each bucket's settings, the buckets of the Redis databases, and the list of the backup's files.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! What an import reads. Each file, and a directory as a whole, is checked before anything is imported.
+//! An import's sources. Each file, and a directory as a whole, is checked before anything is imported.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -21,7 +21,7 @@ pub struct Source {
     pub bucket: String,
     /// What errors call it.
     pub origin: String,
-    /// How many records it has; `None` of a pipe, which is checked only as it is imported.
+    /// How many records it has; `None` for a pipe, which is checked only as it is imported.
     pub records: Option<u64>,
     bucket_kind: String,
     file: File,
@@ -31,7 +31,7 @@ pub struct Source {
     may_be_empty: bool,
 }
 
-/// What speaks against a backup, and is let pass.
+/// Problems with a backup that are tolerated, with a warning.
 pub struct Doubts {
     allows_part: bool,
     gaps: Vec<String>,
@@ -39,7 +39,6 @@ pub struct Doubts {
 }
 
 impl Doubts {
-    /// None yet.
     pub fn new(allows_part: bool) -> Self {
         Self {
             allows_part,
@@ -85,12 +84,12 @@ impl Source {
         })
     }
 
-    /// Reads on from where the file stands.
+    /// Reads on from the file's current position.
     pub fn reader(&self, doubts: &Doubts) -> Reader<&File> {
         Reader::new(&self.file, &self.origin, &self.bucket_kind, doubts.allows_part)
     }
 
-    /// Judges what a reader has read to its end.
+    /// Validates what a reader has read to its end.
     pub fn judge(&self, reader: Reader<&File>, doubts: &mut Doubts) -> Result<(), Failure> {
         let (verifier, origin) = (reader.verifier, &self.origin);
         let records = verifier.sum.records;

@@ -1,5 +1,4 @@
-//! All that the commands print. Keys, values, names and a node's messages are anybody's text, so here they lose what a
-//! terminal would act on. Only keys and values that go into a pipe or a file stay exactly as they are.
+//! Terminal output. Keys, values, names and a node's messages are untrusted text, so control characters are escaped here. Only keys and values that go to a pipe or a file stay exactly as they are.
 
 use std::fmt::Write as _;
 use std::io::{IsTerminal, Write};
@@ -31,7 +30,7 @@ pub fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{}", one_line(text));
 }
 
-/// Text that stays on its line, and can neither steer a terminal nor turn the text around it.
+/// Text that stays on one line, and can neither control a terminal nor reverse the text around it.
 pub fn one_line(text: impl AsRef<[u8]>) -> String {
     escaped(text.as_ref(), &[])
 }
@@ -41,7 +40,7 @@ pub fn plain_lines(text: &str) -> String {
     escaped(text.as_bytes(), &['\n'])
 }
 
-/// A word as a shell must be given it, for commands that messages suggest.
+/// Quotes a word for a shell, for commands that messages suggest.
 pub fn shell_word(word: &str) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_./:=@%+,".contains(character);
     if !word.is_empty() && word.chars().all(is_plain) {

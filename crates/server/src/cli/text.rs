@@ -1,5 +1,4 @@
-//! Reads a text file as UTF-8, however it was saved: with a byte order mark or without, in UTF-16, or in an encoding that
-//! the user names. Nothing is replaced: a byte that does not fit is an error, after all the text before it.
+//! Text decoding: reads a file as UTF-8 however it was saved, with or without a byte order mark, in UTF-16, or in an encoding that the user names. Nothing is replaced: an invalid byte is an error, after all the text before it.
 
 use std::io::{self, BufRead, Read};
 
@@ -8,7 +7,7 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 /// Bytes that are decoded at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// How files begin that are no text, or none that can be read here.
+/// The magic bytes of files that are not text, or not in a form that can be read here.
 const OTHER_FORMS: [(&[u8], &str); 8] = [
     (
         b"PK\x03\x04",

@@ -1,4 +1,4 @@
-//! Values of flags that no cluster would take. They are wrong usage, so no node is asked.
+//! Parsers for flag values. A value that no cluster would accept is a usage error, so no node is asked.
 
 use torc_core::base::limits::TTL_SECONDS_MAX;
 use torc_core::model::quorum::QuorumSize;

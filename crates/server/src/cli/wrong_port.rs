@@ -1,4 +1,4 @@
-//! Says which of a node's ports an address seems to be, when HTTP fails there. Only that address is asked.
+//! Wrong-port diagnosis: when HTTP fails at an address, says which of a node's ports it seems to be. Only that address is contacted.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A directory that has a cluster joins no other. So a node that has founded one alone stays alone, whatever `join` says later.
+//! The warning for a node that founded a cluster alone. A directory that has a cluster joins no other, so the node stays alone whatever `join` says later.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
@@ -8,7 +8,7 @@ use super::{Config, PEER_PORT, peer_address};
 pub const PEERS_FILE: &str = "peers";
 
 impl Config {
-    /// What the only member of a cluster has to say if `join` names others. It may wait for names to be resolved.
+    /// The warning for a cluster's only member if `join` names others. It may block on name resolution.
     pub fn join_warning(&self) -> Option<String> {
         let own = Vec::from_iter(
             peer_address(&self.hello(0).member)
@@ -38,7 +38,7 @@ impl Config {
         }
     }
 
-    /// The same by what the directory says, which may be asked while a node runs on it.
+    /// The same warning, based on the data directory. Safe to call while a node runs on it.
     pub fn directory_warning(&self) -> Option<String> {
         let peers = std::fs::read(self.dir.join(PEERS_FILE)).ok()?;
         peers.is_empty().then(|| self.join_warning())?

@@ -34,7 +34,7 @@ pub struct BucketConfig {
 }
 
 impl BucketConfig {
-    /// The bucket with all that this entry sets. The layers have let only legal words through.
+    /// The bucket with this entry's settings applied. The layers have let only valid values through.
     fn lay_over(&self, mut bucket: Bucket) -> Bucket {
         match self.mode.as_deref() {
             Some("consistent") => bucket.mode = Mode::Consistent,

@@ -1,4 +1,4 @@
-//! What a configuration says to a cluster: how this node describes itself.
+//! This node's description of itself to the cluster, derived from its configuration.
 
 use std::net::IpAddr;
 
@@ -32,7 +32,7 @@ impl Config {
         }
     }
 
-    /// What this process says of itself as long as it has no cluster.
+    /// This process's hello while it has no cluster.
     pub fn hello(&self, process: u64) -> Hello {
         Hello {
             cluster: self.cluster.clone(),

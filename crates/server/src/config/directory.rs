@@ -1,4 +1,4 @@
-//! The data directory: how it is opened, and what is in the way.
+//! The data directory: the options that open it, and the problems that prevent that.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `~` in a path that no shell has seen: in a file, a variable, quotes or `--dir=~/data`.
+//! Tilde expansion in paths that no shell has seen: in a file, a variable, quotes or `--dir=~/data`.
 
 use std::path::{Path, PathBuf};
 

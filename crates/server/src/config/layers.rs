@@ -1,5 +1,4 @@
-//! Where a configuration's values come from: flags beat the environment, which beats the file. The layers are laid over
-//! one another as a TOML table; whatever can't be read is a problem, and the rest is judged all the same.
+//! Configuration layers: flags override the environment, which overrides the file. They are merged as one TOML table. A value that can't be read is reported as a problem, and the rest is still validated.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +31,7 @@ impl std::fmt::Display for Origin {
     }
 }
 
-/// The layers laid over one another.
+/// The merged layers.
 #[derive(Debug, Default)]
 pub struct Layers {
     /// What was given, legal values only.
@@ -44,7 +43,7 @@ pub struct Layers {
 }
 
 impl Layers {
-    /// Lays down a file.
+    /// Applies a file.
     pub fn file(&mut self, path: &str, text: &str) {
         let table: Table = match text.parse() {
             Ok(table) => table,
@@ -70,7 +69,7 @@ impl Layers {
         }
     }
 
-    /// Lays the environment over what is there.
+    /// Applies the environment over what is there.
     pub fn environment(&mut self, variables: &BTreeMap<String, String>) {
         for field in FIELDS {
             let name = variable(field);
@@ -80,7 +79,7 @@ impl Layers {
         }
     }
 
-    /// Lays a flag over what is there.
+    /// Applies a flag over what is there.
     pub fn flag(&mut self, name: &str, value: impl Into<Value>) {
         let flag = format!("--{}", name.replace('_', "-"));
         self.set(name, value.into(), &Origin::Flag(flag));

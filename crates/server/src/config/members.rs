@@ -1,4 +1,4 @@
-//! `[[members]]`: the nodes to join, and this node's own address and place, in one list that is the same at every node.
+//! `[[members]]`: the nodes to join, and this node's own address and location, in one list that is the same on every node.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A data directory of Torc 0.1.0: how it is recognised, and the command that converts it.
+//! Migration from Torc 0.1.0: recognises its data directory, and builds the command that converts it.
 
 use std::path::Path;
 
@@ -40,7 +40,7 @@ impl Config {
     }
 }
 
-/// The text as one word of a shell.
+/// The text quoted as one shell word.
 fn shell_word(text: &str) -> String {
     if text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
         text.to_owned()

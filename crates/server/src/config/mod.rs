@@ -1,4 +1,4 @@
-//! One node's configuration: `torc.toml`, the environment and flags, read into one struct and judged as a whole.
+//! A node's configuration: `torc.toml`, the environment and flags, read into one struct and validated as a whole.
 
 mod alone;
 mod buckets;
@@ -41,11 +41,11 @@ pub use size::ByteSize;
 pub use torc_core::cluster::handshake::split_address;
 pub use variables::ignored_variables;
 
-/// The ports of a node, counted from its base port.
+/// The peer port's offset from the base port.
 pub const PEER_PORT: u16 = 1;
-/// See [`PEER_PORT`].
+/// The HTTP port's offset from the base port.
 pub const HTTP_PORT: u16 = 2;
-/// See [`PEER_PORT`].
+/// The Redis port's offset from the base port.
 pub const RESP_PORT: u16 = 3;
 
 /// The configuration of one node; `fields.rs` says what each field is for.
@@ -197,7 +197,7 @@ impl Config {
         }
     }
 
-    /// What contexts and cursors are sealed with.
+    /// The keys that seal contexts and cursors.
     #[must_use]
     pub fn seals(&self) -> Seals {
         Seals::new(&self.secret, &self.secret_other)

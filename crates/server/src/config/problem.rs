@@ -1,8 +1,7 @@
-//! What is wrong with a configuration: what, why, and what to do. All problems are told at once.
+//! Configuration problems: what is wrong, why, and what to do. All are reported at once.
 
 use std::fmt;
 
-/// One problem.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Problem {
     /// What is wrong, with the value and where it came from.
@@ -14,7 +13,6 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// A problem from its three parts.
     pub fn new(what: impl Into<String>, why: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
             what: what.into(),

@@ -21,7 +21,7 @@ pub enum RedisMode {
 }
 
 impl RedisMode {
-    /// As it stands in a file.
+    /// Its spelling in a configuration file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Available => "available",
@@ -47,7 +47,7 @@ impl Config {
         let mut names = self.sentinel_names.clone();
         if names.is_empty() {
             names.push(USUAL_SENTINEL_NAME.to_owned());
-            // `+switch-master` is words between spaces.
+            // The fields of `+switch-master` are separated by spaces.
             names.extend(is_plain_name(&self.cluster).then(|| self.cluster.clone()));
         }
         names.dedup();

@@ -64,7 +64,7 @@ impl ScalingConfig {
         }
     }
 
-    /// What the autoscaler goes by.
+    /// The autoscaler's limits.
     pub fn limits(&self) -> Limits {
         let usual = Limits::new(self.min, self.max);
         Limits {

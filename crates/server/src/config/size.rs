@@ -1,4 +1,4 @@
-//! Sizes as people write them: `64MiB`, `1GiB`, or a plain number of bytes.
+//! Byte sizes as people write them: `64MiB`, `1GiB`, or a plain number.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ impl ByteSize {
     /// Reads `64MiB`, `1.5GiB`, `100MB` or `4096`.
     ///
     /// # Errors
-    /// What is accepted, in words.
+    /// A message that says what is accepted.
     pub fn parse(text: &str) -> Result<Self, String> {
         let wrong = || format!("`{text}` is not a size: write a number of bytes, or one with KiB, MiB, GiB or TiB");
         let text = text.trim();

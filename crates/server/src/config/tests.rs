@@ -1,4 +1,4 @@
-//! Precedence, defaults, and every problem at once.
+//! Tests of the configuration: precedence, defaults, and that all problems are reported at once.
 
 use std::collections::BTreeMap;
 

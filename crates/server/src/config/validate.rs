@@ -1,4 +1,4 @@
-//! What no single field can tell: whether the values fit together.
+//! Cross-field validation: whether the values fit together.
 
 use std::net::{IpAddr, ToSocketAddrs};
 

@@ -1,4 +1,4 @@
-//! Environment variables that look like settings and are none.
+//! The warning about environment variables that look like settings but are not.
 
 use super::fields::{FIELDS, variable};
 use super::layers::nearest;

@@ -16,7 +16,7 @@ pub fn holder(dir: &Path) -> Option<Pid> {
     let pid = Pid::from_raw(text.trim().strip_prefix("process ")?.parse().ok()?)?;
     // The file outlives its process. Where that is gone the lock is left alone: a node that starts may want it right now.
     test_kill_process(pid).ok()?;
-    // Another process may have the number by now, but not the lock.
+    // Another process may have the pid by now, but not the lock.
     match File::open(&path).ok()?.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Some(pid),
         Ok(()) | Err(TryLockError::Error(_)) => None,

@@ -1,5 +1,4 @@
-//! How `torc dev --add` reaches a running `torc dev`: one line of JSON each way, over a Unix socket that is named after the
-//! cluster's base port. The socket has no file, so nothing is left behind. Only the same user is served.
+//! The control socket by which `torc dev --add` reaches a running `torc dev`: one line of JSON each way, over a Unix socket named after the cluster's base port. The socket has no file, so nothing is left behind. Only the same user is served.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -15,7 +14,7 @@ use super::cluster_file::{self, Entry};
 use super::process::last_words;
 use super::{DevArgs, plan, ready};
 
-/// The supervisor looks after no node while it talks.
+/// Short, because the supervisor watches no node during an exchange.
 const TALK_TIME_MAX: Duration = Duration::from_secs(2);
 const CHANGE_REQUEST_BYTES_MAX: u64 = 64;
 
@@ -40,7 +39,7 @@ pub fn listen(base_port: u16) -> anyhow::Result<UnixListener> {
 /// Reads a change request, has it fulfilled, and answers.
 ///
 /// # Errors
-/// The caller is another user, or does not keep to the form.
+/// The caller is another user, or its request is malformed.
 pub async fn answer(
     mut stream: UnixStream,
     fulfil: impl FnOnce(ChangeRequest) -> anyhow::Result<Vec<Entry>>,
@@ -87,9 +86,9 @@ pub async fn add(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let started = started.map_err(anyhow::Error::msg)?;
     let give_up = Instant::now() + ready::TIME_MAX;
     while !ready::is_ready(&started, give_up).await? {
-        let lives =
+        let is_alive =
             |node: &Entry| Pid::from_raw(node.pid.cast_signed()).is_some_and(|pid| test_kill_process(pid).is_ok());
-        if let Some(dead) = started.iter().find(|node| !lives(node)) {
+        if let Some(dead) = started.iter().find(|node| !is_alive(node)) {
             bail!(
                 "{} ended before it served:\n{}",
                 dead.name,

@@ -1,4 +1,4 @@
-//! `torc dev`: a whole local cluster, one process a node, supervised until Ctrl-C.
+//! `torc dev`: a whole local cluster, one process per node, supervised until Ctrl-C.
 
 mod by_hand;
 mod cluster_file;
@@ -23,7 +23,7 @@ use supervisor::Supervisor;
 /// How long a node may take to stop before it is killed.
 const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// Run a whole local cluster: one process a node, supervised; Ctrl-C stops it all
+/// Run a whole local cluster: one process per node, supervised; Ctrl-C stops it all
 #[derive(Debug, Args)]
 pub struct DevArgs {
     /// How many nodes a new cluster has [default: 3]
@@ -62,7 +62,7 @@ pub struct DevArgs {
     #[arg(long)]
     pub add: bool,
 
-    /// Let the cluster grow under load and shrink again, between so many nodes
+    /// Let the cluster grow under load and shrink again, within this range of nodes
     #[arg(long, value_name = "MIN..MAX", conflicts_with = "add")]
     pub scale: Option<scale::Scale>,
 }

@@ -1,4 +1,4 @@
-//! What a development cluster will be: its directory, its nodes' names and ports, and their configuration files.
+//! The layout of a development cluster: its directory, its nodes' names and ports, and their configuration files.
 
 use std::fs::{self, File, TryLockError};
 use std::net::TcpListener;

@@ -1,5 +1,4 @@
-//! The process of one node. It reads its standard input: when the supervisor dies, however it dies, the pipe closes and the
-//! node stops.
+//! A node's child process. It reads its standard input, so however the supervisor dies, the pipe closes and the node stops.
 
 use std::fs::File;
 use std::path::Path;
@@ -33,7 +32,7 @@ impl Process {
     /// Starts a node.
     ///
     /// # Errors
-    /// The system's.
+    /// If the process can't be spawned.
     pub fn start(plan: NodePlan) -> anyhow::Result<Self> {
         let (child, stdin) = spawn(&plan)?;
         Ok(Self {
@@ -96,7 +95,7 @@ fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
     Ok((child, stdin))
 }
 
-/// Waits for the first of the living to die.
+/// Waits for the first running node to exit.
 pub async fn first_death(processes: &mut [Process]) -> (usize, std::io::Result<ExitStatus>) {
     let mut waits: Vec<_> = processes
         .iter_mut()

@@ -1,5 +1,4 @@
-//! When nodes of a development cluster are ready: each serves, knows where the others are, and knows that the cluster group has
-//! its voters. From then on one node of three may be killed, and the cluster still decides.
+//! Readiness of a development cluster: each node serves, knows where the others are, and knows that the cluster group has its voters. From then on one node of three may be killed, and the cluster still decides.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +15,7 @@ use crate::config::HTTP_PORT;
 pub const TIME_MAX: Duration = Duration::from_secs(60);
 /// How often they are asked.
 pub const POLL: Duration = Duration::from_millis(40);
-/// A node that stands still must not hold up the supervisor.
+/// A frozen node must not block the supervisor.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Asks each node once.

@@ -1,5 +1,4 @@
-//! Starts the nodes, says when all of them serve, adds more, reports the dead, drops those that have left, and stops everything
-//! at the end.
+//! The supervisor: starts the nodes, says when all of them serve, adds more, reports those that die, drops those that have left, and stops everything at the end.
 
 use std::process::{ExitCode, ExitStatus};
 use std::time::{Duration, Instant};
@@ -19,7 +18,7 @@ use super::process::{Process, ended, first_death, last_words};
 use super::{STOP_TIME_MAX, by_hand, control, ready};
 
 const RESTART_AFTER: Duration = Duration::from_secs(1);
-/// How often it is looked whether somebody has started a dead node by hand.
+/// How often it checks whether somebody has started a dead node by hand.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Runs a plan.
@@ -31,7 +30,6 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Nothing runs yet.
     pub fn new(plan: Plan, restart: bool) -> Self {
         Self {
             plan,

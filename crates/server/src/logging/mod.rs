@@ -1,4 +1,4 @@
-//! The log: text on stderr for people, JSON lines in the data directory for machines. No thread of the node waits for it.
+//! Logging: text on stderr for people, JSON lines in the data directory for machines. No thread of the node waits for it.
 
 mod queue;
 
@@ -95,7 +95,7 @@ pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> 
         if torc_store::is_guarded() || torc_scripts::is_guarded() {
             return;
         }
-        let text = panic.payload_as_str().unwrap_or("a panic without words");
+        let text = panic.payload_as_str().unwrap_or("a panic without a message");
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
         let backtrace = std::backtrace::Backtrace::force_capture();
         tracing::error!(%text, %place, %backtrace, "panic: this is a bug; the node stops");
@@ -123,7 +123,7 @@ fn start_writer(mut file: File) -> anyhow::Result<()> {
     started.map(drop).context("cannot start the thread that writes the log")
 }
 
-/// Keys and names come from clients and peers: whatever they hold, an event is one line, and steers no terminal.
+/// Keys and names come from clients and peers. Whatever they contain, an event stays on one line and can't control a terminal.
 fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
     match field.name() {
         "message" => {}

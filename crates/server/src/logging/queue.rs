@@ -1,5 +1,4 @@
-//! Lines on their way to the log. A thread of its own writes them, so a reader or a disk that stalls holds up nobody else. Lines
-//! that find no room are dropped and counted.
+//! The log queue. A dedicated thread writes the lines, so a stalled reader or disk blocks no other thread. When the queue is full, lines are dropped and counted.
 
 use std::io::Write;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -49,7 +48,7 @@ impl Queue {
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
-    /// How many lines have found no room.
+    /// How many lines were dropped because the queue was full.
     pub fn dropped(&self) -> u64 {
         self.state().dropped
     }

@@ -1,19 +1,17 @@
-//! How the memory that the store leaves is shared. The process may take `memory_max` and 150 MiB, and the store keeps at most seven
-//! eighths of `memory_max`. Backlog, hints and the queues to peers each have a bound. Clients get what all others leave at the moment,
-//! so that an idle node takes large commands, and a node in trouble still keeps its promise.
+//! The node's memory budget: divides the memory that the store leaves. The process may use `memory_max` plus 150 MiB, and the store keeps at most seven eighths of `memory_max`. The write backlog, hints and peer queues each have a bound. Clients get whatever those leave at the moment, so an idle node accepts large commands and a struggling node still stays within its limit.
 
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, HINTS_BYTES_MAX};
 
 use crate::config::{Config, LimitsConfig};
 
-/// Of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the allocator keeps.
+/// The budget's part of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the allocator keeps.
 const POOL_BYTES_MIN: usize = 96 << 20;
-/// Clients have so much memory whatever the others do: enough for the largest value or batch.
+/// Clients always get this much: enough for the largest value or batch.
 const CLIENTS_BYTES_MIN: usize = 20 << 20;
-/// What a connection takes with its own bytes and the buffers of HTTP full.
+/// The memory of a connection whose own allowance and HTTP buffers are full.
 const CONNECTION_BYTES_MAX: usize = 48 << 10;
-/// Connections may take so much, and `memory_max`.
+/// Connections may use this much, plus `memory_max`.
 const CONNECTIONS_BYTES_MIN: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +22,6 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// That of a node.
     pub fn of(config: &Config) -> Self {
         Self {
             memory_max: config.memory_max.0 as usize,
@@ -38,7 +35,7 @@ impl Budget {
         BACKLOG_BYTES_MAX.min(self.pool / 8)
     }
 
-    /// What is kept for replicas that are away.
+    /// Hints for unreachable replicas.
     pub fn hints(&self) -> HintLimits {
         HintLimits {
             bytes_max: HINTS_BYTES_MAX.min(self.pool / 6) as u64,
@@ -64,7 +61,7 @@ impl Budget {
         self.pool / 3
     }
 
-    /// The memory that is left for clients while all others hold so much.
+    /// The memory left for clients while everything else holds `of_others` bytes.
     pub fn clients(&self, of_others: usize) -> usize {
         if self.is_raised(|limits| limits.in_flight_bytes_max.0) {
             return usize::MAX;
@@ -81,7 +78,7 @@ impl Budget {
         fitting.min(self.limits.connections_max)
     }
 
-    /// A limit that the operator has raised above its default holds as it is, and comes on top of the promise.
+    /// True if the operator has raised this limit above its default. It then applies as given, on top of the memory bound.
     fn is_raised(&self, limit: fn(LimitsConfig) -> u64) -> bool {
         limit(self.limits) > limit(LimitsConfig::default())
     }

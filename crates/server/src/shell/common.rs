@@ -1,5 +1,4 @@
-//! What all threads of a node share. Nothing of it changes but the ring, the topology, counters, the peers' time, the list of clients, and how far
-//! the node has come in stopping.
+//! State shared by all threads of a node. It is immutable except for the ring, the topology, counters, the peers' time, the client list and the shutdown stage.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,53 +15,50 @@ use crate::config::Config;
 use crate::shell::engine::clock::Clock;
 use crate::shell::net::clients::Clients;
 
-/// How far a node has come in stopping.
+/// The stage of a node's shutdown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Stage {
-    /// Not at all.
     Serving,
     /// It is about to leave its cluster, and clients are sent away. It may serve again.
     Closed,
-    /// Nothing more is read from clients; what they asked is answered, then their connections end.
+    /// Nothing more is read from clients. Pending requests are answered, then their connections are closed.
     Draining,
     /// Threads end.
     Over,
 }
 
-/// What the system says when the node starts.
+/// Facts about the system, read at startup.
 #[derive(Clone, Copy, Debug)]
 pub struct StartFacts {
-    /// Client connections for which there are files.
+    /// The number of client connections that the open-file limit allows.
     pub connections_max: usize,
     /// Nobody but this machine can reach the node.
     pub is_local: bool,
 }
 
-/// What all threads of a node share.
 #[derive(Debug)]
 pub struct Common {
     pub id: NodeId,
     /// As read at the start.
     pub config: Config,
-    /// What contexts and cursors are sealed with.
+    /// The keys that seal contexts and cursors.
     pub seals: Seals,
-    /// The clocks.
     pub clock: Clock,
     /// The client connections of all shards.
     pub clients: Arc<Clients>,
-    /// The cursors that HSCAN has given.
+    /// The cursors that HSCAN has returned.
     pub hash_cursors: HashCursors,
-    /// The counts of keys that INFO has given.
+    /// The key counts that INFO has reported.
     pub key_counts: KeyCounts,
-    /// How the node is called, if nobody but its own machine can reach it.
+    /// The node's host names, if only its own machine can reach it.
     pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
     pub started: Instant,
-    /// Requests that the core began, as the node's thread told last.
+    /// Requests that the core has begun, as last published by the node's thread.
     pub requests: AtomicU64,
-    /// Bytes on disk, as the node's thread told last.
+    /// Bytes on disk, as last published by the node's thread.
     pub disk_bytes: AtomicU64,
-    /// If times to live are counted from the peers' clocks: what those said at `Time(0)`. Else 0.
+    /// The peers' wall clock at `Time(0)`, if times to live are counted from it. Otherwise 0.
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
     discovery: watch::Sender<Arc<Discovery>>,
@@ -70,7 +66,6 @@ pub struct Common {
 }
 
 impl Common {
-    /// Of a node that is about to serve.
     pub fn new(id: NodeId, config: Config, ring: Arc<Ring>, clock: Clock, facts: StartFacts) -> Self {
         let shards = usize::from(config.shards);
         Self {
@@ -105,7 +100,7 @@ impl Common {
         }
     }
 
-    /// The node's thread tells how it judges its clock.
+    /// Publishes the node thread's verdict on its clock.
     pub fn set_peers_wall_at_start(&self, wall: Option<Wall>) {
         let ms = wall.map_or(0, |wall| wall.0);
         // It seldom changes, and each write would take it out of the other processors' caches.
@@ -119,12 +114,11 @@ impl Common {
         Arc::clone(&self.ring.borrow())
     }
 
-    /// Tells of each ring after the present one.
+    /// Subscribes to later rings.
     pub fn rings(&self) -> watch::Receiver<Arc<Ring>> {
         self.ring.subscribe()
     }
 
-    /// The node acts on another ring.
     pub fn set_ring(&self, ring: Arc<Ring>) {
         self.ring.send_replace(ring);
     }
@@ -134,17 +128,16 @@ impl Common {
         Arc::clone(&self.discovery.borrow())
     }
 
-    /// They are told something else from now on.
     pub fn set_discovery(&self, discovery: Arc<Discovery>) {
         self.discovery.send_replace(discovery);
     }
 
-    /// The node goes on with stopping, or serves again.
+    /// Advances the shutdown, or goes back to serving.
     pub fn enter(&self, stage: Stage) {
         self.stage.send_replace(stage);
     }
 
-    /// Tells of each stage after the present one.
+    /// Subscribes to later stages.
     pub fn stages(&self) -> watch::Receiver<Stage> {
         self.stage.subscribe()
     }
@@ -154,7 +147,7 @@ impl Common {
         *self.stage.borrow() == Stage::Serving
     }
 
-    /// Waits until the node has come so far in stopping.
+    /// Waits until the shutdown has reached this stage.
     pub async fn reached(&self, stage: Stage) {
         let mut stages = self.stages();
         // The sender lives as long as what it is borrowed from.

@@ -1,5 +1,4 @@
-//! The allocator asks for pages of 2 MiB, which make look-ups quicker. But whoever first touches such a page waits while the system
-//! zeroes it: for milliseconds, on a virtual machine. A move touches much new memory, so the node takes small pages meanwhile.
+//! Transparent huge pages: the allocator asks for 2 MiB pages, which speed up look-ups. But the first touch of such a page waits while the kernel zeroes it, for milliseconds on a virtual machine. A partition move touches much new memory, so the node uses small pages during one.
 
 use std::sync::Arc;
 

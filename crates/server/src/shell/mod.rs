@@ -1,6 +1,4 @@
-//! The shell of a node. Its thread owns the peers' sockets and drives the core, beside the store's own threads; clients are
-//! served by the same thread, or by shards with threads of their own. Whoever has a socket decodes whatever has arrived and
-//! writes all answers of a turn with one call; the core is stepped for each input.
+//! The shell: the IO around a node's core. The node's thread owns the peer sockets and drives the core; the store has threads of its own. Clients are served by the node's thread or by shards on their own threads. A socket's owner decodes all that has arrived and writes all of a turn's replies with one call. The core is stepped once per input.
 
 mod admin;
 mod budget;
@@ -55,10 +53,10 @@ const BACKLOG: i32 = 4_096;
 /// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds' work.
 const TURN_INPUTS_MAX: usize = 256;
 
-/// How often a node that has not been ready yet looks whether it is.
+/// How often a node that has never been ready checks whether it is.
 const READY_LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// A refusal by a peer counts for so many milliseconds: longer than the pause between two calls.
+/// How long a peer's refusal is remembered, in milliseconds: longer than the pause between two dials.
 const TURNED_AWAY_MS: u64 = 10_000;
 
 /// Where a node listens.
@@ -76,25 +74,25 @@ struct Shell {
     scaling: RefCell<crate::shell::admin::scaling::Scaling>,
     /// If the node was alone at its start, and `join` names others.
     join_warning: Option<String>,
-    /// When a peer last answered a call and turned this node away, and its words.
+    /// When a peer last refused this node's handshake, and its reason.
     turned_away: RefCell<Option<(Time, String)>>,
 }
 
 impl Shell {
-    /// The words of a peer that has refused this node's call in the last seconds.
+    /// The reason given by a peer that has refused this node's handshake in the last seconds.
     fn why_turned_away(&self) -> Option<String> {
         let (at, why) = self.turned_away.borrow().clone()?;
         (at.ms_until(self.common.clock.time()) < TURNED_AWAY_MS).then_some(why)
     }
 
-    /// Tells all threads what clients may ask of any of them.
+    /// Publishes to all threads the facts that any of them may be asked for.
     fn publish(&self) {
         let engine = self.engine.borrow();
         let requests = engine.node().stats().requests;
         self.common.requests.store(requests, Ordering::Relaxed);
     }
 
-    /// The same of the store, whose size takes a look at the disk.
+    /// The same for the store, whose size takes a disk access to find.
     fn publish_store(&self) {
         let bytes = self.engine.borrow().store().stats().disk_bytes;
         self.common.disk_bytes.store(bytes, Ordering::Relaxed);
@@ -105,7 +103,7 @@ impl Shell {
 /// the process that started it.
 ///
 /// # Errors
-/// What keeps it from starting, in one line that says what to do.
+/// Why it can't start, in one line that says what to do.
 pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
     let runtime = LocalRuntime::new().context("cannot start the runtime")?;
     runtime.block_on(run(config, log, ends_with_parent, rebuild))
@@ -117,7 +115,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     #[cfg(target_os = "linux")]
     huge_pages::avoid_if_small(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
-    // Addresses first: a port that is taken must not cost a life.
+    // Bind first: a port that is in use must not cost an actor epoch.
     let ports = Ports {
         peers: bind(&config, PEER_PORT)?,
         http: bind(&config, HTTP_PORT)?,
@@ -140,7 +138,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     serve_until_stopped(&shell, ports, stop).await
 }
 
-/// Makes the core of a disk that knows its cluster, and all that drives it.
+/// Builds the core from a store that knows its cluster, and everything that drives it.
 fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> anyhow::Result<Rc<Shell>> {
     let clock = Clock::new(config.clock.offset_ms);
     let mut out = Outbox::new();
@@ -226,7 +224,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         .map_or(Ok(code), |departure| departure.tell(config))
 }
 
-/// Says once that the node can be relied on, which is later than that it serves.
+/// Logs once that the node is ready, which is later than when it begins to serve.
 async fn log_when_ready(shell: Rc<Shell>) {
     while crate::shell::admin::documents::readiness(&shell).is_err() {
         tokio::time::sleep(READY_LOOK_EVERY).await;
@@ -287,7 +285,7 @@ fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
             .next()
             .context("the host has no address")?;
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        // A node that was killed must not wait for the connections of its last life.
+        // A node that was killed must not wait for the connections of its previous run to time out.
         socket.set_reuse_address(true)?;
         socket.set_nonblocking(true)?;
         socket.bind(&address.into())?;
@@ -297,7 +295,7 @@ fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
     listen().with_context(|| format!("cannot listen on {text}; free the port or choose another --base-port"))
 }
 
-/// On fewer nodes than copies, the copies are what there is: said, because it surprises.
+/// Warns if there are fewer nodes than replicas: there is then only one replica per node, which surprises people.
 fn warn_about_copies(ring: &Ring) {
     if ring.members().len() == 1 {
         return tracing::info!("this node is alone, so each record has one copy until others join");
@@ -315,7 +313,7 @@ fn warn_about_copies(ring: &Ring) {
     }
 }
 
-/// A number that no other boot has: it seeds ids, lives and back-offs.
+/// A number unique to this boot: it seeds ids, actor epochs and back-offs.
 fn seed() -> u64 {
     let mut bytes = [0_u8; 8];
     getrandom::fill(&mut bytes).map_or_else(

@@ -1,5 +1,4 @@
-//! Queues between the threads of a node. What a thread has for another is left there a turn at a time: one lock and at most
-//! one wake, however many items.
+//! Batching queues between a node's threads. Items are handed over once per turn, with one lock and at most one wake-up however many there are.
 
 use std::cell::RefCell;
 use std::sync::{Mutex, PoisonError};
@@ -33,7 +32,7 @@ impl<T> Handover<T> {
             waiting.append(batch);
         }
         drop(waiting);
-        // Whoever found it empty has woken the target, which takes what came later too.
+        // Whoever found it empty has woken the receiver, which also takes what came later.
         if was_empty {
             self.wake();
         }
@@ -44,7 +43,7 @@ impl<T> Handover<T> {
         self.wake.notify_one();
     }
 
-    /// Waits until something was left and takes it all. `batch` is to be empty; its room is used again.
+    /// Waits for items and takes them all. `batch` must be empty; its capacity is reused.
     pub async fn take(&self, batch: &mut Vec<T>) {
         self.wake.notified().await;
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);

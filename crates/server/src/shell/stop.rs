@@ -1,4 +1,4 @@
-//! How a node ends: asked by a signal or by the end of the process that started it, drained, and marked as clean.
+//! Graceful shutdown: triggered by a signal or by the exit of the parent process, it drains the node and marks the stop as clean.
 
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -18,11 +18,10 @@ pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);
 /// The same once the process that started the node is gone: whoever killed it counts on the nodes to be gone in two seconds.
 const ORPHAN_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 const DRAIN_POLL: Duration = Duration::from_millis(5);
-/// Commands that the others sent before they heard that this node stops come for so long after their answer to the news: what is more
-/// urgent passes them on the way.
+/// How long commands may still arrive after the peers have acknowledged that this node is stopping: the more urgent acknowledgement overtakes those sent earlier.
 const LEAVE_TIME: Duration = Duration::from_millis(100);
 
-/// Clients of Sentinel get so long to move to the next primary. Some of them don't send a command again whose connection was closed.
+/// How long Sentinel clients get to move to the next primary. Some of them don't resend a command whose connection was closed.
 const MOVE_TIME: Duration = Duration::from_millis(500);
 
 /// What can ask a node to stop.
@@ -38,7 +37,7 @@ impl Stop {
     /// Listens from now on.
     ///
     /// # Errors
-    /// The system's.
+    /// If the signal handlers can't be installed.
     pub fn listen(ends_with_parent: bool) -> anyhow::Result<Self> {
         let (sender, parent) = mpsc::unbounded_channel();
         if ends_with_parent {

@@ -125,9 +125,9 @@ fn another_port_of_the_node_is_named_and_torc_config_finds_the_right_one() {
             "{told}"
         );
     }
-    let replica = cluster.dir.path().to_str().expect("text");
+    let home = cluster.dir.path().to_str().expect("text");
     std::fs::write(cluster.dir.path().join("own.toml"), format!("base_port = {base_port}")).expect("writable");
-    let variables = [("HOME", replica), ("TORC_CONFIG", "~/own.toml")];
+    let variables = [("HOME", home), ("TORC_CONFIG", "~/own.toml")];
     done(&torc_at(&variables, &["export", "--all=~/backup"]));
     assert!(cluster.dir.path().join("backup/settings.json").exists());
     done(&torc_at(&variables, &["import", "--all=~/backup"]));

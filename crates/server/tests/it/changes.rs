@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use crate::harness::{Cluster, Load, Node, Reply, Settings, TORC, done, err, eventually, torc_with};
 
 const SOON: Duration = Duration::from_secs(60);
-/// Commands go to the second node: the first one leads the group, and stories take it away.
+/// Commands go to the second node: the first one leads the group, and tests take it away.
 const ASKED: usize = 1;
 const PAUSE: &str = r#"{"paused":true}"#;
 const RESUME: &str = r#"{"paused":false}"#;

@@ -56,7 +56,7 @@ fn roles(cluster: &Cluster) -> [usize; 3] {
 }
 
 /// Counts at one node while something happens. No step may fail, get lost, or be done twice.
-fn count_during(cluster: &mut Cluster, at: usize, count: &mut i64, trouble: impl FnOnce(&mut Cluster) + Send) {
+fn count_during(cluster: &mut Cluster, at: usize, count: &mut i64, fault: impl FnOnce(&mut Cluster) + Send) {
     let mut client = redis(&cluster[at], "strong");
     let mut step = || {
         *count += 1;
@@ -64,8 +64,8 @@ fn count_during(cluster: &mut Cluster, at: usize, count: &mut i64, trouble: impl
     };
     step();
     std::thread::scope(|scope| {
-        let trouble = scope.spawn(|| trouble(cluster));
-        while !trouble.is_finished() {
+        let fault = scope.spawn(|| fault(cluster));
+        while !fault.is_finished() {
             step();
             std::thread::sleep(Duration::from_millis(10));
         }

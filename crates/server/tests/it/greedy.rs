@@ -139,7 +139,7 @@ fn long_answers_that_nobody_reads_hold_no_more_than_all_clients_may() {
 /// were told that replicas were missing, because the queues between the nodes were full.
 #[test]
 fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
-    let cluster = with_little_room();
+    let cluster = with_little_memory();
     let node = &cluster[0];
     let mut resp = node.resp();
     let value = vec![b'x'; 2_000];
@@ -150,14 +150,14 @@ fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
         resp.insist(&words);
     }
     let is_whole = |reply: &Reply| matches!(reply, Reply::Array(items) if items.len() == 8_000);
-    assert!(is_whole(&resp.call("HGETALL hash")), "one alone has room");
+    assert!(is_whole(&resp.call("HGETALL hash")), "one alone fits");
     all_ask_at_once(node, 100, b"HGETALL hash\r\n");
 }
 
 /// The replicas' answers to GET and MGET were counted by nobody until all of them had come.
 #[test]
 fn large_values_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
-    let cluster = with_little_room();
+    let cluster = with_little_memory();
     let node = &cluster[0];
     let mut resp = node.resp();
     let names: Vec<String> = (0..20).map(|at| format!("k{at}")).collect();
@@ -167,20 +167,20 @@ fn large_values_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
     }
     let all = format!("MGET {}", names.join(" "));
     eventually(
-        "one alone has room",
+        "one alone fits",
         Duration::from_secs(30),
         || matches!(resp.call(&all), Reply::Array(items) if items.len() == 20),
     );
     all_ask_at_once(node, 100, format!("{all}\r\n").as_bytes());
     all_ask_at_once(node, 400, b"GET k0\r\n");
     eventually(
-        "one alone has room again",
+        "one alone fits again",
         Duration::from_secs(30),
         || matches!(resp.call(&all), Reply::Array(items) if items.len() == 20),
     );
 }
 
-fn with_little_room() -> Cluster {
+fn with_little_memory() -> Cluster {
     Cluster::start(&Settings {
         top: "memory_max = \"32MiB\"",
         tables: "[limits]\nin_flight_bytes_max = \"16MiB\"",
@@ -224,7 +224,7 @@ fn has_answered_in_time(node: &Node, count: usize, command: &[u8]) -> bool {
 
 /// Replies that had not come were counted as if they were half as long as the longest value.
 #[test]
-fn short_commands_that_wait_for_a_slow_disk_take_no_room_from_others() {
+fn short_commands_that_wait_for_a_slow_disk_take_no_memory_from_others() {
     let cluster = one_node("");
     let node = &cluster[0];
     node.faults(r#"{"fsync":"slow","fsync_ms":1000}"#);
@@ -263,7 +263,7 @@ fn clients_that_never_read_their_answers_are_let_go() {
         std::thread::sleep(Duration::from_millis(50));
         most = most.max(resident_kib(node.pid()).saturating_sub(before));
     }
-    // Those that found no room were answered `busy`, hold nothing, and may stay.
+    // Those that found no memory were answered `busy`, hold nothing, and may stay.
     eventually("who holds answers is let go", Duration::from_secs(30), || {
         let open = node.get("/metrics").metric("torc_client_connections");
         // Besides them this one and `resp`.

@@ -134,7 +134,7 @@ fn with_all_replicas_dead_the_others_stamp_and_hand_over() {
         .expect(503);
     assert_eq!(strict.json()["outcome"], "not_applied");
 
-    // What is stamped survives its keepers, too.
+    // What is stamped survives its fallbacks, too.
     for &node in &others {
         cluster[node].kill();
         cluster[node].start();
@@ -150,7 +150,7 @@ fn with_all_replicas_dead_the_others_stamp_and_hand_over() {
         b"",
     );
     assert!(waited.status.success(), "{}", String::from_utf8_lossy(&waited.stderr));
-    // Two nodes keep it for two of the three replicas; the third is given it by a comparison.
+    // Two nodes keep it for two of the three replicas; the third is given it by anti-entropy.
     eventually("all replicas hold the same", Duration::from_secs(30), || {
         let held = checksums(&cluster, others[0]);
         held.len() == 3 && held.iter().all(|sum| sum.is_string() && *sum == held[0])

@@ -1,4 +1,4 @@
-//! The `torc` program from outside: real processes, real sockets, one file a story.
+//! The `torc` program from outside: real processes, real sockets, one file per topic.
 
 mod harness;
 

@@ -152,7 +152,7 @@ fn a_slow_follower_falls_behind_within_its_memory_and_catches_up() {
     });
 }
 
-/// A read that found no other under way began without room, so each client got its long answers.
+/// A read that found no other under way began without a memory budget, so each client got its long answers.
 #[test]
 fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
     let cluster = Cluster::start(&Settings {
@@ -170,7 +170,7 @@ fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
     for client in &mut clients {
         client.send_raw(&gets).expect("a pipeline is taken");
     }
-    eventually("reads find no room", Duration::from_secs(60), || {
+    eventually("reads find no memory", Duration::from_secs(60), || {
         let metrics = node.get("/metrics").text();
         let mut shed = metrics.lines().filter(|line| line.starts_with("torc_shed_total"));
         shed.any(|line| line.rsplit(' ').next().and_then(|count| count.parse().ok()) > Some(1_000.0))

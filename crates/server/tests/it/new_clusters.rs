@@ -1,4 +1,4 @@
-//! What a newcomer reads in the logs of a cluster to which nothing has happened.
+//! What a new user reads in the logs of a cluster to which nothing has happened.
 
 use crate::harness::{Cluster, Settings, done, torc};
 

@@ -16,7 +16,7 @@ fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
         });
     };
     fill(0);
-    // The full node takes the request and gives it to a replica that has room.
+    // The full node takes the request and gives it to a replica that has disk space.
     cluster[0].ask("PUT", "/v1/kv/default/one?w=2", &[], b"v").expect(204);
     assert_eq!(cluster[1].get("/v1/kv/default/one").expect(200).text(), "v");
 

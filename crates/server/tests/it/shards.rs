@@ -1,4 +1,4 @@
-//! Nodes of several threads: clients of each are served alike, and nothing is lost between threads. The other stories run on
+//! Nodes of several threads: clients of each are served alike, and nothing is lost between threads. The other tests run on
 //! clusters whose nodes have one, two and three shards.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Node};
 
-/// `node:counter` of everything a context covers, sorted; node names, since an actor is one life of a node.
+/// `node:counter` of everything a context covers, sorted; node names, since an actor is one actor epoch of a node.
 fn clock(node: &Node, context: &str) -> Vec<String> {
     let parts = node.json(&format!("/v1/inspect?context={context}"));
     assert_eq!(parts["kind"], "dots", "{parts}");
@@ -45,7 +45,7 @@ fn read(node: &Node, key: &str) -> (Vec<String>, String) {
 }
 
 /// `between` runs after every step.
-fn story(cluster: &mut Cluster, key: &str, mut between: impl FnMut(&mut Cluster)) {
+fn dynamo_example(cluster: &mut Cluster, key: &str, mut between: impl FnMut(&mut Cluster)) {
     let (x, y, z) = (0, 1, 2);
     put(&cluster[x], key, "D1", None);
     between(cluster);
@@ -82,21 +82,21 @@ fn story(cluster: &mut Cluster, key: &str, mut between: impl FnMut(&mut Cluster)
 }
 
 #[test]
-fn the_story_of_d1_to_d5_holds_over_http_and_again_after_a_restart_of_all_nodes() {
+fn the_dynamo_example_of_d1_to_d5_holds_over_http_and_again_after_a_restart_of_all_nodes() {
     let mut cluster = Cluster::with_quick_syncs();
-    story(&mut cluster, "before", |_| {});
+    dynamo_example(&mut cluster, "before", |_| {});
     let told = read(&cluster[0], "before");
     cluster.stop_all();
     cluster.start_all();
     assert_eq!(read(&cluster[2], "before"), told, "what was there is there");
-    story(&mut cluster, "after", |_| {});
+    dynamo_example(&mut cluster, "after", |_| {});
 }
 
-/// A life of a node goes on after a clean stop: its next dot follows the last one, under the same actor.
+/// A node's actor epoch continues after a clean stop: its next dot follows the last one, under the same actor.
 #[test]
-fn the_story_goes_on_across_a_clean_restart_of_all_nodes_after_every_step() {
+fn the_example_goes_on_across_a_clean_restart_of_all_nodes_after_every_step() {
     let mut cluster = Cluster::with_quick_syncs();
-    story(&mut cluster, "across", |cluster| {
+    dynamo_example(&mut cluster, "across", |cluster| {
         cluster.stop_all();
         cluster.start_all();
     });

@@ -1,4 +1,4 @@
-//! Changes of the members: show the plan, ask, begin.
+//! Membership changes: shows the plan, asks for confirmation, and starts the change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct ChangeArgs {
     /// New capacities
     #[arg(long, value_name = "NAME=CAPACITY,...", value_delimiter = ',', value_parser = pair)]
     capacity: Vec<(String, u32)>,
-    /// Move nothing until the cluster has so many nodes, for five minutes at most
+    /// Move nothing until the cluster has this many nodes, for five minutes at most
     #[arg(long, value_name = "N")]
     expect_nodes: Option<u32>,
 }
@@ -63,7 +63,7 @@ pub(super) fn begin(mut change_request: Value, consent: &Consent, session: &mut 
         let plan = plan_of(&change_request, session)?;
         session.tell(&plan, &plan_text(&plan));
         consent.ask("Begin?", session.json)?;
-        // The yes is for this plan, and no other.
+        // The confirmation holds for this plan only.
         change_request["removes"] = plan["removes"].clone();
         if change_request["epoch"].is_null() {
             change_request["epoch"] = plan["epoch"].clone();
@@ -133,7 +133,7 @@ pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> R
     Ok(())
 }
 
-/// A warning if a database has the same bucket as others, by what `/v1/cluster` says.
+/// A warning if, according to `/v1/cluster`, a database shares its bucket with others.
 pub fn shared_buckets(cluster: &Value, number: u8) -> Option<String> {
     let (databases, own) = (cluster["databases"].as_object()?, number.to_string());
     let bucket = databases.get(&own)?;
@@ -176,7 +176,7 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
             .is_some_and(|group| group["state"] == "stopped")
         {
             let text =
-                format!("bucket '{bucket}' is still stopped; repair what the warning names, and run the rescue again");
+                format!("bucket '{bucket}' is still stopped; fix what the warning names, and run the rescue again");
             return Err(Failure::local("change_refused", text));
         }
     }

@@ -1,4 +1,4 @@
-//! `torc cluster`: the members, and changes of them.
+//! `torc cluster`: shows and changes the membership.
 
 mod change;
 mod reports;
@@ -54,7 +54,7 @@ pub enum ClusterCommand {
         #[command(flatten)]
         consent: Consent,
     },
-    /// Remove lost nodes for good; the others make up for their copies
+    /// Remove lost nodes for good; the others rebuild their replicas
     Remove {
         /// The nodes
         #[arg(required = true)]
@@ -84,7 +84,7 @@ pub enum ClusterCommand {
     MayStop {
         /// The node
         name: String,
-        /// Wait so long for a yes
+        /// Wait this long for a yes
         #[arg(long, value_name = "SECONDS", default_value_t = 0)]
         timeout: u64,
     },
@@ -92,7 +92,6 @@ pub enum ClusterCommand {
     Rescue(Consent),
 }
 
-/// Runs it.
 pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         ClusterCommand::Status => status::run(session),

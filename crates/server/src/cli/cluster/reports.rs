@@ -1,5 +1,4 @@
-//! What members say of themselves. The node that tells of the cluster knows only whom it reaches itself, so some reasons why a
-//! change waits are found only here.
+//! Status reports from each member. The node that describes the cluster knows only its own links, so some reasons why a change is blocked can be found only here.
 
 use serde_json::Value;
 
@@ -8,7 +7,7 @@ use super::{items, number};
 use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
 
-/// What the members said that are alive.
+/// The reports of the live members.
 pub(super) struct Reports<'a> {
     all: Vec<Report<'a>>,
     is_changing: bool,
@@ -21,12 +20,12 @@ struct Report<'a> {
     status: Value,
     not_ready: Option<String>,
     is_unreachable: bool,
-    /// It has partitions to take, and its transfers are paused.
+    /// It has partitions to receive, and its transfers are paused.
     is_paused: bool,
 }
 
 impl<'a> Reports<'a> {
-    /// Asks all at once, so that silent ones cost their time only once.
+    /// Asks all members concurrently, so that their timeouts overlap.
     pub(super) fn gather(cluster: &'a Value) -> Self {
         let all = std::thread::scope(|scope| {
             let alive = items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive");
@@ -46,20 +45,20 @@ impl<'a> Reports<'a> {
         self.of(&node["name"]).is_some_and(|report| report.is_unreachable)
     }
 
-    /// A line for each thing that holds a change up.
+    /// A line for each thing that blocks a change.
     pub(super) fn blocks(&self) -> Vec<String> {
         let all = self.all.iter().flat_map(|report| self.blocks_at(report));
         all.map(|block| format!("BLOCKED {block}")).collect()
     }
 
-    /// Lines for nodes that need somebody, whether anything moves or not.
+    /// Lines for nodes that need an operator, whether or not anything moves.
     pub(super) fn troubles(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.all.iter().filter_map(|report| report.not_ready.clone()));
         let names = |is_meant: fn(&Value) -> bool| {
             let meant = self.all.iter().filter(|report| is_meant(&report.status["store"]));
             Vec::from_iter(meant.map(|report| shown(&report.node["name"]))).join(", ")
         };
-        // A store whose sync hangs takes no values either, and says that it is full.
+        // A store whose sync hangs accepts no values either, and reports that it is full.
         let full = names(|store| store["full"] == true && store["slow"] != true);
         if !full.is_empty() {
             lines.push(format!(

@@ -146,7 +146,7 @@ fn progress(node: &Value, is_paused: bool) -> Option<String> {
     (!parts.is_empty()).then(|| format!("{name} {state}: {}", parts.join(", ")))
 }
 
-/// What a member of the list answers itself.
+/// Asks a listed member directly.
 pub(super) fn ask(node: &Value, target: &str) -> Result<Value, Failure> {
     match Client::ask_member(node, target) {
         Ok(answer) if answer.status == 200 => json_in(&answer, target),

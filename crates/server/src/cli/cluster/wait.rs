@@ -17,7 +17,7 @@ use crate::cli::{Session, print_line};
 
 /// How often the nodes are asked.
 const POLL: Duration = Duration::from_millis(250);
-/// How often what is still waited for is said: in a plain line, and beside a bar.
+/// How often the remaining work is printed: as a plain line, and beside a bar.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 const MESSAGE_EVERY: Duration = Duration::from_secs(1);
 
@@ -33,7 +33,7 @@ pub struct WaitArgs {
     timeout: u64,
 }
 
-/// The cluster as it was last seen. The node that tells of it may leave or restart: then the other members are asked.
+/// The cluster as last seen. If the node that is asked leaves or restarts, the other members are asked.
 pub(super) struct Watch(Value);
 
 impl Watch {
@@ -101,7 +101,7 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // By id: a new node may take a name as soon as it is free.
     let named = members(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
     let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
-    // Leavers that were last seen dead, with records. Only `torc cluster remove` takes such a node off the list.
+    // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off the list.
     let mut lost: Vec<Value> = Vec::new();
     loop {
         let cluster = watch
@@ -246,12 +246,12 @@ fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
     left
 }
 
-/// How far the waiting has come, on stderr: a bar on a terminal, a plain line every few seconds elsewhere.
+/// The wait's progress, on stderr: a bar on a terminal, a plain line every few seconds elsewhere.
 struct Progress {
     bar: Option<ProgressBar>,
     /// The most that ever was left.
     most: u64,
-    /// When to say next what is waited for.
+    /// When to print the remaining work next.
     due: Instant,
 }
 
@@ -266,7 +266,7 @@ impl Progress {
         Self { bar, most: 0, due }
     }
 
-    /// So many copies or records are left. `what` may ask the members, so it is called only when its words are due.
+    /// Shows that `count` replicas or records are left. `what` may ask the members, so it is called only when a line is due.
     fn show(&mut self, count: u64, what: impl FnOnce() -> String) {
         self.most = self.most.max(count);
         let what = (Instant::now() >= self.due).then(what);

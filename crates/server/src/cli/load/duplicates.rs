@@ -1,4 +1,4 @@
-//! Finds the keys that a file has more than once. Rows are written at the same time, so only one row of a key may be sent.
+//! Duplicate detection: finds the keys that a file has more than once. Rows are written concurrently, so only one row per key may be sent.
 //!
 //! Each row leaves 24 bytes in a temporary file. That is read once for each share of the keys that fits into memory.
 
@@ -53,7 +53,6 @@ impl Found {
 }
 
 impl Duplicates {
-    /// No row yet.
     pub fn new() -> Self {
         let entries = BufWriter::new(tempfile::spooled_tempfile(SPOOL_BYTES));
         Self { entries, rows: 0 }
@@ -132,9 +131,9 @@ mod tests {
                         value,
                         ttl: None,
                     })
-                    .expect("room");
+                    .expect("disk space");
             }
-            let found = duplicates.find_in(passes, choice).expect("room");
+            let found = duplicates.find_in(passes, choice).expect("disk space");
             assert!((0..250).filter(|row| !found.is_left_out(*row)).eq(kept));
             assert_eq!((found.count, found.conflict), (150, Some((130, 30))));
         }

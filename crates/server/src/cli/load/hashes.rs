@@ -1,5 +1,4 @@
-//! Writes rows as Redis hashes, which only the Redis port can do: a pipeline of DEL, HSET and EXPIRE for each batch.
-//! A row replaces its whole key, so a batch may be sent again.
+//! Loading rows as Redis hashes, which only the Redis port can write: a pipeline of DEL, HSET and EXPIRE for each batch. A row replaces its whole key, so a batch may be retried.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -19,7 +18,7 @@ use crate::config::{HTTP_PORT, RESP_PORT};
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Several times the deadline of a command.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
-/// Each reply to these commands is a number, a word or an error.
+/// Each reply to these commands is an integer, a status or an error.
 const REPLY_BYTES_MAX: u64 = 64 << 10;
 
 /// Leaves in `rows` those that are not known to be written.
@@ -49,7 +48,7 @@ pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Res
     failure.map_or(Ok(()), Err)
 }
 
-/// No row is sent until the other side has taken commands that only Torc knows.
+/// No row is sent until the other side has accepted commands that only Torc knows.
 fn open(address: &str, bucket: &Bucket) -> io::Result<BufReader<TcpStream>> {
     let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
     for socket in address.to_socket_addrs()? {
@@ -113,7 +112,7 @@ fn push(commands: &mut Vec<u8>, words: &[&str]) {
     }
 }
 
-/// Reads so many replies of one line.
+/// Reads this many one-line replies.
 fn first_error(connection: &mut impl BufRead, replies: usize) -> io::Result<Option<String>> {
     let (mut line, mut error) = (String::new(), None);
     for _ in 0..replies {

@@ -28,11 +28,10 @@ use crate::config::home;
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
 
-/// One connection takes so many rows at a time, or so many bytes. All connections together then stay below the operations that
-/// a node runs at once, and a batch below its limit even if each byte of its keys is percent-encoded.
+/// The most rows and bytes that one connection sends at a time. All connections together then stay below a node's limit on concurrent operations, and a batch stays below its size limit even if every byte of its keys is percent-encoded.
 const BATCH_ROWS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
-/// What a node counts for a word of a transaction beside its bytes, rounded up.
+/// The overhead that a node counts for each argument in a transaction, rounded up.
 const WORD_BYTES: usize = 32;
 
 /// `torc load`.
@@ -67,7 +66,7 @@ pub struct LoadArgs {
     /// The names of the columns, for a table without a header
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     columns: Vec<String>,
-    /// What stands between cells: one character, or `tab` [default: comma, semicolon, tab or |, as in the header]
+    /// The separator between cells: one character, or `tab` [default: comma, semicolon, tab or |, as in the header]
     #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
     delimiter: Option<u8>,
     /// Quotes in the table are plain text
@@ -252,8 +251,8 @@ impl<'a> Input<'a> {
         } else if about.is_file() {
             start = file.stream_position().map_err(failed)?;
         } else {
-            let mut copy = tempfile::tempfile().map_err(no_room)?;
-            io::copy(&mut file, &mut copy).map_err(no_room)?;
+            let mut copy = tempfile::tempfile().map_err(no_space)?;
+            io::copy(&mut file, &mut copy).map_err(no_space)?;
             file = copy;
         }
         Ok(Self {
@@ -288,13 +287,13 @@ impl<'a> Input<'a> {
                 progress.add(BATCH_ROWS as u64, 0);
             }
             bucket.check(&row).map_err(|flaw| self.refuse(flaw))?;
-            duplicates.add(&row).map_err(no_room)
+            duplicates.add(&row).map_err(no_space)
         });
         progress.finish(true);
         let (count, notes) = read?;
         let found = duplicates
             .find(self.args.duplicates.unwrap_or(Choice::First))
-            .map_err(no_room)?;
+            .map_err(no_space)?;
         if let Some((later, earlier)) = found.conflict.filter(|_| self.args.duplicates.is_none()) {
             self.name_conflict(earlier, later)?;
         }
@@ -327,7 +326,7 @@ impl<'a> Input<'a> {
         let mut pool = Pool::start(session, move |session, mut rows: Vec<Row>| {
             let count = rows.len() as u64;
             session.patiently(|session| match write(&mut rows, &bucket, session) {
-                // A node that only stands still writes these rows when it wakes, perhaps over newer ones.
+                // A node that is only frozen writes these rows when it wakes, perhaps over newer ones.
                 Err(lost) if lost.is_lost() && lost.code == UNKNOWN && is_served(session.nodes.address()) => {
                     Ok(Err(lost))
                 }
@@ -382,7 +381,7 @@ fn at_row(failure: Failure, row: &Row) -> Failure {
     failure.reworded(|why| format!("line {}, key {}: {why}", row.line, quoted(&row.key)))
 }
 
-fn no_room(error: io::Error) -> Failure {
+fn no_space(error: io::Error) -> Failure {
     let folder = std::env::temp_dir();
     let text = format!(
         "cannot write a temporary file in {}: {error}; TMPDIR names another directory",

@@ -1,4 +1,4 @@
-//! Files as people save them give the rows of the clean file, or a flaw with its line and cause.
+//! Tests of the row parser: files as people save them give the rows of the clean file, or a flaw with its line and cause.
 
 use clap::Parser;
 
@@ -161,14 +161,14 @@ fn lines_are_counted_across_buffers() {
 }
 
 #[test]
-fn any_sign_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
+fn any_byte_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
     for file in [
         "sep=;\r\nT\r\nkey; value\r\né; \"1\"\"\r\n\";\r\nb;2",
         "[{\"key\":\"é\\\"\",\n\"value\":[1,{}]},{}]",
     ] {
-        for (at, sign) in (0..file.len()).flat_map(|at| b"\"\r\n;, \\{}[:\0\xff".map(|sign| (at, sign))) {
+        for (at, byte) in (0..file.len()).flat_map(|at| b"\"\r\n;, \\{}[:\0\xff".map(|byte| (at, byte))) {
             let (before, after) = file.as_bytes().split_at(at);
-            for changed in [[before, &[sign], &after[1..]].concat(), [before, &[sign]].concat()] {
+            for changed in [[before, &[byte], &after[1..]].concat(), [before, &[byte]].concat()] {
                 if let Err(told) = read("", &changed) {
                     let line = told.split(':').next().and_then(|line| line.parse::<u8>().ok());
                     assert!(matches!(line, Some(1..=7)), "{told}");
@@ -178,7 +178,7 @@ fn any_sign_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
     }
 }
 
-/// Each of these was loaded without a word, under keys that nobody would look for.
+/// Each of these could load silently, under keys that nobody would look for.
 #[test]
 fn joined_files_and_a_title_that_names_the_key_are_refused_with_their_line() {
     for (options, file, told) in [

@@ -1,4 +1,4 @@
-//! Asks the cluster group for a decision, waits for it, and logs what the group decides.
+//! Proposals to the cluster group: proposes a command, waits for the decision, and logs what the group decides.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use torc_frontends::http::{Code, Problem};
 use crate::shell::Shell;
 use crate::shell::engine::notices::name;
 
-/// How long a request waits for voters to connect and elect: a node that has just started has none in reach.
+/// How long a request waits for voters to connect and elect a leader: a node that has just started reaches none.
 const MAJORITY_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long it waits for the decision: several elections.
 pub(super) const DECISION_TIME_MAX: Duration = Duration::from_secs(10);
-/// How long it then waits for the other nodes to hear of it: a silent one is out of reach by then.
+/// How long it then waits for the other nodes to learn the decision. A silent node counts as unreachable by then.
 const NEWS_TIME_MAX: Duration = Duration::from_secs(10);
-/// A proposal may get lost, and is repeated so often.
+/// The retry interval: a proposal may get lost.
 const PROPOSE_EVERY: Duration = Duration::from_millis(500);
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
@@ -47,7 +47,7 @@ impl Decisions {
         std::mem::take(&mut self.created)
     }
 
-    /// The group has judged a command. The first verdict counts: later ones are on its repetitions.
+    /// Records the group's verdict on a command. The first one counts: later ones are for its retries.
     pub fn on_decided(&mut self, command: &Command, verdict: Verdict) {
         if let (Command::Create { bucket, .. }, Ok(Answer::Bucket(id))) = (command, verdict) {
             self.created.push((id, Arc::clone(&bucket.name)));
@@ -59,7 +59,7 @@ impl Decisions {
     }
 }
 
-/// Waits until something holds of the node; false if the time is over first.
+/// Waits until a condition on the node holds; false on timeout.
 pub(super) async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> bool) -> bool {
     let end = Instant::now() + time_max;
     while !holds(shell.engine.borrow().node()) {
@@ -81,7 +81,7 @@ pub(super) async fn need_majority(shell: &Shell) -> Result<(), Problem> {
     lack_of_majority(shell.engine.borrow().node()).map_or(Ok(()), Err)
 }
 
-/// Proposes a command until it is judged, and waits until all nodes in reach act on the result.
+/// Proposes a command until it is decided, then waits until all reachable nodes have applied the result.
 pub(super) async fn decide(shell: &Shell, command: Command) -> Result<Answer, Problem> {
     let mut verdict = shell.engine.borrow_mut().decisions.expect(command.clone());
     let end = Instant::now() + DECISION_TIME_MAX;
@@ -102,7 +102,7 @@ pub(super) async fn decide(shell: &Shell, command: Command) -> Result<Answer, Pr
     ))
 }
 
-/// Waits until all nodes in reach act on what this one knows.
+/// Waits until all reachable nodes have applied what this one knows.
 pub(super) async fn until_known(shell: &Shell) {
     let epoch = shell.engine.borrow().node().group().cluster().epoch();
     let is_known = |node: &Node| {
@@ -112,7 +112,7 @@ pub(super) async fn until_known(shell: &Shell) {
     until(shell, NEWS_TIME_MAX, is_known).await;
 }
 
-/// A change that was asked for, and may or may not come.
+/// The error for a change whose outcome is unknown.
 pub(super) fn undecided(why: &str) -> Problem {
     let text = format!("the change may still be made, so look at the cluster before you ask again: {why}");
     Problem {
@@ -121,7 +121,7 @@ pub(super) fn undecided(why: &str) -> Problem {
     }
 }
 
-/// Logs a command that the group has taken. `ring` is the one before it.
+/// Logs a command that the group has accepted. `ring` is the ring before it.
 pub fn log(entry: u64, command: &Command, ring: &Ring) {
     let name = |node: &NodeId| name(ring, *node);
     match command {

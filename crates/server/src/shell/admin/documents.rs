@@ -1,4 +1,4 @@
-//! What a node answers by itself: the documents about the cluster and this node, readiness, metrics, faults.
+//! Admin and status endpoints, which the node answers itself: documents about the cluster and this node, readiness, metrics and fault injection.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ use crate::shell::admin::{self, faults};
 use crate::shell::engine::notices::name;
 use crate::shell::{Shell, metrics};
 
-/// The answer to a request that is not about records. Only orders and looks at groups have to wait.
+/// Answers a request that is not about records. Only operators' orders and queries about Raft groups have to wait.
 pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply {
     if matches!(request, NodeRequest::Cluster | NodeRequest::Status) {
         Box::pin(admin::look_at_groups(shell)).await;
@@ -172,7 +172,7 @@ fn hot_keys(shell: &Shell, engine: &Engine) -> Vec<HotKey> {
     rows.collect()
 }
 
-/// Whether this node can be relied on; what it waits for if not.
+/// Whether this node is ready; if not, what it waits for.
 pub fn readiness(shell: &Shell) -> Result<(), String> {
     if shell.common.is_draining() {
         return Err("the node is stopping".into());
@@ -182,7 +182,7 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
         None => why,
     };
     shell.engine.borrow().node().readiness().map_err(with_reason)?;
-    // The Redis port would learn of it a moment later. Whoever has waited here must find a primary there.
+    // The Redis port would learn of it a moment later. A client that has waited for readiness must find a primary there.
     if shell.common.discovery().waits_for().is_some() {
         shell.engine.borrow_mut().look_at_clients();
     }
@@ -288,7 +288,7 @@ fn waits_for(shell: &Shell, node: &Node, bucket: BucketId) -> Vec<WaitView> {
     views.collect()
 }
 
-/// What somebody should look at.
+/// The conditions that need an operator's attention.
 fn warnings(shell: &Shell) -> Vec<String> {
     let engine = shell.engine.borrow();
     let mut warnings = Vec::new();
@@ -356,7 +356,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
     let copies = ring.catalog().iter().map(|bucket| (bucket.n, ring.copies(bucket.id)));
     if let Some((copies, effective)) = copies.filter(|(wanted, copies)| copies < wanted).max() {
         warnings.push(format!(
-            "fewer nodes than copies: buckets ask for {copies} copies of a record, and there is room for {effective}"
+            "fewer nodes than copies: buckets ask for {copies} copies of a record, and the nodes can hold {effective}"
         ));
     }
     if !shell.faults.borrow().is_healed() {

@@ -1,4 +1,4 @@
-//! Faults that tests ask for over HTTP: between this node and its peers, and at its disk.
+//! Fault injection over HTTP, for tests: network faults between this node and its peers, and disk faults.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::shell::peers::links::LinkFaults;
 /// Replaces the whole set.
 ///
 /// # Errors
-/// Names that are no peers; the old set stays in force.
+/// If a name is not a peer's. The old set stays in force.
 pub fn set(shell: &Shell, faults: FaultSet) -> Result<(), Problem> {
     let ring = shell.common.ring();
     let peer = |name: &str| ring.cluster().named(name).filter(|node| *node != shell.common.id);

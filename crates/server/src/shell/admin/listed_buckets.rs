@@ -1,5 +1,4 @@
-//! Creates the buckets that the configuration lists, and keeps `DIR/buckets`: the [`BucketHistory`] that says which of them are new.
-//! A node without a list keeps it too, since it may get one.
+//! Buckets listed in the configuration: creates them, and maintains `DIR/buckets`, the [`BucketHistory`] that says which of them are new. A node without a list maintains the file too, since it may be given one later.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -17,7 +16,7 @@ use crate::shell::Shell;
 use crate::shell::peers::membership::replace_file;
 
 const FILE: &str = "buckets";
-/// A proposal may get lost, and is repeated so often.
+/// The retry interval: a proposal may get lost.
 const PROPOSE_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Serialize, Deserialize)]
@@ -30,7 +29,7 @@ struct Stored {
 /// Begins the history of a node that founds or joins a cluster. It must be on disk before the cluster is.
 ///
 /// # Errors
-/// The file system's.
+/// If the file can't be written.
 pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let history = read(dir, cluster).unwrap_or_else(|_| BucketHistory::of_joiner(cluster));
     write(dir, cluster.id(), history)
@@ -81,7 +80,7 @@ pub async fn keep(shell: Rc<Shell>) {
     }
 }
 
-/// Logs why not, unless all is as it is listed.
+/// True if the bucket should be created. Otherwise logs why not, unless it already exists as listed.
 fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> bool {
     let bucket = &*listed.name;
     let is_as_listed = |other: &Bucket| {

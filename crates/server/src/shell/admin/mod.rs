@@ -1,4 +1,4 @@
-//! What steers the cluster from this node: operators' orders, the planner at the leader, and what both need to know.
+//! Cluster administration: operators' orders, the planner on the leader, and the information that both need.
 
 mod decisions;
 pub mod documents;
@@ -22,7 +22,7 @@ pub use orders::carry_out;
 
 /// How often the planner looks at the cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long a node waits for what others know of a group.
+/// How long a node waits for the others to report on a Raft group.
 const CENSUS_TIME: Duration = Duration::from_millis(100);
 
 /// Brings this node's view of the groups up to date. A node without a vote hears of a group only if it asks.

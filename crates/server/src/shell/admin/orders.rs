@@ -1,4 +1,4 @@
-//! Operators' orders: each is made into a command on the cluster as this node knows it, and proposed.
+//! Operators' orders: each becomes a command against this node's view of the cluster, and is proposed to the cluster group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,6 @@ static PLANNER: Semaphore = Semaphore::const_new(1);
 /// Changes are proposed one at a time: each would make the others stale.
 static PROPOSER: Semaphore = Semaphore::const_new(1);
 
-/// The answer to an order.
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
     let rate = shell.engine.borrow().node().move_bytes_per_second();
@@ -108,7 +107,7 @@ async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpRepl
     Ok(reply)
 }
 
-/// Works on the cluster of this moment, beside the node's thread.
+/// Runs a computation on the current cluster state, off the node's thread.
 async fn aside<T: Send + 'static>(
     shell: &Shell,
     work: impl FnOnce(&Cluster, &Survey) -> Result<T, Problem> + Send + 'static,
@@ -124,7 +123,7 @@ async fn aside<T: Send + 'static>(
     result.await.map_err(failed)?
 }
 
-/// Has the group decide the command that `make` gives. If another decision comes first, the command is made anew.
+/// Has the group decide the command that `make` builds. If another decision comes first, the command is built again.
 async fn change<T: Send + 'static>(
     shell: &Shell,
     make: impl Fn(&Cluster, &Survey) -> Result<(Command, T), Problem> + Clone + Send + 'static,

@@ -1,4 +1,4 @@
-//! Rescue: first the cluster group, if it has lost its majority; then the consistent buckets that have lost theirs.
+//! Rescue after the loss of a majority: first the cluster group, if it needs it, then the consistent buckets that do.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,7 +100,7 @@ async fn rescue_cluster_group(shell: &Shell, lost: Vec<NodeId>) -> Result<(), Pr
 
 type Verdicts = Vec<(Arc<str>, Result<Rescue, NoRescue>)>;
 
-/// The buckets that have no leader, and how each can go on. It asks again for a while if more answers may come.
+/// The buckets that have no leader, and how each can be recovered. Retries for a while if more replies may come.
 async fn stopped_buckets(shell: &Shell) -> Verdicts {
     let end = Instant::now() + CENSUS_TIME_MAX;
     loop {

@@ -1,4 +1,4 @@
-//! `--rebuild=salvage`: a single node gives up what it can't read, and tells its operator what that means.
+//! Salvage (`--rebuild=salvage`): a single node discards the data that it can't read, and tells the operator the consequences.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use torc_store::Opened;
 /// Closes the store and replaces its tables if they are damaged.
 pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
     drop(store);
-    // In a quorum, a copy with holes would answer "not found" for acknowledged writes.
+    // In a quorum, a replica with holes would answer "not found" for acknowledged writes.
     let has_others = metadata::known(&boot).is_some_and(|(own, cluster)| cluster.living().any(|(id, _)| id != own));
     ensure!(
         !has_others,

@@ -1,4 +1,4 @@
-//! What this node measures of itself, for gossip to tell the others.
+//! Resource usage: this node's measurements of itself, which gossip spreads to the others.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use crate::shell::Shell;
 use crate::shell::engine::Engine;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
-/// Rates are averages over so many measurements.
+/// Rates are averaged over this many measurements.
 const WINDOW: usize = 5;
 
 /// Counters at one moment.

@@ -1,5 +1,4 @@
-//! Inputs that follow one another without a pause are a burst. Their messages and commits leave together when it ends: one write
-//! to each peer, and one sync. A node with little to do never waits for more input. A busy one shares those costs among many clients.
+//! Batching: inputs that follow one another without a pause form a burst. Their messages and commits go out together when it ends, with one write per peer and one sync. A lightly loaded node never waits for more input; a busy one spreads those costs over many clients.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -12,13 +11,13 @@ use torc_core::base::time::Time;
 
 use crate::shell::Shell;
 
-/// A burst ends after so many microseconds even if inputs keep coming.
+/// A burst ends after this many microseconds even if inputs keep coming.
 const BURST_US_MAX: u64 = 2_000;
 
 #[derive(Debug, Default)]
 pub struct Burst {
     since: Cell<Option<Time>>,
-    /// An input has come since the last look at the sockets.
+    /// An input has arrived since the sockets were last polled.
     has_grown: Cell<bool>,
     begun: Notify,
 }
@@ -41,13 +40,13 @@ impl Burst {
     /// Lets the other tasks run until they bring no more input, or the burst is long.
     async fn gather(&self, now: impl Fn() -> Time) {
         while self.has_grown.take() && !self.is_long(now()) {
-            // The runtime looks at the sockets before it goes on here.
+            // The runtime polls the sockets before it resumes this task.
             yield_now().await;
         }
     }
 }
 
-/// Ends each burst, and gives the core its time.
+/// Ends each burst, and runs the core's timers.
 pub async fn end_each(shell: Rc<Shell>) {
     let (burst, clock) = (Rc::clone(&shell.engine.borrow().burst), shell.common.clock);
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));

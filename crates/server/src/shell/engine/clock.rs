@@ -1,10 +1,10 @@
-//! The two clocks of a node, read once a turn.
+//! A node's monotonic and wall clocks, read once per turn.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use torc_core::base::time::{Now, Time, Wall};
 
-/// Where `Time` counts from, and how far the wall clock pretends to be off.
+/// The origin of `Time`, and the wall clock's simulated offset.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: Instant,

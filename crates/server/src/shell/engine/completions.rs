@@ -1,4 +1,4 @@
-//! Store effects that were answered on the store's threads, on their way to the node's thread.
+//! The completion queue: carries the store's replies from its threads to the node's thread.
 
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,7 +38,7 @@ impl Completions {
                 drop(store.answered(*token, reply));
             }
             if let Some((_, reply)) = replies.drain(..).find(|answered| answered.0 == token) {
-                // News of the store's health may have come meanwhile, and are for the engine.
+                // A change of the store's health may have arrived meanwhile, and is for the engine.
                 self.replies.wake();
                 return reply;
             }

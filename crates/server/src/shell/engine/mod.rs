@@ -1,4 +1,4 @@
-//! Drives the core: hands it inputs and does what it asks. Everything here runs on the node's thread, that of its first shard.
+//! The engine: feeds inputs to the core and carries out its effects. Everything here runs on the node's thread, which is that of the first shard.
 
 pub mod bursts;
 pub mod clock;
@@ -42,7 +42,7 @@ use crate::shell::net::presence::Follower;
 use crate::shell::net::published::Published;
 use crate::shell::peers::links::{Links, Postponed, Resumed};
 
-/// How often the clients' memory is reckoned anew, in milliseconds.
+/// How often the clients' memory budget is recomputed, in milliseconds.
 const BUDGET_MS: u64 = 5;
 
 /// A node's core with its store, its peers and its clients.
@@ -52,24 +52,24 @@ pub struct Engine {
     store: Store,
     /// The connections to the other nodes.
     pub links: Links,
-    /// What is measured of requests.
+    /// Request metrics.
     pub measures: Measures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
-    /// What requests wait for of the cluster group.
+    /// Proposals to the cluster group that requests wait for.
     pub decisions: Decisions,
     /// Messages for this node's subscribers.
     pub published: Rc<Published>,
     presence: Follower,
     out: Outbox,
     answered_at_once: VecDeque<(Token, StoreReply)>,
-    /// Messages that found too long a queue, for whoever waits for them.
+    /// Failures of messages that a full queue refused, to be fed back to the core.
     unsent: VecDeque<Input>,
     waiters: Slots<Waiting>,
     clock: Clock,
     now: Now,
     slow_us: u64,
-    /// What reads have taken of the memory that clients may hold together.
+    /// The part of the clients' memory budget that reads have taken.
     share: Share,
     budget: Budget,
     budget_at: Time,
@@ -135,10 +135,10 @@ impl Engine {
                 .set_spare(self.budget.clients(self.held_bytes()));
         }
         self.share.holds(self.node.room_taken());
-        self.tell_room();
+        self.update_memory_budget();
     }
 
-    fn tell_room(&mut self) {
+    fn update_memory_budget(&mut self) {
         let bytes = self.share.may_hold();
         self.node.set_room(bytes);
         self.node.set_room_spent(bytes <= OWN_BYTES);
@@ -165,7 +165,7 @@ impl Engine {
         Some(outcome)
     }
 
-    /// Shows a string that is in memory, without a copy of it; false: it must be a [`Self::request`].
+    /// Passes a string that is in memory to the caller without copying it. False if the read must be a [`Self::request`].
     pub fn show_now(
         &mut self,
         bucket: BucketId,
@@ -182,7 +182,7 @@ impl Engine {
         true
     }
 
-    /// A client of another thread has asked at `since`; that thread could not look for itself what is in memory.
+    /// Runs a command that arrived at `since` on another thread, which could not try the in-memory fast path itself.
     pub fn answer_or_request(&mut self, command: Command, waiter: Waiter, since: Time) {
         match self.answer_now(&command) {
             Some(outcome) => waiter.answer(outcome),
@@ -190,7 +190,7 @@ impl Engine {
         }
     }
 
-    /// A client asks; the answer goes to `waiter`, perhaps before this returns.
+    /// Starts a client's command. The answer goes to `waiter`, perhaps before this returns.
     pub fn request(&mut self, command: Command, waiter: Waiter) {
         self.request_of(command, waiter, self.now.time);
     }
@@ -240,13 +240,13 @@ impl Engine {
         self.step(Input::Withdraw);
     }
 
-    /// What clients are told is brought up to date.
+    /// Updates the topology that clients are given.
     pub fn look_at_clients(&mut self) {
         self.begin_turn();
         self.step(Input::LookAtClients);
     }
 
-    /// A peer says something. Its reads wait while earlier answers to it have not left.
+    /// Handles a peer's message. Its reads wait while earlier replies to it are still queued.
     pub fn message(&mut self, from: NodeId, envelope: Box<Envelope>) {
         match self.links.postpone(from, envelope, self.now.time) {
             Postponed::No(envelope) => self.step(Input::Message { from, envelope }),
@@ -259,8 +259,7 @@ impl Engine {
         }
     }
 
-    /// Something was written to a peer: its reads that had to wait go on, as far as there is room for their answers; those
-    /// that have waited too long are refused. True if there is more to do in another turn.
+    /// Resumes a peer's postponed reads after a write to it, as far as its queue has space for the replies, and refuses those that have waited too long. True if there is more to do in another turn.
     pub fn go_on_reading(&mut self, from: NodeId) -> bool {
         for _ in 0..TURN_INPUTS_MAX {
             let Some(resumed) = self.links.next_postponed(from, self.now.time) else {
@@ -289,7 +288,7 @@ impl Engine {
         self.step(Input::Leave);
     }
 
-    /// Nothing is heard of the other nodes any more, and nothing is waited for that they would have to say.
+    /// Stops receiving from the other nodes, and stops waiting for their replies.
     pub fn stop_hearing(&mut self) {
         self.begin_turn();
         for node in self.links.stop_hearing() {
@@ -309,7 +308,7 @@ impl Engine {
         self.step(Input::Propose(Box::new(command)));
     }
 
-    /// A node that was called has given a newer snapshot.
+    /// Hands the core a newer snapshot that a dialled node has sent.
     pub fn snapshot(&mut self, snapshot: Box<Snapshot>) {
         self.begin_turn();
         self.step(Input::Snapshot(snapshot));
@@ -326,7 +325,7 @@ impl Engine {
         self.node.set_usage(usage);
     }
 
-    /// An operator changes how background work goes.
+    /// Changes the pace of background work, on an operator's order.
     pub fn control(&mut self, work: Work, change: PaceChange) {
         self.step(Input::Control { work, change });
     }
@@ -336,7 +335,7 @@ impl Engine {
         self.node.set_admission(limits);
     }
 
-    /// Changes how long all replicas must have held a dead record before it is forgotten, in milliseconds.
+    /// Changes the tombstone GC grace period: how long all replicas must have held a dead record before it is collected, in milliseconds.
     pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
         self.node.set_gc_grace_ms(age_ms);
     }
@@ -360,7 +359,7 @@ impl Engine {
         }
     }
 
-    /// Does what is due, and lets all go that has gathered. Says when something is due next.
+    /// Runs due timers and flushes the burst's messages and commits. Returns the next deadline.
     pub fn end_burst(&mut self) -> Time {
         self.begin_turn();
         if self.now.time >= self.node.next_deadline() {
@@ -372,7 +371,6 @@ impl Engine {
         self.node.next_deadline()
     }
 
-    /// The core.
     pub fn node(&self) -> &Node {
         &self.node
     }
@@ -381,7 +379,7 @@ impl Engine {
         &self.store
     }
 
-    /// The store's health as told last.
+    /// The store's last reported health.
     pub fn health(&self) -> StoreHealth {
         self.health
     }
@@ -391,10 +389,10 @@ impl Engine {
         self.waiters.len()
     }
 
-    /// Ends the node's life: the marker of a clean stop is written only if nothing was in flight.
+    /// Stops the core. The clean-shutdown marker is written only if nothing was in flight.
     ///
     /// # Errors
-    /// The store's.
+    /// If the store fails.
     pub fn stop(&mut self) -> Result<Option<CleanMarker>, StoreError> {
         let idle = self.node.in_flight() == 0;
         let marker = if idle { self.node.clean_marker() } else { None };
@@ -437,7 +435,7 @@ impl Engine {
     }
 
     fn ask_store(&mut self, token: Token, op: StoreOp) {
-        // A group gathers its entries itself, so they leave at once.
+        // A Raft group batches its entries itself, so they are submitted at once.
         let reply = if matches!(op, StoreOp::ChangeLog(_)) {
             self.store.submit(token, op)
         } else {
@@ -452,7 +450,7 @@ impl Engine {
         self.common.set_ring(ring);
     }
 
-    /// Queues a message. Whoever waits for one that finds too long a queue is told, here or at the peer.
+    /// Queues a message. If the queue is full, whoever waits for it is notified, here or at the peer.
     fn send(&mut self, to: &[NodeId], envelope: &Envelope) {
         for node in self.links.send(to, envelope) {
             if let Message::ReadReply(reply) = &envelope.message {
@@ -465,7 +463,7 @@ impl Engine {
                 let (op, attempt) = (reply.op, 0);
                 self.unsent.push_back(Input::Unanswered { node, op, attempt });
             } else if let Message::ForwardReply(reply) = &envelope.message {
-                // Short, and so taken whatever waits.
+                // Short, so it is accepted however long the queue is.
                 let unknown = Envelope {
                     message: Message::ForwardReply(without_answer(reply.op)),
                     ..envelope.clone()
@@ -477,7 +475,7 @@ impl Engine {
                 self.unsent.push_back(Input::Unsent { node, op, attempt });
             }
         }
-        // A group gathers its messages itself, so they leave at once.
+        // A Raft group batches its messages itself, so they are sent at once.
         if matches!(envelope.message, Message::Consistent(_)) {
             self.links.write_out();
         }
@@ -498,10 +496,10 @@ impl Engine {
                 notices::slow(request, &waiting, took_us, &outcome, self.node.catalog());
             }
         }
-        // The client counts what it gets, and needs the room for it.
+        // The client accounts for what it receives, and needs that part of the budget back.
         self.share.holds(self.node.room_taken());
         waiting.waiter.answer(outcome);
-        self.tell_room();
+        self.update_memory_budget();
     }
 
     fn notice(&mut self, notice: &Notice) {
@@ -513,8 +511,7 @@ impl Engine {
     }
 }
 
-/// What the node that forwarded a command is told when the outcome is too long for what waits already: it was run, and
-/// nobody will know how that went.
+/// The reply to a forwarded command whose outcome is too large for the queue: the command ran, but its result is lost.
 pub(crate) fn without_answer(op: OpId) -> ForwardReply {
     let cause = Cause::Unavailable("the answer was too long for the queue between two nodes".into());
     let certainty = Certainty::Unknown;

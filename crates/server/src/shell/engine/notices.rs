@@ -1,4 +1,4 @@
-//! What the log says of events in the node: each says what happened, and what to do where something can be done.
+//! Log messages for the node's events. Each says what happened and, where something can be done, what to do.
 
 use std::net::SocketAddr;
 
@@ -98,7 +98,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
     }
 }
 
-/// Logs that something else is believed of a peer.
+/// Logs a change in a peer's liveness.
 fn liveness(node: NodeId, from: Liveness, to: Liveness, reason: Reason, ring: &Ring) {
     let peer = name(ring, node);
     let reason = match reason {
@@ -128,8 +128,7 @@ fn liveness(node: NodeId, from: Liveness, to: Liveness, reason: Reason, ring: &R
     }
 }
 
-/// Logs a request that took long: whose it is and what it is about, under this node's number and under the id that the client
-/// gave it.
+/// Logs a slow request with its client and subject, under this node's request number and the client's request id.
 pub fn slow(request: RequestId, waiting: &Waiting, took_us: u64, outcome: &Outcome, catalog: &Catalog) {
     let subject = &waiting.subject;
     let bucket = subject.bucket.and_then(|bucket| catalog.bucket(bucket));
@@ -148,7 +147,7 @@ pub fn slow(request: RequestId, waiting: &Waiting, took_us: u64, outcome: &Outco
     );
 }
 
-/// Logs a command that took long in all, though none of its parts may have.
+/// Logs a command that was slow in total, though none of its parts may have been.
 pub fn slow_in_parts(scope: &Scope, client: SocketAddr, took_ms: u64, catalog: &Catalog) {
     tracing::warn!(
         %client,

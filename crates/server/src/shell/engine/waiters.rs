@@ -1,4 +1,4 @@
-//! Who waits for the outcome of which request.
+//! In-flight requests: maps each to the client that waits for its outcome.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ impl Waiter {
         }
     }
 
-    /// Its command blocks, and can be abandoned under this number until it is answered.
+    /// Notes that its command blocks, and can be abandoned under this number until it is answered.
     pub fn blocks_as(&self, number: u32) {
         match self {
             Self::Client(client, _) => client.blocked.set(Some(number)),
@@ -41,7 +41,6 @@ impl Waiter {
         }
     }
 
-    /// Where the client is.
     pub fn client(&self) -> SocketAddr {
         match self {
             Self::Client(client, _) => client.address(),
@@ -58,7 +57,6 @@ pub fn may_block(command: &Command) -> bool {
 /// A request in flight.
 #[derive(Debug)]
 pub struct Waiting {
-    /// Whose it is.
     pub waiter: Waiter,
     /// For the metrics.
     pub operation: Operation,
@@ -70,20 +68,19 @@ pub struct Waiting {
     pub subject: Subject,
 }
 
-/// What a request is about: of several at once, the first.
+/// What a request is about; for several commands at once, the first.
 #[derive(Debug, Default)]
 pub struct Subject {
     pub bucket: Option<BucketId>,
     /// The key, unless the request is about a whole bucket.
     pub key: Option<Bytes>,
-    /// What the client calls the request.
+    /// The client's id for the request.
     pub client_id: Option<ClientRequestId>,
     /// How many there are.
     pub commands: usize,
 }
 
 impl Subject {
-    /// What a command is about.
     pub fn of(command: &Command) -> Self {
         if let Command::Batch(batch) = command {
             let first = batch.commands.first().map(Self::of).unwrap_or_default();
@@ -104,8 +101,7 @@ impl Subject {
     }
 }
 
-/// Those who wait, by number. Numbers are used again in the order in which they became free: the processor then
-/// sees which memory comes next, and fetches it in time.
+/// Waiters by slot number. Numbers are reused in the order in which they were freed, which lets the processor prefetch the next slot.
 #[derive(Debug)]
 pub struct Slots<T> {
     slots: Vec<Option<T>>,
@@ -122,12 +118,11 @@ impl<T> Default for Slots<T> {
 }
 
 impl<T> Slots<T> {
-    /// The number that the next one gets.
     pub fn next_number(&self) -> u32 {
         self.free.front().copied().unwrap_or(self.slots.len() as u32)
     }
 
-    /// Numbers somebody who waits.
+    /// Adds a waiter, and returns its number.
     pub fn insert(&mut self, waiting: T) -> u32 {
         match self.free.pop_front() {
             Some(slot) => {
@@ -141,7 +136,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// Whoever waits there, and is answered now: each is answered once.
+    /// Removes a waiter to answer it, so each is answered once.
     pub fn take(&mut self, slot: u32) -> Option<T> {
         let waiting = self.slots.get_mut(slot as usize)?.take()?;
         self.free.push_back(slot);
@@ -152,7 +147,6 @@ impl<T> Slots<T> {
         Some(waiting)
     }
 
-    /// How many wait.
     pub fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }

@@ -1,4 +1,4 @@
-//! Metrics of the work that keeps copies whole and equal, a function for each kind.
+//! Metrics of the background work that keeps replicas complete and in sync, one function for each kind.
 
 use torc_core::base::time::Time;
 use torc_core::node::Node;
@@ -21,27 +21,27 @@ fn hints(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_hints_kept",
-            "Records taken to keep them for a replica that was away",
+            "Hints stored for an unreachable replica",
             stats.hints_kept,
         ),
         (
             "torc_hints_signed",
-            "Puts stamped here in the place of a replica, since no replica could",
+            "Puts that this node stamped as a fallback, since no replica could",
             stats.hints_stamped,
         ),
         (
             "torc_hints_refused",
-            "Writes that this node had no room to keep for a replica",
+            "Hints refused for lack of space",
             stats.hints_refused,
         ),
         (
             "torc_hints_dropped",
-            "Records kept for replicas that were dropped because they were on an older disk",
+            "Hints dropped because they were on an older disk",
             stats.hints_dropped,
         ),
         (
             "torc_hints_delivered",
-            "Records delivered to the replica that they were kept for",
+            "Hints delivered to their replica",
             node.hints().delivered(),
         ),
     ] {
@@ -50,12 +50,12 @@ fn hints(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_hints_pending",
-            "Records kept for replicas that have not taken them yet",
+            "Hints not delivered yet",
             node.hints().pending() as f64,
         ),
         (
             "torc_hints_bytes",
-            "Bytes of the records kept for replicas",
+            "Bytes of the hints not delivered yet",
             node.hints().bytes() as f64,
         ),
     ] {
@@ -69,7 +69,7 @@ fn anti_entropy(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_anti_entropy_exchanges",
-            "Comparisons with other replicas, whole or broken off",
+            "Anti-entropy exchanges with other replicas, completed or broken off",
             stats.entropy_exchanges,
         ),
         (
@@ -79,12 +79,12 @@ fn anti_entropy(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_anti_entropy_bytes",
-            "Bytes sent and read by comparisons that this node began",
+            "Bytes sent and read by anti-entropy exchanges that this node began",
             stats.entropy_bytes,
         ),
         (
             "torc_anti_entropy_records_counted",
-            "Records read to count trees",
+            "Records read to build Merkle trees",
             stats.entropy_records_counted,
         ),
     ] {
@@ -98,7 +98,7 @@ fn anti_entropy(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_anti_entropy_trees_uncounted",
-            "Trees that are being counted and not compared meanwhile",
+            "Merkle trees that are being built, and not compared meanwhile",
             (anti_entropy.trees - anti_entropy.trees_counted) as f64,
         ),
     ] {
@@ -173,12 +173,12 @@ fn tombstone_gc(node: &Node, now: Time, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_reaped_records",
-            "Deleted and expired records forgotten here, because all replicas had agreed",
+            "Deleted and expired records collected here, after all replicas had agreed",
             stats.collected_records,
         ),
         (
             "torc_quarantined_records",
-            "Records removed because this disk was older than what the other replicas had forgotten",
+            "Records removed because this disk was older than what the other replicas had collected",
             stats.quarantined_records,
         ),
     ] {
@@ -187,12 +187,12 @@ fn tombstone_gc(node: &Node, now: Time, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_reaping_waiting_records",
-            "Dead records found and on their way to be forgotten",
+            "Dead records that are found and await collection",
             tombstone_gc.records as f64,
         ),
         (
             "torc_reaping_blocked_seconds",
-            "How long the longest of those who keep dead records from being forgotten has been in the way; 0 if nobody is",
+            "The longest that any node has been blocking tombstone GC; 0 if none is",
             blocked_s,
         ),
     ] {
@@ -204,7 +204,7 @@ fn rebuilds(node: &Node, exposition: &mut Exposition) {
     let stats = node.stats();
     exposition.counter(
         "torc_rebuilt_records",
-        "Records taken from peers to complete a copy",
+        "Records fetched from peers to rebuild a replica",
         stats.rebuilt_records,
     );
     let rebuilding = node.rebuilding().into_iter().map(|(bucket, share)| {
@@ -214,7 +214,7 @@ fn rebuilds(node: &Node, exposition: &mut Exposition) {
     });
     exposition.gauges(
         "torc_rebuild_progress_ratio",
-        "Share of a bucket's copy that is rebuilt; no series if all are complete",
+        "Share of a bucket's replica that is rebuilt; no series if all are complete",
         rebuilding.collect(),
     );
 }
@@ -236,7 +236,7 @@ fn paces(node: &Node, exposition: &mut Exposition) {
     );
     exposition.gauges(
         "torc_background_limit_bytes_per_second",
-        "The bound of this background work",
+        "The rate limit of this background work",
         works(|pace| pace.bytes_per_second as f64),
     );
 }

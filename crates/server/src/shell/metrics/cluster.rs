@@ -27,7 +27,7 @@ pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_cluster_blocked",
-            "1 while a change waits for a node or for room",
+            "1 while a change waits for a node or for disk space",
             is_blocked,
         ),
     ] {
@@ -53,7 +53,7 @@ pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
     let copies = states.map(|(state, count)| (vec![("state", state.to_owned())], f64::from(count)));
     exposition.gauges(
         "torc_partition_copies",
-        "Copies of partitions that this node holds, or has yet to take, give or clear out",
+        "Partition replicas that this node holds, or has yet to receive, send or clean up",
         copies.into(),
     );
     exposition.counter(

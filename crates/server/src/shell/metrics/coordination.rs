@@ -22,7 +22,7 @@ fn operations(node: &Node, exposition: &mut Exposition) {
         ("torc_commits", "Commits asked of the store", stats.commits),
         (
             "torc_read_repairs",
-            "Replicas that a read found behind and repaired",
+            "Stale replicas that read repair has updated",
             stats.read_repairs,
         ),
         (
@@ -76,7 +76,7 @@ fn contexts(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_folded_contexts",
-            "Contexts rid of the entries of lives that are over, because all replicas had agreed to",
+            "Contexts pruned of the entries of ended actor epochs, after all replicas had agreed",
             stats.folded_contexts,
         ),
         (
@@ -94,7 +94,7 @@ fn contexts(node: &Node, exposition: &mut Exposition) {
     );
 }
 
-/// How this node stands with its peers.
+/// This node's relations with its peers.
 fn standing(node: &Node, exposition: &mut Exposition) {
     let stats = node.stats();
     for (name, help, value) in [

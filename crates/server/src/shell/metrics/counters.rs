@@ -1,4 +1,4 @@
-//! What is counted of requests and events: plain numbers on the hot path, given their names when they are scraped.
+//! Request and event counters: plain numbers on the hot path, which get their names when they are scraped.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +92,6 @@ impl Operation {
 /// What became of a request, for metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// Done.
     Done,
     /// The request itself was at fault.
     Refused,
@@ -151,7 +150,7 @@ pub const LATENCY_BOUNDS_US: [u64; 14] = [
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 500_000, 1_000_000, 5_000_000,
 ];
 
-/// How long requests took.
+/// A latency histogram.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Latency {
     /// Requests of each bucket; the last holds what is above all bounds.
@@ -207,7 +206,7 @@ impl Measures {
         self.operations[operation as usize].verdicts[Verdict::of(outcome) as usize] += 1;
     }
 
-    /// A read was answered on the spot, by one value or none.
+    /// Counts a read served on the fast path, which finds one value or none.
     pub fn shown(&mut self, is_there: bool) {
         let measures = &mut self.operations[Operation::Get as usize];
         measures.verdicts[Verdict::Done as usize] += 1;
@@ -215,7 +214,6 @@ impl Measures {
         self.siblings[usize::from(is_there)] += 1;
     }
 
-    /// The core noticed something.
     pub fn noticed(&mut self, notice: &Notice) {
         *self.notices.entry(notice_name(notice)).or_default() += 1;
     }

@@ -1,14 +1,13 @@
-//! Families of metrics as plain values, and their text in Prometheus's own format, version 0.0.4.
+//! The Prometheus text format, version 0.0.4: metric families as plain values, and their rendering.
 //!
-//! That format and not OpenMetrics: every scraper reads it, whatever it asks for, and a counter's type stands under the
-//! name that its samples have.
+//! OpenMetrics is not used: every scraper reads this format, whatever it asks for, and in it a counter's type is declared under the name of its samples.
 
 use std::fmt::Write;
 
 /// The content type of [`Exposition::text`].
 pub const TEXT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// What a label says, by its name.
+/// Label names and values.
 pub type Labels = Vec<(&'static str, String)>;
 
 /// One series of a histogram.
@@ -24,7 +23,7 @@ pub struct Histogram {
 #[derive(Clone, Debug)]
 enum Series {
     Counter(Vec<(Labels, u64)>),
-    /// A counter of something that is no whole number.
+    /// A counter with fractional values.
     CounterOf(Vec<(Labels, f64)>),
     Gauge(Vec<(Labels, f64)>),
     Histogram(Vec<(Labels, Histogram)>),
@@ -55,7 +54,7 @@ impl Exposition {
         self.families.push(Family { name, help, series });
     }
 
-    /// A counter without labels whose unit has parts, such as seconds.
+    /// A fractional counter without labels, such as one of seconds.
     pub fn counter_of(&mut self, name: &'static str, help: &'static str, value: f64) {
         self.counters_of(name, help, vec![(Vec::new(), value)]);
     }

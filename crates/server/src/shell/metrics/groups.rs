@@ -1,4 +1,4 @@
-//! Metrics of the Raft groups of consistent buckets, by bucket, at the nodes that hold a copy.
+//! Metrics of the consistent buckets' Raft groups, by bucket, at the nodes that hold a replica.
 
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::node::Node;
@@ -12,7 +12,7 @@ const GAUGES: [(&str, &str, Measure); 9] = [
     ("torc_raft_has_leader", "1 if this node reaches a leader", |group, _, _| group.leader.is_some().into()),
     ("torc_raft_voters", "Voters of the group", |group, _, _| group.voters.len() as u64),
     ("torc_raft_voters_missing", "Voters that this node can't reach", missing),
-    ("torc_raft_whole", "1 if this node's copy lacks no records", |_, copy, _| copy.is_caught_up.into()),
+    ("torc_raft_whole", "1 if this node's replica lacks no records", |_, copy, _| copy.is_caught_up.into()),
     ("torc_raft_term", "The term, which rises with each election", |_, copy, _| copy.term),
     ("torc_raft_committed_index", "The last entry that is known to be committed", |_, copy, _| copy.committed),
     ("torc_raft_stored_index", "The last entry that this node's records show", |_, copy, _| copy.stored),
@@ -35,7 +35,7 @@ pub(super) fn groups(node: &Node, exposition: &mut Exposition) {
     let sum = |measure| series(measure).map(|(_, value)| value).sum::<u64>() as f64;
     exposition.gauge(
         "torc_raft_groups",
-        "Consistent buckets of which this node holds a copy",
+        "Consistent buckets of which this node holds a replica",
         sum(|_, _, _| 1),
     );
     exposition.gauge(

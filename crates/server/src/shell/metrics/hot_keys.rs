@@ -1,6 +1,4 @@
-//! The busiest keys of the last minute, by a count-min sketch with a short list of the greatest (Cormode and
-//! Muthukrishnan, 2005): a few counters and at most a walk over the list for each request, whatever the number of keys.
-//! Two sketches of half a minute each: the older one is forgotten when the younger one is full. Counts are never too low.
+//! Hot keys: the busiest keys of the last minute, from a count-min sketch with a short top list (Cormode and Muthukrishnan, 2005). A request costs a few counters and at most one walk over the list, whatever the number of keys. Two sketches cover half a minute each, and the older is dropped when the newer one's time is up. Counts are never too low.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -9,7 +7,7 @@ use twox_hash::XxHash3_64;
 
 /// Half of the time that is looked back on, in milliseconds.
 const WINDOW_MS: u64 = 30_000;
-/// Counters a row; with four rows an estimate is too high by more than 0.3 % of all requests once in 55 times.
+/// Counters per row. With four rows, an estimate is too high by more than 0.3 % of all requests once in 55 times.
 const WIDTH: usize = 1 << 10;
 const ROWS: usize = 4;
 /// Keys that are remembered by name in each window.

@@ -1,4 +1,4 @@
-//! What `/metrics` says, gathered when it is scraped.
+//! Metrics: the content of `/metrics`, gathered at scrape time.
 
 mod background;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Metrics of queues, of who is turned away, and of how each peer answers.
+//! Metrics of queues, load shedding and each peer's replies.
 
 use torc_core::gossip::liveness::Liveness;
 use torc_core::site::admission::ShedReason;
@@ -8,7 +8,7 @@ use crate::shell::Shell;
 use crate::shell::engine::notices::name;
 use crate::shell::metrics::exposition::{Exposition, Labels};
 
-/// Who waits, who is turned away, and which peers are avoided.
+/// Queue lengths, shed requests, and the peers that are avoided.
 pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
     let engine = shell.engine.borrow();
     let node = engine.node();
@@ -83,7 +83,7 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
     );
     exposition.gauges(
         "torc_circuit_read_p95_seconds",
-        "A running estimate: the peer answers nineteen of twenty reads sooner; 0 before its first answer",
+        "A running estimate of the 95th percentile of the peer's read latency; 0 before its first answer",
         of(|view| view.p95_us as f64 / 1e6),
     );
     let stats = node.stats();
@@ -158,7 +158,7 @@ pub(super) fn peers(shell: &Shell, exposition: &mut Exposition) {
     );
     exposition.counter(
         "torc_gossip_messages",
-        "Messages of gossip that came",
+        "Gossip messages received",
         node.stats().gossip_messages,
     );
     exposition.gauges("torc_peer_up", "1 if there is a connection to the peer", up);

@@ -1,4 +1,4 @@
-//! What the process knows of itself.
+//! Process metrics: resident memory and CPU time.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ pub fn thread_cpu_seconds() -> BTreeMap<String, f64> {
 
 /// The name of a thread and its CPU time in ticks, user and system, of a line of `/proc/self/task/*/stat`.
 fn name_and_ticks(stat: &str) -> Option<(&str, u64)> {
-    // The name stands in parentheses, and may have some.
+    // The name is in parentheses, and may contain some.
     let (before, after) = stat.rsplit_once(") ")?;
     let (_, name) = before.split_once('(')?;
     let mut fields = after.split(' ').skip(11);

@@ -16,7 +16,7 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
         ),
         (
             "torc_store_stalls",
-            "Times the log waited for flushes or merges",
+            "Times the write-ahead log waited for flushes or merges",
             stats.stalls,
         ),
         ("torc_store_slow_batches", "Batches over 50 ms", stats.slow_batches),
@@ -32,7 +32,7 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
         ),
         (
             "torc_store_damaged_segments",
-            "Segments of the log that were found damaged",
+            "Segments of the write-ahead log that were found damaged",
             stats.damaged_segments,
         ),
         (
@@ -42,12 +42,12 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
         ),
         (
             "torc_store_cache_misses",
-            "Reads that went to the log or to tables",
+            "Reads that went to the write-ahead log or to tables",
             stats.cache_misses,
         ),
         (
             "torc_store_flushes",
-            "Segments of the log written to tables",
+            "Segments of the write-ahead log flushed to tables",
             stats.flushes,
         ),
         ("torc_store_merges", "Merges of tables", stats.merges),
@@ -66,16 +66,16 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
     }
     exposition.counter_of(
         "torc_store_stalled_seconds",
-        "How long the log has waited for flushes or merges",
+        "How long the write-ahead log has waited for flushes or merges",
         stats.stalled_us as f64 / 1e6,
     );
     for (name, help, value) in [
         (
             "torc_store_disk_bytes",
-            "Tables and log on disk",
+            "Tables and write-ahead log on disk",
             stats.disk_bytes as f64,
         ),
-        ("torc_store_log_bytes", "The log among them", stats.log_bytes as f64),
+        ("torc_store_log_bytes", "The write-ahead log on disk", stats.log_bytes as f64),
         (
             "torc_store_journal_bytes",
             "Another name of torc_store_log_bytes",
@@ -113,12 +113,12 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
         ),
         (
             "torc_store_names_bytes",
-            "Names that are in no table yet",
+            "Size of the memtables: keys that are in no table yet",
             stats.names_bytes as f64,
         ),
         (
             "torc_store_queue_depth",
-            "Commits that wait for the log",
+            "Commits that wait for the write-ahead log",
             stats.queue_depth as f64,
         ),
         (

@@ -1,4 +1,4 @@
-//! Connections of HTTP clients: hyper reads and writes, the frontend understands, the engine answers.
+//! HTTP connections: hyper reads and writes, the frontend parses and renders, the engine runs the commands.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -29,7 +29,7 @@ use crate::shell::net::shards::Shard;
 const READ_BYTES_MAX: usize = 32 << 10;
 /// The most time that a client may go on sending a body that is refused.
 const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
-/// When a client should try again that found no room, in milliseconds.
+/// When a client that was refused for lack of memory should retry, in milliseconds.
 const RETRY_AFTER_MS: u32 = 100;
 
 /// Serves an HTTP client until its connection ends.
@@ -39,7 +39,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
         async move { Ok::<_, Infallible>(answer(&shard, &client, request).await) }
     });
     let connection = http1::Builder::new()
-        // `Client` knows how long it may take.
+        // `Client` enforces the timeouts.
         .header_read_timeout(None)
         // A client may shut its sending side and still wait for its answers.
         .half_close(true)
@@ -71,7 +71,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
     }
 }
 
-/// Tells a client that there are too many.
+/// Refuses a client over the connection limit.
 pub async fn turn_away(mut stream: TcpStream) {
     use tokio::io::AsyncWriteExt;
     let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at another node";
@@ -154,13 +154,13 @@ async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, b
                 return reply;
             }
             shard.common.clients.room.refuse();
-            without_room(may_change)
+            over_budget(may_change)
         }
     }
 }
 
-/// What takes the place of a long answer for which there is no room.
-fn without_room(may_have_changed: bool) -> HttpReply {
+/// The reply that replaces a long one that exceeds the memory budget.
+fn over_budget(may_have_changed: bool) -> HttpReply {
     if may_have_changed {
         let text = "the request was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long";
         let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
@@ -181,7 +181,7 @@ fn busy(text: &str) -> HttpReply {
 struct Unread {
     why: Why,
     rest: Incoming,
-    /// Some of it was read: then even a client that asks before it sends is sending.
+    /// Some of it was read, so even a client that sent `Expect: 100-continue` is sending.
     is_begun: bool,
 }
 
@@ -198,8 +198,7 @@ fn refuse(head: &Parts, reply: HttpReply, rest: Incoming, is_begun: bool) -> Res
     response
         .headers_mut()
         .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    // A client that asks before it sends has its answer; any other is still sending, and a connection closed over bytes that
-    // nobody has read is reset, which can take the answer with it.
+    // A client that waits for `100 Continue` has its answer. Any other is still sending, and closing a connection with unread bytes resets it, which can lose the answer.
     if !rest.is_end_stream() && (is_begun || !head.headers.contains_key(header::EXPECT)) {
         tokio::task::spawn_local(tokio::time::timeout(LINGER_TIME_MAX, discard(rest)));
     }
@@ -211,7 +210,7 @@ async fn discard(mut body: Incoming) {
     while let Some(Ok(_)) = body.frame().await {}
 }
 
-/// The whole body, unless it is longer than `limit`, takes too long or finds no room.
+/// Reads the whole body, unless it is longer than `limit`, takes too long or exceeds the memory budget.
 async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes, Unread> {
     if body.is_end_stream() {
         return Ok(Bytes::new());
@@ -238,8 +237,8 @@ async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes
         if read + data.len() > limit {
             break Why::TooLarge;
         }
-        // It is in hyper's buffer still, which every connection has; only with room is it kept and more read.
-        if !has_room(client, read + data.len()).await {
+        // It is still in hyper's buffer, which every connection has. It is kept, and more is read, only if the budget allows.
+        if !fits_budget(client, read + data.len()).await {
             break Why::NoSpace;
         }
         client.holds(read + data.len());
@@ -259,8 +258,8 @@ async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes
     })
 }
 
-/// Waits a moment for others to make room, if there is none.
-async fn has_room(client: &Client, bytes: usize) -> bool {
+/// True if the budget allows this many bytes. Waits a moment for others to free some.
+async fn fits_budget(client: &Client, bytes: usize) -> bool {
     for _ in 0..LOOKS_MAX {
         if bytes <= client.may_hold() {
             return true;

@@ -1,5 +1,4 @@
-//! When a node takes clients. One that leaves closes its clients' ports just before it is removed. Afterwards it has no links, and requests in flight
-//! would fail or stay in doubt. If the removal does not come, the ports open again.
+//! The client listeners: decides when a node accepts clients. A leaving node closes its client ports just before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the removal does not come, the ports open again.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -14,7 +13,7 @@ use crate::shell::common::Stage;
 use crate::shell::net::shards::{Protocol, Shards};
 use crate::shell::{Shell, bind};
 
-/// How often a leaver looks whether it is about to be removed. The planner gives it a second.
+/// How often a leaving node checks whether it is about to be removed. The planner gives it a second.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! The side of a node that faces clients: listeners, connections of each protocol, and the threads that serve them.
+//! The client-facing network layer: listeners, the connections of each protocol, and the threads that serve them.
 
 pub mod clients;
 pub mod http;

@@ -1,5 +1,4 @@
-//! Between the core's presence and the Redis port: this node's subscriptions and connections go to the core, and what the core learns of
-//! the other nodes goes to all shards.
+//! Client presence: passes this node's subscriptions and connections to the core, and what the core learns about the other nodes' to all shards.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use crate::config::RESP_PORT;
 use crate::shell::Shell;
 use crate::shell::common::Common;
 
-/// Changes gather for so long, for each member that has to hear of them. Most short connections are over by then.
+/// Changes are batched for this long per member that must receive them. Most short connections are over by then.
 const GATHER_TIME: Duration = Duration::from_millis(1);
 
 /// Hands this node's changes to the core, for ever.
@@ -28,14 +27,14 @@ pub async fn tell_peers(shell: Rc<Shell>) {
 /// What the engine remembers between the core's effects.
 #[derive(Debug, Default)]
 pub struct Follower {
-    /// The last primary that there was.
+    /// The last known primary.
     named: Option<RedisNode>,
-    /// Updates of which some part found no room.
+    /// Updates that were truncated for lack of memory.
     cut_updates: u64,
 }
 
 impl Follower {
-    /// Clients that ask, or listen, are told the new topology.
+    /// Gives the new topology to clients that ask or have subscribed.
     pub fn on_topology(&mut self, topology: &Topology, common: &Common) {
         let mut discovery = Discovery::clone(&common.discovery());
         discovery.follow(topology, common.ring().cluster().id(), RESP_PORT);
@@ -48,7 +47,7 @@ impl Follower {
         }
     }
 
-    /// Counts follow a peer's news.
+    /// Applies a peer's update to the counts.
     pub fn on_update(&mut self, update: Update, common: &Common) {
         if common.clients.channels.roster.on_update(update) {
             return;
@@ -57,7 +56,7 @@ impl Follower {
         if self.cut_updates.is_power_of_two() {
             tracing::warn!(
                 so_far = self.cut_updates,
-                "PUBLISH, PUBSUB and CLIENT LIST count too few: the other nodes have more subscriptions than this one has room for; raise \
+                "PUBLISH, PUBSUB and CLIENT LIST count too few: the other nodes have more subscriptions than this one has memory for; raise \
                  memory_max, or use fewer channels and patterns"
             );
         }

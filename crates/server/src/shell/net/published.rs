@@ -1,9 +1,6 @@
-//! Messages from jobs and other nodes, on their way to this node's subscribers. Matching them against patterns may take long,
-//! and the node's thread must go on. So what exceeds a turn's work waits here, in order. A message that has waited for too
-//! much matching is not matched itself, so that subscribers of its channel need not wait for patterns without end.
+//! The pub/sub delivery queue: messages from jobs and other nodes, on their way to this node's subscribers. Pattern matching may be slow and must not block the node's thread, so what exceeds a turn's work waits here, in order. A message that has waited through too much matching skips it, so subscribers of its channel don't wait for patterns indefinitely.
 //!
-//! Messages also wait here while subscribers catch up, as a client does that publishes much. But nothing slows their sources
-//! down. So a crowded queue goes on without that wait: subscribers that can't keep up are closed, and the others lose nothing.
+//! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no backpressure, so a nearly full queue skips that wait: subscribers that can't keep up are closed, and the others lose nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -21,7 +18,7 @@ const TURN_STEPS_MAX: usize = 1 << 20;
 const WAITED_STEPS_MAX: usize = 1 << 28;
 /// The steps that a message counts for itself, and for each subscriber who gets it.
 const DELIVERY_STEPS: usize = 64;
-/// A message that waits counts as so many bytes more.
+/// The bytes that a queued message counts beyond its own.
 const OVERHEAD: usize = 64;
 /// All that one job may publish fits. Further messages are dropped, as on a full link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
@@ -35,7 +32,7 @@ pub struct Published {
     matched: Cell<u64>,
     /// Messages that not all patterns were tried on.
     unmatched: Cell<u64>,
-    /// Messages that found no room.
+    /// Messages dropped because the queue was full.
     dropped: Cell<u64>,
     waiting: RefCell<VecDeque<Waiting>>,
     waiting_bytes: Cell<usize>,
@@ -51,7 +48,6 @@ struct Waiting {
 }
 
 impl Published {
-    /// Nothing waits.
     pub fn new(clients: Arc<Clients>) -> Self {
         Self {
             clients,
@@ -177,7 +173,7 @@ mod tests {
     use super::*;
     use crate::config::LimitsConfig;
 
-    /// Scripts went on publishing while their messages waited for a long line of subscribers. Then messages of all channels were dropped.
+    /// Scripts keep publishing while their messages wait for many subscribers. That must not cost other channels their messages.
     #[test]
     fn no_message_is_dropped_because_subscribers_are_behind() {
         LocalRuntime::new().expect("starts").block_on(async {

@@ -1,4 +1,4 @@
-//! A link between two members, once the handshake is over: messages are read and written until the connection ends.
+//! A peer connection after the handshake: reads and writes messages until the connection ends.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -20,10 +20,10 @@ const READ_BYTES: usize = 64 << 10;
 /// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn: hundreds of
 /// short ones, or one that is long.
 const TURN_BYTES: usize = 32 << 10;
-/// Nodes say something every five seconds; a connection on which this long nothing comes is dead.
+/// Nodes send something every five seconds; a connection that is silent for this long is dead.
 const SILENCE_TIME_MAX: Duration = Duration::from_secs(15);
 
-/// Lives as long as the connection; says why it ended.
+/// Runs as long as the connection, and returns why it ended.
 pub async fn run(shell: &Rc<Shell>, node: NodeId, stream: TcpStream, buffer: BytesMut) -> anyhow::Error {
     let (reader, writer) = stream.into_split();
     let Some(outgoing) = connect(shell, node) else {

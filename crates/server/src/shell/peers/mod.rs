@@ -1,4 +1,4 @@
-//! The side of a node that faces other nodes: founding and joining, dialling, and the connection to each peer.
+//! The peer-facing network layer: founding and joining, dialling, and the connection to each peer.
 
 pub mod connection;
 pub mod links;

@@ -1,4 +1,4 @@
-//! What waits to be written to one connection between nodes, and how that connection ends.
+//! A peer connection's send queue, ordered by urgency, and the connection's shutdown state.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::VecDeque;
@@ -23,7 +23,6 @@ struct Lane {
 /// How far a connection has come in ending.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum End {
-    /// Not at all.
     #[default]
     Open,
     /// It ends once all that waits is written.
@@ -32,7 +31,7 @@ enum End {
     GivenUp,
 }
 
-/// See the module. A burst's messages pile up here and leave in one write, the urgent ones first.
+/// A burst's messages accumulate here and go out in one write, the urgent ones first.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     lanes: RefCell<[Lane; Urgency::COUNT]>,
@@ -136,7 +135,7 @@ impl Outgoing {
         }
     }
 
-    /// Queues a frame after a while, as if the way were so long.
+    /// Queues a frame after a delay, to simulate latency.
     pub fn push_after(self: &Rc<Self>, delay: Duration, frame: BytesMut, urgency: Urgency) {
         let outgoing = Rc::clone(self);
         outgoing.delayed.update(|delayed| delayed + 1);
@@ -148,7 +147,7 @@ impl Outgoing {
         });
     }
 
-    /// Queues a frame for [`Self::write_out`]; gives the bytes that wait then.
+    /// Queues a frame for [`Self::write_out`], and returns the bytes now queued.
     pub fn push(&self, frame: &[u8], urgency: Urgency) -> usize {
         let mut lanes = self.lanes.borrow_mut();
         let lane = &mut lanes[urgency as usize];
@@ -230,7 +229,7 @@ pub mod tests {
         assert_eq!(&written[5 + large.len()..], &[2; 10]);
     }
 
-    /// A node that stopped dropped the acknowledgements that were queued.
+    /// A node that stops must not drop queued acknowledgements.
     #[test]
     fn what_waits_is_written_before_a_connection_is_finished() {
         let outgoing = Outgoing::default();
@@ -241,7 +240,7 @@ pub mod tests {
         assert_eq!(now(outgoing.until_given_up()), None, "nothing is broken off");
     }
 
-    /// A connection was given up only when its write had ended, which it does not if the peer takes nothing.
+    /// A write never ends if the peer reads nothing, so giving up must not wait for it.
     #[test]
     fn a_connection_that_is_given_up_waits_for_no_write() {
         let outgoing = Outgoing::default();

@@ -75,11 +75,11 @@ fn run(command: &mut Command) -> bool {
     status.is_ok_and(|status| status.success())
 }
 
-/// Where syncs don't wait for the busy disk: in memory, if this machine has room there.
+/// Where syncs don't wait for the busy disk: in memory, if this machine has space there.
 pub fn quick_disk() -> &'static Path {
     let memory = Path::new("/dev/shm");
-    let has_room = rustix::fs::statvfs(memory).is_ok_and(|stat| stat.f_bavail * stat.f_frsize > 1 << 30);
-    if has_room { memory } else { usual() }
+    let has_space = rustix::fs::statvfs(memory).is_ok_and(|stat| stat.f_bavail * stat.f_frsize > 1 << 30);
+    if has_space { memory } else { usual() }
 }
 
 /// Where directories of tests are made otherwise.

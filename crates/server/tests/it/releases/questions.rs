@@ -153,7 +153,7 @@ impl Expected {
         }
     }
 
-    /// Every replica holds its copy. Asking so repairs nothing.
+    /// Every replica holds its copy. Asking this way repairs nothing.
     pub fn check_copies(&self, client: &mut Client) {
         for Question { bucket, kind, .. } in &self.asks {
             let is_of = |other: &&BTreeMap<String, Value>| other["name"] == *bucket;

@@ -11,7 +11,7 @@ use crate::harness::{Cluster, Node, Reply, TORC, done, err, torc};
 
 pub type Lines = BTreeSet<String>;
 
-/// These are filled only in trouble or under load. The schemas describe them.
+/// These are filled only during faults or under load. The schemas describe them.
 const PASSING_LISTS: [&str; 5] = ["blocked", "blocked_by", "homes", "hot_keys", "transfers"];
 
 pub fn offered() -> Lines {

@@ -1,4 +1,4 @@
-//! Finds a table's header and delimiter: the first line in which some delimiter sets apart the columns that were asked for.
+//! Header detection: a table's header is the first line in which some delimiter separates the requested columns.
 
 use super::spaces::Unspaced;
 use super::{Flaw, Layout, Shape, is_named, line_breaks, list, no_column, quoted};
@@ -14,7 +14,6 @@ pub struct Header {
     pub offset: usize,
     /// The same as a line, from 1.
     pub line: u64,
-    /// What stands between cells.
     pub delimiter: u8,
     /// Spaces after a delimiter belong to it.
     pub drops_spaces: bool,

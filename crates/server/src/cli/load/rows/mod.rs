@@ -1,4 +1,4 @@
-//! The rows of a table or of JSON objects, as keys with their values. It reads whatever it is given, and knows no node or file.
+//! The row parser: turns a table or JSON objects into keys and values. It reads whatever it is given, and knows no node or file.
 //!
 //! Values stay as they are typed: nothing is parsed as a number, trimmed or guessed. What could mean two things is a [`Flaw`].
 
@@ -19,7 +19,7 @@ const ROW_BYTES_MAX: usize = 32 << 20;
 /// The beginning of a file, which shows its form and its header.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
-/// What the user has said of the file.
+/// The user's description of the file.
 #[derive(Clone, Debug, Default)]
 pub struct Layout {
     /// The column of the keys.
@@ -32,7 +32,7 @@ pub struct Layout {
     pub finds_ttl: bool,
     /// It is JSON, whatever it begins with.
     pub is_json: bool,
-    /// What stands between cells; `None` to find it in the header.
+    /// `None` to detect it from the header.
     pub delimiter: Option<u8>,
     /// The names of the columns of a table without a header.
     pub columns: Vec<String>,
@@ -115,7 +115,7 @@ enum Form<R> {
     Objects(Objects<R>),
 }
 
-/// See [`Rows::notes`].
+/// What is left out of the file, or may surprise the user.
 #[derive(Default)]
 pub struct Notes {
     /// Lines above the header.
@@ -307,7 +307,7 @@ fn is_named(name: &str, wanted: &str) -> bool {
     name.eq(wanted)
 }
 
-/// A name without what can't be seen around it.
+/// A name without the invisible characters around it.
 fn bare(name: &str) -> &str {
     name.trim_matches(|character: char| character.is_whitespace() || ['\u{feff}', '\u{200b}'].contains(&character))
 }
@@ -325,7 +325,7 @@ fn no_column(wanted: &str, names: &[&str]) -> String {
     )
 }
 
-/// The first name that stands twice.
+/// The first name that occurs twice.
 fn repeated<'a>(names: &[&'a str]) -> Option<&'a str> {
     let mut sorted = names.to_vec();
     sorted.sort_unstable();

@@ -1,6 +1,6 @@
-//! The rows of JSON: objects one after another, each on one line or on several, or the objects of one array.
+//! JSON rows: a sequence of objects, each on one line or several, or the objects of one array.
 //!
-//! This finds where each object and each of its members ends, so that numbers stay as they are written. `serde_json` judges them.
+//! This finds where each object and each of its members ends, so that numbers stay as they are written. `serde_json` validates them.
 
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, Read};
@@ -12,9 +12,9 @@ use super::{Cell, Flaw, Layout, Places, ROW_BYTES_MAX, Row, line_breaks, quoted,
 
 /// Whether a file begins as JSON does, rather than with a title in brackets.
 pub fn begin(sample: &[u8]) -> bool {
-    let mut signs = sample.iter().filter(|byte| !byte.is_ascii_whitespace());
+    let mut marks = sample.iter().filter(|byte| !byte.is_ascii_whitespace());
     matches!(
-        (signs.next(), signs.next()),
+        (marks.next(), marks.next()),
         (Some(b'{'), Some(b'"' | b'}' | b'\'')) | (Some(b'['), Some(b'{' | b'[' | b']'))
     )
 }
@@ -32,7 +32,6 @@ pub struct Objects<R> {
 type Member<'a> = (Cow<'a, str>, &'a str, Cow<'a, str>);
 
 impl<R: Read> Objects<R> {
-    /// At the first line.
     pub fn new(text: R) -> Self {
         Self {
             text: BufReader::new(text),
@@ -73,7 +72,7 @@ impl<R: Read> Objects<R> {
         Ok(None)
     }
 
-    /// Reads up to and with the next `{`, if there is one.
+    /// Reads up to and including the next `{`, if there is one.
     fn find_object(&mut self) -> Result<bool, Flaw> {
         loop {
             match (self.byte()?, self.array) {
@@ -97,7 +96,7 @@ impl<R: Read> Objects<R> {
         }
     }
 
-    /// Reads up to the `}` that fits, or as far as shows that none does.
+    /// Reads up to the matching `}`, or until it is clear that there is none.
     fn read_object(&mut self) -> Result<(), Flaw> {
         let (line, mut depth, mut is_in_string, mut is_escaped) = (self.line, 1_usize, false, false);
         self.object.clear();
@@ -151,7 +150,7 @@ impl<R: Read> Objects<R> {
     }
 }
 
-/// Of an object that is known to be legal.
+/// The members of an object that is known to be valid.
 fn members(object: &[u8]) -> Result<Vec<Member<'_>>, String> {
     let mut rest = str::from_utf8(&object[1..]).map_err(|error| error.to_string())?;
     let mut next = || {
@@ -181,7 +180,7 @@ fn text_of(json: &str) -> Result<Cow<'_, str>, String> {
     }
 }
 
-/// Without its place, which counts from the beginning of the object.
+/// The error without its position, which is relative to the object.
 fn cause(error: &serde_json::Error) -> String {
     let told = error.to_string();
     told.rsplit_once(" at line ").map_or(&*told, |parts| parts.0).to_owned()

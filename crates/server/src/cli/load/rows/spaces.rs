@@ -1,4 +1,4 @@
-//! Drops the spaces that people type after a delimiter, so that a quote after them still opens its cell.
+//! A filter that drops the spaces that people type after a delimiter, so that a quote after them still opens its cell.
 
 use std::io::{self, Read};
 

@@ -1,7 +1,6 @@
-//! The rows of CSV and TSV (RFC 4180, with any delimiter and line ending).
+//! CSV and TSV rows (RFC 4180, with any delimiter and line ending).
 //!
-//! The `csv` crate finds a reading for any text: an unclosed quote swallows the rest of the file. So each record is held
-//! against the text that it was read from, which also gives the line that it begins in.
+//! The `csv` crate accepts any text: an unclosed quote swallows the rest of the file. So each record is checked against the text that it was read from, which also gives its line number.
 
 use std::io::{self, Read};
 
@@ -44,7 +43,7 @@ struct Recorder<R> {
     kept: Vec<u8>,
     /// Where `kept` begins in the text.
     offset: u64,
-    /// So much of `kept` is of earlier records.
+    /// The bytes of `kept` that belong to earlier records.
     done: usize,
 }
 

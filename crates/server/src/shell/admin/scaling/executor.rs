@@ -1,4 +1,4 @@
-//! Hands the autoscaler's order to what starts and stops machines.
+//! The autoscaler's executors: pass its order to whatever starts and stops machines.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
@@ -22,7 +22,7 @@ use crate::config::Executor;
 
 /// An executor asks for machines, and need not wait for them.
 pub const TIME_MAX: Duration = Duration::from_secs(60);
-/// So much of an executor's complaint is told.
+/// The most of an executor's error output that is reported.
 const COMPLAINT_BYTES_MAX: usize = 2_000;
 
 /// Carries out an order that was given at this epoch of the ring.
@@ -51,7 +51,7 @@ fn names(names: &BTreeSet<Arc<str>>) -> Vec<&str> {
     names.iter().map(AsRef::as_ref).collect()
 }
 
-/// A command that has not ended is killed with all that it has started: it must not overtake a later order.
+/// A running command. If it has not exited, it is killed with all its children: it must not overtake a later order.
 struct Running(Child);
 
 impl Drop for Running {
@@ -152,7 +152,7 @@ mod tests {
             .map_err(|error| format!("{error:#}"))
     }
 
-    /// Answers one connection with this status, and tells what it was asked.
+    /// A server that answers one connection with this status, and reports the request.
     async fn server(status: u16) -> (Uri, UnboundedReceiver<(String, Value)>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}/scale?a=b", listener.local_addr().expect("bound"));

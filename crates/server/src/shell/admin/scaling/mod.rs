@@ -1,4 +1,4 @@
-//! Drives the autoscaler, and tells of it in the log, the status and the metrics.
+//! The autoscaler's driver: runs it, and reports on it in the log, the status and the metrics.
 
 mod executor;
 
@@ -14,7 +14,7 @@ use crate::shell::metrics::exposition::Exposition;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What an operator may know of the autoscaler.
+/// The autoscaler's state, as shown to operators.
 #[derive(Debug, Default)]
 pub struct Scaling {
     /// `None`: it is off.
@@ -86,7 +86,7 @@ async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
     scaling.failure = failure;
 }
 
-/// A state's name, and the same for people.
+/// A state's name, and a description for people.
 fn told(shell: &Shell, state: State) -> (&'static str, String) {
     let ring = shell.common.ring();
     let name = |node| ring.member(node).map_or("a former member", |member| &member.name);

@@ -1,5 +1,4 @@
-//! One client connection, as its shard knows it: how it stands, outcomes on their way to it, its share of the memory, and whether
-//! it has to end.
+//! A client connection, as its shard sees it: its state, the outcomes on their way to it, its share of the memory budget, and whether it must be closed.
 //!
 //! ```text
 //!          first byte              whole request            answer               all is read
@@ -22,12 +21,11 @@ use torc_frontends::resp::Ticket;
 use crate::shell::net::clients::Clients;
 use crate::shell::net::clients::memory_budget::{OWN_BYTES, Share};
 
-/// A client that has taken so much of its answers is still reading.
+/// A client that has read this much of its replies is making progress.
 const PROGRESS_BYTES: usize = 64 << 10;
 /// While memory is short, it has to take at least one part in this many of what it holds.
 const PROGRESS_PARTS: usize = 10;
 
-/// How a connection stands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum State {
     /// Nothing was asked.
@@ -45,7 +43,7 @@ pub enum State {
 impl State {
     pub const ALL: [Self; 5] = [Self::Idle, Self::Sending, Self::Waiting, Self::Reading, Self::Listening];
 
-    /// As it stands in metrics.
+    /// Its label value in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Idle => "idle",
@@ -63,7 +61,7 @@ pub enum Ending {
     Never,
     /// Once what it asked is answered.
     Answered,
-    /// Now, with a last word if it can still be told one: it took too long.
+    /// Now, because it timed out; with a last error message if one can still be sent.
     Late,
 }
 
@@ -75,19 +73,18 @@ pub struct Client {
     waker: RefCell<Option<Waker>>,
     sleeps: Cell<bool>,
     state: Cell<State>,
-    /// Since it came into its state, or got on with it.
+    /// Rounds since it entered its state or last made progress.
     rounds: Cell<u32>,
-    /// Taken of its answers since then.
+    /// Reply bytes read since then.
     read_bytes: Cell<usize>,
     ending: Cell<Ending>,
-    /// The number under which its blocking command waits: in the engine, or in the line of its shard.
+    /// The number under which its blocking command waits: in the engine, or in its shard's channel.
     pub blocked: Cell<Option<u32>>,
     wakes_next_round: Cell<bool>,
     share: Share,
 }
 
 impl Client {
-    /// One that has just connected.
     pub fn new(clients: Arc<Clients>, address: SocketAddr) -> Self {
         Self {
             address,
@@ -104,12 +101,11 @@ impl Client {
         }
     }
 
-    /// Where it is.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Leaves an outcome, which is the client's to hold from now on, and wakes the connection's task.
+    /// Delivers an outcome, which counts against the client's memory from now on, and wakes the connection's task.
     pub fn put(&self, ticket: Ticket, outcome: Outcome) {
         // Nothing else is under way beside a blocking command.
         self.blocked.set(None);
@@ -123,7 +119,7 @@ impl Client {
         !self.outcomes.borrow().is_empty()
     }
 
-    /// Gives the outcomes that have come for an empty list.
+    /// Swaps the outcomes that have arrived with an empty list.
     pub fn swap_outcomes(&self, empty: &mut Vec<(Ticket, Outcome)>) {
         debug_assert!(empty.is_empty(), "outcomes would be lost");
         std::mem::swap(&mut *self.outcomes.borrow_mut(), empty);
@@ -149,7 +145,7 @@ impl Client {
             }
             self.sleeps.set(true);
             if self.has_outcomes() {
-                // Woken at once, the task would run again before anybody looks whether others have sent something.
+                // If woken at once, the task would run again before the other sockets are polled.
                 let _ = pin!(tokio::task::yield_now()).poll(context);
             }
         }
@@ -178,19 +174,18 @@ impl Client {
         }
     }
 
-    /// How it stands.
     pub fn state(&self) -> State {
         self.state.get()
     }
 
-    /// It stands otherwise; its time begins anew.
+    /// Enters another state and restarts its timeout.
     pub fn enter(&self, state: State) {
         if self.state.replace(state) != state {
             self.get_on();
         }
     }
 
-    /// It stands as before and has got on: another request has come.
+    /// Restarts its timeout in the same state: another request has arrived.
     pub fn get_on(&self) {
         self.rounds.set(0);
         self.read_bytes.set(0);
@@ -199,7 +194,7 @@ impl Client {
         }
     }
 
-    /// The client has taken so much of its answers.
+    /// Notes that the client has read this many bytes of replies.
     pub fn has_read(&self, bytes: usize) {
         let read = self.read_bytes.get() + bytes;
         self.read_bytes.set(read);
@@ -218,12 +213,11 @@ impl Client {
         self.share.may_hold()
     }
 
-    /// It holds so much.
+    /// Notes how much memory it holds.
     pub fn holds(&self, bytes: usize) {
         self.share.holds(bytes);
     }
 
-    /// Whether it has to end.
     pub fn ending(&self) -> Ending {
         self.ending.get()
     }
@@ -234,7 +228,7 @@ impl Client {
         self.wake();
     }
 
-    /// Another round has passed. Ends the connection if that was one too many for how it stands, and says how it stood.
+    /// Counts a round. If the connection has exceeded its state's timeout, ends it and returns that state.
     pub fn pass_round(&self, clients: &Clients, is_short: bool) -> Option<State> {
         let rounds = self.rounds.get() + 1;
         self.rounds.set(rounds);
@@ -244,7 +238,7 @@ impl Client {
             self.wake();
         }
         let most = clients.patience.rounds(state, is_short && self.share.is_taken());
-        // Whoever was told, and stands as before, is told once.
+        // A connection that was already told to end, and is in the same state, is not told again.
         let is_told = match self.ending.get() {
             Ending::Never => false,
             Ending::Answered => self.is_silent(),
@@ -335,9 +329,9 @@ mod tests {
         assert_eq!(rounds(&small, &clients, true), Some(20));
     }
 
-    /// HMGET named one field of a mebibyte 511 times, and its client could then hold twice as much as all together.
+    /// HMGET can name one 1 MiB field 511 times. Counting each would let its client hold twice the whole budget.
     #[test]
-    fn a_field_that_is_named_many_times_takes_room_once() {
+    fn a_field_that_is_named_many_times_counts_once() {
         let clients = clients();
         let client = connected(&clients);
         let before = client.may_hold();
@@ -350,7 +344,7 @@ mod tests {
         assert_eq!((clients.room.taken() >> 20, client.may_hold()), (1, before));
     }
 
-    /// Eight of them kept all that clients share for most of an hour.
+    /// Otherwise eight slow readers could keep the whole budget for most of an hour.
     #[test]
     fn while_memory_is_short_whoever_holds_much_has_to_read_much() {
         let clients = clients();

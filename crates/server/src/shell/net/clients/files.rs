@@ -1,5 +1,4 @@
-//! Open files. Every connection takes one, and so does all that the store reads and writes: with the last one gone a flush fails,
-//! which takes the store out of service. So the node raises its limit as far as it may, and clients get what is left.
+//! The open-file limit. Every connection takes a descriptor, and so does every file of the store. With none left a flush fails, which takes the store out of service. So the node raises its limit as far as it may, and clients get what is left.
 
 use anyhow::ensure;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -13,7 +12,7 @@ const NODE_FILES: usize = 64;
 const FILES_OF_A_SHARD: usize = 8;
 /// A connection, the one that replaces it, and attempts under way.
 const FILES_OF_A_PEER: usize = 4;
-/// Fewer clients than that are no service.
+/// With fewer clients than this a node is useless.
 const CONNECTIONS_MIN: usize = 16;
 
 /// Raises the limit of open files as far as the system allows.
@@ -28,11 +27,10 @@ pub fn raise_files_limit() {
     let _ = setrlimit(Resource::Nofile, raised);
 }
 
-/// How many clients may connect to a node of so many members: as many as configured, if there are files and memory for them. A number
-/// that differs from `before` is logged.
+/// How many clients may connect to a node in a cluster of `members`: as many as configured, if descriptors and memory allow. A number that differs from `before` is logged.
 ///
 /// # Errors
-/// There are not even enough for the store and the peers.
+/// If there are too few descriptors even for the store and the peers.
 pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -> anyhow::Result<usize> {
     let files = getrlimit(Resource::Nofile)
         .current

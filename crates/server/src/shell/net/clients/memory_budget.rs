@@ -1,6 +1,4 @@
-//! The memory that clients' connections hold together: what they sent and is not answered, and answers that they have not read.
-//! Each may hold a little whatever the others do, so that a small command never waits for a large one. What it holds beyond
-//! that it takes from the room that all share.
+//! The clients' memory budget: bounds the unanswered requests and unread replies of all connections together. Each connection has a small allowance of its own, so a small command never waits for a large one. Anything beyond that comes from the shared budget.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -11,17 +9,16 @@ use crate::shell::net::clients::Clients;
 
 /// What every connection may hold: a value of usual size, or a pipeline of small commands.
 pub const OWN_BYTES: usize = 16 << 10;
-/// Room is taken in steps, so that a busy connection seldom touches what all threads share.
+/// The budget is taken in steps, so a busy connection seldom touches what all threads share.
 const STEP_BYTES: usize = 64 << 10;
-/// Buffers grow by doubling, and requests are copied out of them: a byte that a connection holds takes about so many.
+/// Buffers grow by doubling and requests are copied out of them, so each byte held costs about this many.
 const MEMORY_PER_BYTE: usize = 2;
 
-/// Others may make room in a moment: a request that finds none looks again after this time, and is refused after so many looks.
+/// Memory may be freed in a moment: a request that finds none retries after this time.
 pub const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// See [`LOOK_AGAIN_AFTER`].
+/// The retries after which such a request is refused.
 pub const LOOKS_MAX: u32 = 10;
 
-/// What all connections share.
 #[derive(Debug)]
 pub struct MemoryBudget {
     max: usize,
@@ -32,7 +29,6 @@ pub struct MemoryBudget {
 }
 
 impl MemoryBudget {
-    /// All of it is left.
     pub fn new(max: usize) -> Self {
         Self {
             max,
@@ -42,17 +38,17 @@ impl MemoryBudget {
         }
     }
 
-    /// The rest of the node leaves so much from now on. What was taken stays taken.
+    /// Sets how much the rest of the node leaves. What was taken stays taken.
     pub fn set_spare(&self, bytes: usize) {
         self.spare.store(bytes, Ordering::Relaxed);
     }
 
-    /// What they may hold together.
+    /// The most that all connections may hold together.
     fn max(&self) -> usize {
         self.max.min(self.spare.load(Ordering::Relaxed) / MEMORY_PER_BYTE)
     }
 
-    /// Bytes taken. Threads that take some at the same moment don't see one another, so it can be a little more than there are.
+    /// Bytes taken. Threads that take some concurrently don't see one another, so this can slightly exceed the maximum.
     pub fn taken(&self) -> usize {
         self.taken.load(Ordering::Relaxed)
     }
@@ -62,12 +58,11 @@ impl MemoryBudget {
         self.left() < self.max() / 4
     }
 
-    /// A request is refused because there is no room for it or for its answer.
+    /// Counts a request that is refused for lack of memory for it or its reply.
     pub fn refuse(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many were.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
@@ -84,12 +79,11 @@ impl MemoryBudget {
 pub struct Share {
     clients: Arc<Clients>,
     taken: Cell<usize>,
-    /// What it had taken when an outcome came. A read had room for that outcome, and may not have given it back yet.
+    /// What it had taken when an outcome arrived. A read reserved memory for that outcome, and may not have released it yet.
     granted: Cell<usize>,
 }
 
 impl Share {
-    /// Nothing yet.
     pub fn new(clients: Arc<Clients>) -> Self {
         Self {
             clients,
@@ -98,28 +92,27 @@ impl Share {
         }
     }
 
-    /// How much the connection may hold in all. It has to ask before it reads, and before it keeps a long answer. What it has
-    /// taken beyond the room is no permission.
+    /// How much the connection may hold in all. It must check before it reads, and before it keeps a long reply. Having overdrawn the budget does not raise this.
     pub fn may_hold(&self) -> usize {
-        let room = &self.clients.room;
-        let of_others = room.taken().saturating_sub(self.taken.get());
-        OWN_BYTES + room.max().saturating_sub(of_others).max(self.granted.get())
+        let budget = &self.clients.room;
+        let of_others = budget.taken().saturating_sub(self.taken.get());
+        OWN_BYTES + budget.max().saturating_sub(of_others).max(self.granted.get())
     }
 
-    /// The connection holds so much in all.
+    /// Sets the connection's total.
     pub fn holds(&self, bytes: usize) {
         let due = bytes.saturating_sub(OWN_BYTES).next_multiple_of(STEP_BYTES);
         let taken = self.taken.replace(due);
         self.granted.set(0);
-        let room = &self.clients.room.taken;
+        let budget = &self.clients.room.taken;
         if due > taken {
-            room.fetch_add(due - taken, Ordering::Relaxed);
+            budget.fetch_add(due - taken, Ordering::Relaxed);
         } else if due < taken {
-            room.fetch_sub(taken - due, Ordering::Relaxed);
+            budget.fetch_sub(taken - due, Ordering::Relaxed);
         }
     }
 
-    /// A read hands over so much, for which it had room. The connection holds it until it says anew what it holds in all.
+    /// Adds bytes that a read had reserved and now hands over. They count until the connection next sets its total.
     pub fn holds_more(&self, bytes: usize) {
         if bytes > OWN_BYTES {
             let more = bytes.next_multiple_of(STEP_BYTES);
@@ -129,7 +122,7 @@ impl Share {
         }
     }
 
-    /// What it has taken, if the others lack room; else nothing.
+    /// What it has taken, if the budget is short; otherwise 0.
     pub fn due_while_short(&self) -> usize {
         if self.clients.room.is_short() {
             self.taken.get()
@@ -138,7 +131,7 @@ impl Share {
         }
     }
 
-    /// True if it holds more than its own.
+    /// True if it holds more than its own allowance.
     pub fn is_taken(&self) -> bool {
         self.taken.get() > 0
     }
@@ -177,9 +170,9 @@ mod tests {
         assert_eq!(clients.room.taken(), 0);
     }
 
-    /// Others took the room of an answer before its client had counted it, and the client was refused what was read for it.
+    /// Otherwise others could take a reply's memory before its client had counted it, and the finished read would be refused.
     #[test]
-    fn an_answer_has_its_room_before_the_connection_counts_anew() {
+    fn an_answer_keeps_its_memory_before_the_connection_counts_anew() {
         let clients = clients();
         let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
         share.holds_more(3 * MIB);
@@ -189,13 +182,13 @@ mod tests {
         assert_eq!(clients.room.taken(), 0);
     }
 
-    /// A connection that had taken more than there is was told that it may hold all of that.
+    /// A connection that has overdrawn the budget must not be allowed to keep all of that.
     #[test]
-    fn what_is_taken_beyond_the_room_is_no_permission() {
+    fn an_overdrawn_budget_is_no_permission() {
         let clients = clients();
         let share = Share::new(Arc::clone(&clients));
         share.holds_more(6 * MIB);
-        assert_eq!(share.may_hold(), 6 * MIB + OWN_BYTES, "a read had room for it");
+        assert_eq!(share.may_hold(), 6 * MIB + OWN_BYTES, "a read had reserved it");
         share.holds(9 * MIB);
         assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
     }
@@ -211,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_has_its_own_whatever_the_others_hold_and_their_room_when_they_go() {
+    fn a_connection_has_its_own_whatever_the_others_hold_and_their_share_when_they_go() {
         let clients = clients();
         let (greedy, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
         assert_eq!(greedy.may_hold(), 4 * MIB + OWN_BYTES);

@@ -1,5 +1,4 @@
-//! The client connections of a node, whatever they speak: how many there may be, on which shard each is, who they are, what they
-//! may hold in memory together, and how long each may take. Nobody else bounds any of that.
+//! Client connections of all protocols: the connection limit, their assignment to shards, the client list, their memory budget and their timeouts. Nothing else bounds any of these.
 
 mod client;
 mod files;
@@ -25,9 +24,9 @@ pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations
 
 use crate::config::LimitsConfig;
 
-/// The numbers of two nodes' clients are so far apart, since CLIENT LIST shows both.
+/// The size of each node's range of client ids. Ranges differ because CLIENT LIST shows the clients of all nodes.
 const IDS_PER_NODE: u64 = 1_000_000_000_000;
-/// Nodes whose ids differ by so much share their numbers, which then stay exact in a double.
+/// Nodes whose ids differ by this much share a range, which keeps client ids exact in a double.
 const ID_RANGES: u64 = 9_000;
 
 /// All client connections.
@@ -36,7 +35,7 @@ pub struct Clients {
     max: AtomicUsize,
     /// The memory that all of them may hold.
     pub room: MemoryBudget,
-    /// How long each may take.
+    /// Their timeouts.
     pub patience: Patience,
     /// What they have subscribed to.
     pub channels: Arc<Channels>,
@@ -57,13 +56,12 @@ pub struct Clients {
     redis: Mutex<BTreeMap<u64, (String, String)>>,
 }
 
-/// A connection that was let in. Its place is free again once this is dropped.
+/// An admitted connection. Dropping this frees its slot.
 #[derive(Debug)]
 pub struct Admitted {
     clients: Arc<Clients>,
-    /// Its number.
     pub id: u64,
-    /// Who serves it.
+    /// The shard that serves it.
     pub shard: usize,
 }
 
@@ -77,7 +75,7 @@ impl Drop for Admitted {
 }
 
 impl Clients {
-    /// None yet; at most `max` on `shards` shards, of which there is at least one.
+    /// Allows at most `max` connections on `shards` shards, of which there is at least one.
     pub fn new(max: usize, shards: usize, limits: &LimitsConfig) -> Self {
         Self {
             max: AtomicUsize::new(max),
@@ -98,24 +96,23 @@ impl Clients {
         }
     }
 
-    /// The same, with numbers that the clients of no other node have.
+    /// The same, with client ids from this node's range.
     pub fn of_node(self, node: NodeId) -> Self {
         let range = u64::from(node.0.saturating_sub(1)) % ID_RANGES;
         self.next_id.store(range * IDS_PER_NODE + 1, Ordering::Relaxed);
         self
     }
 
-    /// How many there may be.
     pub fn max(&self) -> usize {
         self.max.load(Ordering::Relaxed)
     }
 
-    /// Changes how many there may be. Connections that are open stay.
+    /// Changes the connection limit. Open connections stay.
     pub fn set_max(&self, max: usize) {
         self.max.store(max, Ordering::Relaxed);
     }
 
-    /// Numbers a new connection and says who serves it; `None` if there are too many. One thread alone lets clients in.
+    /// Gives a new connection an id and a shard; `None` if there are too many. Only one thread admits clients.
     pub fn admit(self: &Arc<Self>) -> Option<Admitted> {
         if self.open() >= self.max() {
             self.refused.fetch_add(1, Ordering::Relaxed);
@@ -180,12 +177,11 @@ impl Clients {
         )
     }
 
-    /// A connection is ended because it stayed in this state for too long.
+    /// Counts a connection that timed out in this state.
     pub fn time_out(&self, state: State) {
         self.timed_out[state as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many were.
     pub fn timed_out(&self) -> impl Iterator<Item = (State, u64)> + '_ {
         let counts = self.timed_out.iter().map(|count| count.load(Ordering::Relaxed));
         State::ALL.into_iter().zip(counts)
@@ -210,7 +206,7 @@ mod tests {
         let mut admitted: Vec<Admitted> = std::iter::from_fn(|| clients.admit()).collect();
         assert_eq!(clients.open_by_shard().collect::<Vec<_>>(), [0, 2, 2]);
         assert_eq!(clients.counts(), (4, 1));
-        // Whoever leaves makes room on the same shard.
+        // A closed connection frees a slot on its own shard.
         let shard = admitted.remove(1).shard;
         let next = clients.admit().expect("there is room for one");
         assert_eq!(next.shard, shard);

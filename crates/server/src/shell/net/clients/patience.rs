@@ -1,14 +1,13 @@
-//! How long a connection may stay in each state. Time is counted in rounds, in which every shard looks at all its connections: a
-//! node that was itself held up does not blame its clients for it, and a request costs no look at a clock.
+//! Client timeouts: how long a connection may stay in each state. Time is counted in rounds, in each of which a shard checks all its connections. So a node that was itself stalled does not blame its clients, and a request costs no clock read.
 
 use std::time::Duration;
 
 use crate::config::LimitsConfig;
 use crate::shell::net::clients::client::State;
 
-/// The time between two looks.
+/// The length of a round.
 pub const ROUND: Duration = Duration::from_secs(1);
-/// While memory is short, whoever holds some of what all share has this part of the time.
+/// While memory is short, the timeouts of a connection that holds shared memory are divided by this.
 const SHORT_PART: u32 = 10;
 
 /// The limits, in rounds.
@@ -19,7 +18,6 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// As configured.
     pub fn new(limits: &LimitsConfig) -> Self {
         let rounds = |seconds: u64| u32::try_from(seconds).unwrap_or(u32::MAX);
         Self {

@@ -1,4 +1,4 @@
-//! The socket of an HTTP client. hyper reads and writes it; this tells the connection how it stands.
+//! An HTTP client's socket: wraps hyper's reads and writes to track the connection's state.
 
 use std::cell::Cell;
 use std::io::{IoSlice, Result};
@@ -14,12 +14,11 @@ use crate::shell::net::clients::{Client, State};
 pub struct Watched {
     stream: TcpStream,
     client: Rc<Client>,
-    /// Something came while the node was at a request: the next may have begun.
+    /// Bytes arrived while the node was serving a request: the next one may have begun.
     is_ahead: Cell<bool>,
 }
 
 impl Watched {
-    /// A connection that has just been made.
     pub fn new(stream: TcpStream, client: Rc<Client>) -> Self {
         Self {
             stream,

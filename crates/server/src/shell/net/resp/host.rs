@@ -1,4 +1,4 @@
-//! What a Redis connection gets of its shard and its node.
+//! The host of a Redis connection: its access to its shard and its node.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Connections of Redis clients: bytes to the protocol's state machine and back, one task each.
+//! Redis connections: one task each moves bytes between the socket and the protocol's state machine.
 
 mod host;
 mod read_ahead;
@@ -25,18 +25,18 @@ use crate::shell::net::shards::Shard;
 use host::TalkHost;
 use read_ahead::ReadAhead;
 
-/// The room for one read: doubled while reads fill it, halved while they need little of it.
+/// The smallest read size. The size doubles while reads fill it, and halves while they use little of it.
 const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 256 << 10;
 /// The largest buffer that a busy connection keeps when it is empty.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 /// Reads and writes of one connection before others have their turn: of a long command, two mebibytes.
 const ROUNDS_MAX: u32 = 8;
-/// Outcomes for which a silent connection keeps room.
+/// The capacity for outcomes that an idle connection keeps.
 const OUTCOMES_KEPT: usize = 16;
 /// The most time that a client may go on sending after its last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
-/// Clients that block or subscribe have no deadline. After this silence the system asks whether their machine is still there.
+/// Clients that block or subscribe have no deadline. TCP keepalive probes begin after this much silence.
 pub const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(KEEPALIVE_TIME)
@@ -82,7 +82,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
     }
 }
 
-/// Tells a client that there are too many. Clients compare the whole text with Redis's.
+/// Refuses a client over the connection limit. Clients compare the whole text with Redis's.
 pub async fn turn_away(mut stream: TcpStream) {
     let answer = b"-ERR max number of clients reached\r\n";
     drop(stream.write_all(answer).await);
@@ -99,7 +99,7 @@ struct Talk {
     kept_bytes: usize,
     /// The connection left bytes in `input` because too much of it was in flight.
     is_stalled: bool,
-    /// How often it has looked for room in vain.
+    /// How often it has retried for memory in vain.
     looks: u32,
     /// The operations that the last read began. The next read may bring as many.
     pipelined: usize,
@@ -116,7 +116,7 @@ struct Talk {
 }
 
 impl Talk {
-    /// One turn, and how the connection stands after it.
+    /// Runs one turn, and updates the connection's state.
     fn turn(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         if self.client.ending() == Ending::Late {
             if self.client.state() == State::Reading {
@@ -173,7 +173,7 @@ impl Talk {
                 self.connection.take_messages(context.waker())
             };
             let is_unsent = is_stuck || self.write(context)?.is_pending();
-            // Publishers don't wait for a client to read, so a subscriber that has no room can only be closed.
+            // Publishers don't wait for a client to read, so a subscriber that exceeds the memory budget can only be closed.
             if !keeps_up || (is_unsent && self.connection.is_subscribed() && self.held() > self.client.may_hold()) {
                 tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too slowly");
                 return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
@@ -226,7 +226,7 @@ impl Talk {
                     return Poll::Pending;
                 }
                 self.looks = 0;
-                // All that it holds is what it has begun to ask, which others may be waiting for in turn.
+                // All that it holds is a partial command, and others may be waiting for that memory in turn.
                 self.shard.common.clients.room.refuse();
                 self.connection.refuse_begun(&self.input);
                 self.receive();
@@ -241,7 +241,7 @@ impl Talk {
                 Poll::Pending => return Poll::Pending,
             }
         }
-        // Woken at once, this task would run again and again before anybody looks whether others have sent something.
+        // If woken at once, this task would run again and again before the other sockets are polled.
         pin!(tokio::task::yield_now()).poll(context).map(Ok)
     }
 
@@ -275,7 +275,7 @@ impl Talk {
             Poll::Pending => false,
             Poll::Ready(Ok(0) | Err(_)) => true,
             Poll::Ready(Ok(_)) => {
-                // An end behind unread bytes wakes nobody.
+                // An EOF behind unread bytes wakes no task.
                 self.client.wake_next_round();
                 let ready = pin!(self.stream.ready(Interest::READABLE)).poll(context);
                 matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())

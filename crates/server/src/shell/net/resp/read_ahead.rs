@@ -1,5 +1,4 @@
-//! Some clients send a whole pipeline before they read its first reply. If the node stopped reading until its replies are taken, both
-//! would wait for each other. So once a client takes nothing, the node reads on, as far as its memory goes.
+//! Read-ahead for pipelines. Some clients send a whole pipeline before they read the first reply. If the node stopped reading until its replies were taken, the two would deadlock. So once a client stops reading, the node reads on, as far as its memory budget allows.
 //!
 //! It keeps commands or replies, whichever are shorter: commands run while more bytes of them wait than of replies.
 
@@ -16,9 +15,9 @@ use crate::shell::net::resp::{READ_BYTES_MAX, Talk};
 
 /// A client that reads while it sends takes something within this time. Its own pace then bounds what the node holds.
 const READ_AHEAD_AFTER: Duration = Duration::from_millis(50);
-/// If there is no room for more and the client still takes nothing for so long, the rest of its pipeline is refused.
+/// If the budget is exhausted and the client still reads nothing for this long, the rest of its pipeline is refused.
 const REFUSE_AFTER: Duration = Duration::from_secs(1);
-/// Of so many parts of what a connection may hold, one is left for other clients and for its own replies.
+/// One part in this many of what a connection may hold is left for other clients and for its own replies.
 const SPARED_PART: usize = 4;
 
 /// Bytes that were read and not parsed, in pieces: one buffer would be copied whenever a command is taken from its front.
@@ -28,7 +27,7 @@ pub struct ReadAhead {
     bytes: usize,
     /// Since when the client has taken nothing.
     stuck_since: Option<Instant>,
-    /// Since when there is no room, either.
+    /// Since when the budget has been exhausted too.
     full_since: Option<Instant>,
     wakes_at: Option<Instant>,
 }
@@ -45,7 +44,7 @@ impl ReadAhead {
 }
 
 impl Talk {
-    /// The socket takes no more replies. Ready if the connection has got on all the same.
+    /// Reads ahead while the socket takes no more replies. Ready if the connection made progress.
     pub(super) fn poll_read_ahead(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         if self.connection.is_subscribed() || self.client.ending() != Ending::Never {
             return Poll::Pending;

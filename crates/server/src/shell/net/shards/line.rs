@@ -1,4 +1,4 @@
-//! The line between a shard and the node's thread: commands one way, outcomes the other, a turn's worth at a time.
+//! The channel between a shard and the node's thread: commands one way and outcomes the other, in one batch per turn.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -65,7 +65,6 @@ pub struct Near {
 }
 
 impl Near {
-    /// Of a shard that begins to serve.
     pub fn new(line: Arc<Line>, common: Arc<Common>) -> Self {
         Self {
             line,

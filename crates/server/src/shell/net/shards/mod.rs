@@ -1,6 +1,4 @@
-//! The shards of a node: a thread with a runtime of its own for each share of the clients. The first runs the core, peers and
-//! background work, and serves clients only if it is alone; the others decode what clients send, hand it to the first, and
-//! encode what comes back (`docs/decisions/0012-shards-serve-clients.md`).
+//! Shards: threads that each have their own runtime and serve a share of the clients. The first runs the core, the peer links and background work, and serves clients only if it is the only one. The others decode requests, hand them to the first, and encode the replies (`docs/decisions/0012-shards-serve-clients.md`).
 
 mod line;
 mod shard;
@@ -28,10 +26,9 @@ use shard::Way;
 pub use line::Returns;
 pub use shard::Shard;
 
-/// How long no client is accepted after the system could not give a handle: asked again at once, it would say the same.
+/// How long accepting pauses after the system ran out of descriptors: an immediate retry would fail too.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// What a client speaks.
 #[derive(Clone, Copy, Debug)]
 pub enum Protocol {
     /// HTTP/1.1.
@@ -40,7 +37,7 @@ pub enum Protocol {
     Resp,
 }
 
-/// A connection that was let in, on its way to its shard.
+/// An admitted connection on its way to its shard.
 struct Arrival {
     stream: std::net::TcpStream,
     address: SocketAddr,
@@ -62,10 +59,10 @@ pub struct Shards {
 }
 
 impl Shards {
-    /// Starts the threads of the others.
+    /// Starts the threads of the other shards.
     ///
     /// # Errors
-    /// The system's.
+    /// If the system can't start one.
     pub fn start(shell: &Rc<Shell>, mut seeds: Random) -> anyhow::Result<Self> {
         let common = &shell.common;
         let first = Rc::new(Shard::new(
@@ -157,7 +154,7 @@ impl Shards {
         self.others.iter().map(|shard| shard.line.in_flight()).sum()
     }
 
-    /// Waits for the threads of the others, which end once the node's stopping is over.
+    /// Joins the other shards' threads, which end when the shutdown is over.
     pub fn join(&self) {
         for thread in self.threads.take() {
             // A panic has ended the process already.

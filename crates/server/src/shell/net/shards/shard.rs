@@ -1,4 +1,4 @@
-//! One shard: what the client connections of a thread share, and their way to the core.
+//! A shard: the state that one thread's client connections share, and their route to the core.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -43,12 +43,12 @@ pub struct Shard {
     pub common: Arc<Common>,
     /// Its pipelines that wait for their turn.
     pub pipelines: Turns,
-    /// Its subscribers that do, and are not behind.
+    /// Its subscribers that wait for their turn and are not behind.
     pub deliveries: Turns,
     /// Which of the node's shards it is.
     pub number: usize,
     way: Way,
-    /// The ring that it saw last, and what tells of the next one.
+    /// The last ring that it saw, and the subscription to the next.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
     random: RefCell<Random>,
     /// The connections that it serves, by number.
@@ -56,7 +56,6 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// A shard without clients.
     pub fn new(common: Arc<Common>, number: usize, way: Way, seed: u64) -> Self {
         let rings = common.rings();
         Self {
@@ -102,7 +101,7 @@ impl Shard {
         self.random.borrow_mut().next_u64()
     }
 
-    /// A client asks; the answer goes to `waiter`, perhaps before this returns.
+    /// Starts a client's command. The answer goes to `waiter`, perhaps before this returns.
     pub fn request(&self, command: Command, waiter: Waiter) {
         match &self.way {
             Way::Here(shell) => shell.engine.borrow_mut().request(command, waiter),
@@ -119,7 +118,7 @@ impl Shard {
         }
     }
 
-    /// Passes a message to the other nodes. False if there is no room for it.
+    /// Passes a message to the other nodes. False if the queue is full.
     pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
         match &self.way {
             Way::Here(shell) => {
@@ -138,7 +137,7 @@ impl Shard {
         }
     }
 
-    /// Shows a string that is in this thread's reach, without a copy of it; false: it must be a [`Self::request`].
+    /// Passes a string that is in this thread's reach to the caller without copying it. False if the read must be a [`Self::request`].
     pub fn show_now(
         &self,
         bucket: BucketId,
@@ -152,7 +151,7 @@ impl Shard {
         }
     }
 
-    /// The next commands will probably name these keys. That helps only the thread that holds the records.
+    /// Prefetches keys that the next commands will probably name. That helps only on the thread that holds the records.
     pub fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
         if let Way::Here(shell) = &self.way {
             let engine = shell.engine.borrow();
@@ -160,7 +159,7 @@ impl Shard {
         }
     }
 
-    /// What the node answers by itself.
+    /// Answers an admin or status request.
     pub async fn document(&self, request: NodeRequest, method: &Method) -> HttpReply {
         match &self.way {
             Way::Here(shell) => documents::answer(shell, request, method).await,
@@ -200,7 +199,6 @@ impl Shard {
         }
     }
 
-    /// A connection that it serves from now on.
     pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
         let client = Rc::new(Client::new(Arc::clone(&self.common.clients), address));
         if !self.common.is_serving() {
@@ -210,7 +208,6 @@ impl Shard {
         client
     }
 
-    /// A connection ended.
     pub fn remove(&self, id: u64) {
         self.clients.borrow_mut().remove(&id);
     }

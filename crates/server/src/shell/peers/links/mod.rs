@@ -1,4 +1,4 @@
-//! The way to each peer: which have a connection, what waits to be sent, and the faults that tests ask for.
+//! Peer links: which peers are connected, their send queues with backpressure, and injected network faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -14,17 +14,16 @@ use torc_core::protocol::wire::encode_frame;
 
 use crate::shell::peers::outgoing::Outgoing;
 
-/// An answer to a read from here on is long: Torc is tuned for values under 10 KB.
+/// A reply to a read counts as long from this size: Torc is tuned for values under 10 KB.
 const LONG_ANSWER_BYTES: usize = 16 << 10;
 /// Reads of one peer that wait until earlier answers have left: as many as it ever has in flight.
 const POSTPONED_MAX: usize = 16_384;
-/// For so long. Whoever asked has gone on to other replicas by then, and an envelope so old still carries a session token that
-/// its sender accepts (`SESSION_ROTATION_MS` is a minute).
+/// How long a read may be postponed. Its coordinator has moved on to other replicas by then, and an envelope this old still carries a session token that its sender accepts (`SESSION_ROTATION_MS` is a minute).
 const POSTPONED_MS_MAX: u64 = 1_000;
-/// Outcomes of forwarded commands up to here are queued whatever waits, like acknowledgements.
+/// Outcomes of forwarded commands up to this size are always queued, like acknowledgements.
 const SHORT_OUTCOME_BYTES: usize = 1 << 10;
 
-/// A message of a consistent bucket from here on is large.
+/// A consistent bucket's message counts as large from this size.
 const LARGE_FRAME_BYTES: usize = 4 << 20;
 
 /// The longest buffer that is kept for encoding the next message.
@@ -80,7 +79,7 @@ pub struct Links {
     scratch: BytesMut,
     faults: LinkFaults,
     random: Random,
-    /// Nothing more is heard, and no new connection is taken: this node ends.
+    /// The node is shutting down: it receives nothing more and accepts no new connection.
     is_ending: bool,
 }
 
@@ -100,18 +99,16 @@ impl Links {
         }
     }
 
-    /// All queues together may hold so much from now on.
+    /// Sets the limit for all queues together.
     pub fn share(&mut self, bytes_max: usize) {
         self.shared_bytes_max = bytes_max;
     }
 
-    /// What they hold.
     pub fn queued_bytes(&self) -> usize {
         self.stats().map(|(.., queued)| queued).sum()
     }
 
-    /// How long a queue may get by what clients cause. While all queues together hold too much, each has only its equal part: so
-    /// peers that take nothing leave room for the others.
+    /// How far client traffic may fill a peer's queue. While all queues together are over their limit, each gets only an equal share, so stalled peers leave memory for the others.
     fn usable_bytes(&self, node: NodeId) -> usize {
         let usable = self.queue_bytes_max.min(self.shared_bytes_max);
         let part = self.shared_bytes_max / self.links.len().max(1);
@@ -137,7 +134,7 @@ impl Links {
         self.links.get(&node).is_some_and(|link| link.outgoing.is_some())
     }
 
-    /// True if a test keeps what this node says from that one.
+    /// True if an injected fault drops this node's messages to that one.
     pub fn is_cut(&self, node: NodeId) -> bool {
         self.faults.cut.contains(&node)
     }
@@ -177,7 +174,7 @@ impl Links {
         }
     }
 
-    /// From now on nothing is heard of any peer. Gives those with a connection: what is queued for them still leaves.
+    /// Stops receiving from all peers. Returns the connected ones, whose queued messages are still sent.
     pub fn stop_hearing(&mut self) -> Vec<NodeId> {
         self.is_ending = true;
         let connected = self.links.iter().filter(|link| link.1.outgoing.is_some());
@@ -195,8 +192,7 @@ impl Links {
         self.links.values().any(|link| link.outgoing.is_some())
     }
 
-    /// Queues a message for each of these nodes; it is encoded once. Tells those whose queue is too long for it, or all if it
-    /// is too long for a frame.
+    /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all if it is too long for a frame.
     #[must_use]
     pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<[NodeId; 3]> {
         let mut refused = SmallVec::new();
@@ -257,13 +253,12 @@ impl Links {
         refused
     }
 
-    /// Lets the queued messages leave.
+    /// Flushes the queued messages.
     pub fn write_out(&mut self) {
         self.gathered.drain(..).for_each(|outgoing| outgoing.write_out());
     }
 
-    /// Keeps a peer's message for later if it is a read and earlier answers have not left, so that a client that asks for more than the
-    /// connection takes waits, and nobody else; gives back what is to be handed on now.
+    /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than the connection can carry waits. Returns what is to be handled now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
         let queue_bytes_max = self.usable_bytes(from);
         let link = self.links.get_mut(&from);
@@ -290,7 +285,7 @@ impl Links {
         Postponed::Yes
     }
 
-    /// The next read of a peer that was postponed, once there is room for its answer or it has waited too long.
+    /// The peer's next postponed read, once the queue has space for its reply or it has waited too long.
     pub fn next_postponed(&mut self, from: NodeId, now: Time) -> Option<Resumed> {
         let queue_bytes_max = self.usable_bytes(from);
         let link = self.links.get_mut(&from)?;
@@ -355,13 +350,11 @@ pub enum Resumed {
     TooLate(OpId, u16),
 }
 
-/// How long a queue may be, this message included; `None`: it is small or sent one at a time, and queued whatever waits.
-/// Long answers to reads leave room for short ones and for writes, and these for what nodes say of themselves: no client can
-/// fill a queue.
+/// The longest that a queue may be with this message; `None` if it is small or sent one at a time, and always queued. Long read replies leave space for short ones and for writes, and those leave space for the nodes' own control messages, so no client can fill a queue.
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
         Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
-        // Repairs, which nobody waits for: what is not repaired now is found by a comparison.
+        // Repairs, which nobody waits for: anti-entropy finds what is not repaired now.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
         Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::Forward(_) => {
             Some(queue_bytes_max / 4 * 3)

@@ -1,4 +1,4 @@
-//! What is queued for a peer, what waits, and what is refused.
+//! Tests of peer links: which messages are queued, postponed and refused.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, Epoch};
@@ -78,7 +78,7 @@ fn filled(links: &mut Links, peer: NodeId, outgoing: &Outgoing, with: &Envelope)
     panic!("a client fills the queue");
 }
 
-/// A client's pipeline of reads of 100 KB closed the connection, and with it went the certainty of everybody's writes.
+/// A client's pipeline of 100 KB reads must not close the connection, which would leave everybody's writes in doubt.
 #[test]
 fn long_answers_leave_room_for_short_ones_and_both_for_what_nodes_say_of_themselves() {
     let (mut links, peer, outgoing) = linked();
@@ -142,7 +142,7 @@ fn too_many_reads_that_wait_are_refused() {
     ));
 }
 
-/// They were answered however late, at the cost of those that somebody still waited for.
+/// Answering them however late would delay the reads that somebody still waits for.
 #[test]
 fn a_read_that_has_waited_for_a_second_is_refused_even_while_there_is_no_room() {
     let (mut links, peer, outgoing) = linked();
@@ -165,7 +165,7 @@ fn outcome(bytes: usize) -> Envelope {
     envelope(Message::ForwardReply(ForwardReply { op: OpId(1), outcome }))
 }
 
-/// Updates that give back what was there, GETSET and GETDEL of long values, closed the connection.
+/// Updates that return the old value, such as GETSET and GETDEL of long values, must not close the connection.
 #[test]
 fn long_outcomes_of_forwarded_commands_leave_room_for_what_nodes_say_of_themselves() {
     let (mut links, peer, outgoing) = linked();

@@ -1,4 +1,4 @@
-//! What happens before there is a core: a disk that knows no cluster founds or joins one, and keeps its first snapshot.
+//! Bootstrap, before there is a core: a node whose store knows no cluster founds or joins one, and saves its first snapshot.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -32,7 +32,7 @@ const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
 const ROUND_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Nodes that are started together find one another in this time. After it, the log and clients are told what the node waits for.
 const QUIET_TIME: Duration = Duration::from_secs(2);
-/// A node listens so long before it founds alone. If it is a member that has lost its disk, its peers call in this time.
+/// How long a node listens before it founds a cluster alone. If it is a member that has lost its disk, its peers dial it in this time.
 const LISTEN_TIME: Duration = RETRY_TIME_MAX.saturating_add(Duration::from_millis(200));
 const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
 

@@ -1,4 +1,4 @@
-//! A connection during its handshake, from either side. Every step has a time limit, and callers are counted.
+//! The peer handshake's IO, on either side. Every step has a timeout, and pending inbound connections are limited.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -24,7 +24,7 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 /// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, so idle sockets
 /// keep nobody out. If all have said it, the new one is closed.
 pub const STRANGERS_MAX: usize = 64;
-/// How long nobody is accepted after the system could not give a handle.
+/// How long accepting pauses after the system ran out of descriptors.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
 pub struct Call {
@@ -36,7 +36,6 @@ pub struct Call {
 /// A caller that has no reply yet.
 pub struct Stranger {
     call: Call,
-    /// Where it comes from.
     pub address: SocketAddr,
     /// Ends when a newer caller takes its place. It is closed once the caller has said hello.
     replaced: oneshot::Receiver<Infallible>,
@@ -90,7 +89,7 @@ impl Call {
 }
 
 impl Strangers {
-    /// Waits for the next caller for which there is room, or for which room can be made.
+    /// Accepts the next caller for which a slot is free or can be freed.
     pub async fn accept(&self, listener: &TcpListener) -> Stranger {
         let is_full = || Rc::strong_count(&self.counted) > STRANGERS_MAX;
         loop {
@@ -145,10 +144,10 @@ impl Stranger {
         }
     }
 
-    /// What it says of itself.
+    /// Reads its hello.
     ///
     /// # Errors
-    /// It says something else, or nothing.
+    /// If it sends something else, or nothing.
     pub async fn hello(&mut self) -> anyhow::Result<Hello> {
         set_options(&self.call.stream)?;
         let decoder = FrameDecoder::before_hello();

@@ -1,4 +1,4 @@
-//! The end of a membership. The file `DIR/removed` says how it ended, so the node never serves its old data again.
+//! Departure from the cluster. The file `DIR/removed` records how the membership ended, so the node never serves its old data again.
 
 use std::path::Path;
 use std::process::ExitCode;

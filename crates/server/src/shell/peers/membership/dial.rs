@@ -1,4 +1,4 @@
-//! A member calls others: each peer to which it has no link, and whoever may know where a missing peer is.
+//! Dialling: a member calls each peer to which it has no link, and any node that may know where a missing peer is.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -88,7 +88,7 @@ fn listed(membership: &Membership, peer: NodeId) -> Option<(String, String)> {
 pub async fn seek(membership: Rc<Membership>) {
     let shell = &membership.shell;
     loop {
-        // The links get a moment to bring the same news.
+        // Give the links a moment to deliver the same snapshot.
         let ahead = membership.ahead.take();
         sleep(SEEK_EVERY).await;
         let ahead = ahead.filter(|(ring, _)| *ring > shell.common.ring().cluster().epoch());

@@ -1,5 +1,4 @@
-//! This node as a member: how it gets into a cluster, finds the others, and learns that it is out. `torc_core::cluster::handshake`
-//! decides; here are the sockets, the timers and two small files.
+//! Membership: how this node joins a cluster, finds the others, and learns that it was removed. `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
 
 mod bootstrap;
 mod call;
@@ -113,7 +112,7 @@ impl Membership {
         }
     }
 
-    /// Keeps the cluster told of this node's address and release.
+    /// Keeps this node's address and release up to date in the cluster state.
     async fn describe(self: Rc<Self>) {
         let mut rings = self.shell.common.rings();
         loop {

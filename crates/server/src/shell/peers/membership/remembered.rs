@@ -1,5 +1,4 @@
-//! `DIR/peers`: the peer ports of some other members, one on each line. It lies beside the store, so a node whose store is set
-//! aside finds its cluster again, and never founds a second one.
+//! Remembered peers: `DIR/peers` lists the peer addresses of some other members, one per line. It is outside the store, so a node whose store is set aside finds its cluster again and never founds a second one.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -33,7 +32,7 @@ pub fn knows_others(config: &Config) -> bool {
     is_remembered || config.join.iter().any(|address| *address != config.address(PEER_PORT))
 }
 
-/// Keeps the file true, for ever.
+/// Keeps the file up to date, for ever.
 pub async fn keep(shell: Rc<Shell>) {
     let common = &shell.common;
     let mut rings = common.rings();
@@ -63,7 +62,7 @@ pub async fn keep(shell: Rc<Shell>) {
 /// Writes a small file durably. A crash leaves the old one or the new one.
 ///
 /// # Errors
-/// The file system's.
+/// If the file system fails.
 pub fn replace_file(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let unfinished = dir.join(format!("{name}.new"));
     let mut file = File::create(&unfinished)?;

@@ -1,4 +1,4 @@
-//! What clients hear from a node that has no cluster yet: it lives, it serves nothing, and what it waits for.
+//! Replies to clients during startup, before the node has a cluster: it is alive, serves nothing, and says what it waits for.
 
 use std::cell::RefCell;
 use std::convert::Infallible;

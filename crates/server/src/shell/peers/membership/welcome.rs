@@ -1,4 +1,4 @@
-//! A member answers those who call its peer port.
+//! The peer port's accept loop: a member answers the handshakes of other members and of joining nodes.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -14,9 +14,9 @@ use crate::shell::engine::notices::name;
 use crate::shell::peers::membership::Membership;
 use crate::shell::peers::membership::call::{Stranger, Strangers};
 
-/// A joining node waits so long for the group's decision. Then it is told to ask again.
+/// How long a joining node waits for the group's decision before it is told to ask again.
 const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
-/// Callers that are turned away call again and again. The log tells of one in this time.
+/// Refused callers retry again and again. At most one is logged in this time.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// Answers callers, for ever.
