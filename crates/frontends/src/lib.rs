@@ -3,5 +3,5 @@
 pub mod http;
 pub mod resp;
 
-/// What a client is told whose answer is long while there is no memory for it.
+/// The error message for a long reply that exceeds the memory budget.
 const NO_ROOM: &str = "clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long; ask again in a moment";

@@ -1,5 +1,4 @@
-//! `/v1/admin/hints`, `/v1/admin/anti_entropy`, `/v1/admin/scrub`, `/v1/admin/reaping`: how this node's background work goes. A request changes
-//! what it names and leaves the rest; the settings live as long as the process.
+//! Control of this node's background work: `/v1/admin/hints`, `/v1/admin/anti_entropy`, `/v1/admin/scrub` and `/v1/admin/reaping` (tombstone GC). A request changes only what it names. The settings last as long as the process.
 
 use serde::{Deserialize, Serialize};
 use torc_core::protocol::work::PaceChange;
@@ -39,7 +38,7 @@ pub fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
 /// The settings in force, and whether a run is going.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub struct PaceView {
-    /// Nothing new is begun.
+    /// Nothing new is started.
     pub paused: bool,
     /// Most bytes a second.
     pub bytes_per_second: u64,
@@ -48,7 +47,6 @@ pub struct PaceView {
 }
 
 impl PaceView {
-    /// Of one kind of work.
     #[must_use]
     pub fn of(pace: &Pace, run_going: bool) -> Self {
         Self {

@@ -1,5 +1,4 @@
-//! `POST /v1/batch`: JSON in, one result for each operation out, in order. What is wrong with one operation is that
-//! operation's result; what is wrong with the body as a whole refuses all of it.
+//! Batches, `POST /v1/batch`: JSON in, and one result per operation out, in order. An error in one operation is that operation's result; an error in the body as a whole refuses all of it.
 
 use std::borrow::Cow;
 
@@ -31,9 +30,9 @@ use crate::http::route::{Planned, Request};
 /// What became of an operation before the core saw it.
 #[derive(Debug)]
 pub(crate) enum Slot {
-    /// It was asked; its outcome comes, with a context under this seal.
+    /// It was submitted. Its outcome follows, with a context under this seal.
     Asked(Seal),
-    /// It was asked of a consistent bucket.
+    /// It was submitted to a consistent bucket.
     Called(Awaited),
     /// It was refused.
     Refused(Problem),
@@ -117,7 +116,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     })
 }
 
-/// One result for each slot. Values past `bytes_max` of answer are not told; their results say so.
+/// One result per slot. Values beyond `bytes_max` of reply are left out, and their results say so.
 pub(crate) fn reply(slots: Vec<Slot>, outcomes: Vec<Outcome>, bytes_max: usize, nodes: &impl NodeNames) -> HttpReply {
     let mut outcomes = outcomes.into_iter();
     let mut next = || outcomes.next().expect("every operation that was asked has an outcome");
@@ -306,7 +305,7 @@ fn value(item: &Item<'_>) -> Result<Value, Problem> {
     })
 }
 
-/// A field that its operation would ignore is a mistake that somebody should hear of.
+/// Refuses fields that the operation would ignore, since they are probably mistakes.
 fn refuse_fields(item: &Item<'_>) -> Result<(), Problem> {
     let is_put = item.op == Op::Put;
     let surplus = [

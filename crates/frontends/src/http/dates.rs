@@ -1,5 +1,4 @@
-//! Moments as people and programs read them: RFC 3339 in UTC with milliseconds and `Z`, the one form that every JSON reader
-//! and every log tool takes.
+//! Dates: RFC 3339 in UTC with milliseconds and `Z`, the one form that every JSON reader and log tool accepts.
 
 use std::fmt::Write as _;
 
@@ -55,7 +54,7 @@ mod tests {
         assert_eq!(rfc3339(Wall(1_796_060_507_443)), "2026-11-30T17:41:47.443Z");
         assert_eq!(rfc3339(Wall(u64::MAX)), "9999-12-31T23:59:59.999Z");
     }
-    /// The calendar begins anew every 400 years; this is more than one such round.
+    /// The calendar repeats every 400 years; this covers more than one cycle.
     #[test]
     fn every_day_follows_the_one_before() {
         let (mut year, mut month, mut day) = (1970, 1, 1);

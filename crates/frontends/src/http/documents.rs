@@ -1,4 +1,4 @@
-//! The documents about buckets and the ring.
+//! The JSON documents about buckets and the ring.
 
 use serde::Serialize;
 use torc_core::base::id::{NodeId, Place};
@@ -34,9 +34,9 @@ pub struct BucketView {
     pub name: String,
     /// `available` or `consistent`.
     pub mode: &'static str,
-    /// Copies there are: fewer than wanted on fewer nodes.
+    /// The actual number of replicas: fewer than wanted if there are fewer nodes.
     pub n: u8,
-    /// Copies wanted.
+    /// The number of replicas wanted.
     pub n_wanted: u8,
     /// Answers a read waits for: a number or a name, as text.
     pub r: String,
@@ -54,7 +54,7 @@ pub struct BucketView {
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
     pub siblings_max: u32,
-    /// Where the copies are.
+    /// Where the replicas are placed.
     pub placement: PlacementView,
 }
 
@@ -138,7 +138,7 @@ impl MoveView {
 }
 
 impl RingView {
-    /// Where a key of a bucket lives. All keys of a consistent bucket live with its group, and nobody stands in.
+    /// A key's preference list. All keys of a consistent bucket are on its group's nodes, and have no fallbacks.
     #[must_use]
     pub fn of(bucket: &Bucket, key: &[u8], ring: &Ring) -> Self {
         let of_key = ring.partitions().of_hash(placement_hash(&bucket.name, key));

@@ -1,29 +1,29 @@
-//! `POST /v1/faults`: the faults that a node shall pretend. Each request replaces the whole set; `{}` heals.
+//! Fault injection, `POST /v1/faults`. Each request replaces the whole set of faults; `{}` clears it.
 
 use serde::{Deserialize, Serialize};
 
 use crate::http::object;
 use crate::http::problem::Problem;
 
-/// Longest delay and longest pretended sync, in milliseconds.
+/// The longest injected delay or sync, in milliseconds.
 const FAULT_MS_MAX: u32 = 60_000;
-/// A slow sync that does not say how slow.
+/// The length of a slow sync if none is given.
 const SLOW_FSYNC_MS_DEFAULT: u32 = 1_000;
 /// Most peers that can be named.
 const CUT_MAX: usize = 1_024;
 
-/// What syncs pretend.
+/// The fault injected into syncs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FsyncFault {
-    /// Nothing.
+    /// None.
     #[default]
     Ok,
-    /// To have failed.
+    /// They fail.
     Fail,
-    /// To have happened.
+    /// They report success without syncing.
     Lie,
-    /// To take long.
+    /// They take long.
     Slow,
 }
 
@@ -39,19 +39,17 @@ pub struct FaultSet {
     pub drop: f64,
     /// Every message between nodes is delayed by a time between these, in milliseconds.
     pub delay_ms: [u32; 2],
-    /// What syncs pretend.
     pub fsync: FsyncFault,
     /// How long a slow sync takes, in milliseconds; with `fsync: slow` only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fsync_ms: Option<u32>,
-    /// Pretended free space.
+    /// The free space to report.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,
-    /// Client requests that run at a time, in place of what the configuration says: capacity made small.
+    /// Overrides the configured number of concurrent client requests, to shrink the node's capacity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running_max: Option<u32>,
-    /// How long all replicas must have held a dead record before it is forgotten, in milliseconds. Less than usual is unsafe: an
-    /// old message that is still under way may bring deleted data back.
+    /// The tombstone GC grace period: how long all replicas must have held a dead record before it is collected, in milliseconds. Less than usual is unsafe: an old message still in flight may bring deleted data back.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "reap_age_ms")]
     pub gc_grace_ms: Option<u32>,
@@ -87,7 +85,7 @@ impl FaultSet {
         }
     }
 
-    /// True if there is nothing to pretend.
+    /// True if no fault is set.
     #[must_use]
     pub fn is_healed(&self) -> bool {
         *self == Self::default()

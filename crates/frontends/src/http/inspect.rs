@@ -1,4 +1,4 @@
-//! What each replica holds for a key, and what a context token says: for operators, and for doubting the rest.
+//! Inspection, for operators and debugging: what each replica holds for a key, and what a context token contains.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,7 +16,7 @@ use crate::http::names::{self, NodeNames};
 use crate::http::reply::HttpReply;
 use crate::http::{dates, percent};
 
-/// Longer values are told by their length alone: an inspection may show a hundred of them for each replica.
+/// Longer values are shown only by their length: an inspection may show a hundred of them for each replica.
 const VALUE_BYTES_SHOWN_MAX: usize = 4_096;
 
 /// `GET /v1/inspect?context=…`: what it says, whoever made it.

@@ -1,5 +1,4 @@
-//! Writes JSON by hand where it is written often: what is pushed here is legal JSON text, in the key order that the
-//! reference shows.
+//! Hand-written JSON output for the hot paths. What is pushed here is valid JSON, in the key order that the reference shows.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,7 +9,7 @@ use torc_core::model::seal::Seal;
 use crate::http::names::{NodeNames, push_dot};
 use crate::http::{dates, percent};
 
-/// What a value without a content type is.
+/// The content type of a value that has none.
 pub(crate) const OCTET_STREAM: &str = "application/octet-stream";
 
 /// Appends a JSON string of any text.

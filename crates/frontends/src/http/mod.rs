@@ -1,6 +1,4 @@
-//! HTTP version 1: a request's method, target, headers and body become a [`Route`]; an outcome becomes an
-//! [`HttpReply`]. No socket, no clock, no async. What is routed, what its parameters are and what the OpenAPI document
-//! says all come from one table (`table.rs`).
+//! The HTTP API, version 1: a request's method, target, headers and body become a [`Route`], and an outcome becomes an [`HttpReply`]. No socket, no clock, no async. The routes, their parameters and the OpenAPI document all come from one table (`table/`).
 
 mod admin;
 mod batch;

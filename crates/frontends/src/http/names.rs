@@ -1,5 +1,4 @@
-//! How nodes, actors and dots are named to people: `<node name>-<actor, hex>:<counter>`. The actor is its
-//! life in 16 hex digits, then its key epoch: two actors never share a name.
+//! Display names of nodes, actors and dots: `<node name>-<actor, hex>:<counter>`. An actor is written as its actor epoch in 16 hex digits, then its key epoch, so two actors never share a name.
 
 use std::fmt::Write as _;
 
@@ -27,21 +26,18 @@ pub(crate) fn push_node(node: NodeId, names: &impl NodeNames, out: &mut String) 
     }
 }
 
-/// A node's name.
 pub(crate) fn node(node: NodeId, names: &impl NodeNames) -> String {
     let mut out = String::new();
     push_node(node, names, &mut out);
     out
 }
 
-/// An actor's name.
 pub(crate) fn actor(actor: ActorId, names: &impl NodeNames) -> String {
     let mut out = String::new();
     push_actor(actor, names, &mut out);
     out
 }
 
-/// A dot's name.
 pub(crate) fn dot(dot: Dot, names: &impl NodeNames) -> String {
     let mut out = String::new();
     push_dot(dot, names, &mut out);

@@ -1,5 +1,4 @@
-//! JSON objects that clients send. serde takes an array of the fields' values for a struct as well, which nobody means and no
-//! document tells of. Nor is anything built in memory that will be refused.
+//! Strict parsing of clients' JSON objects. serde would also accept an array of field values for a struct, which no client means and no document describes. Nothing that will be refused is built in memory.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -10,7 +9,7 @@ use serde::de::{DeserializeOwned, Deserializer, IgnoredAny, MapAccess, SeqAccess
 
 use crate::http::problem::Problem;
 
-/// Reads a body all of whose fields may be left out; so may the body. `what` it should be is for the error.
+/// Reads a body whose fields are all optional, as is the body itself. `what` describes it in the error.
 pub(crate) fn read<T: DeserializeOwned + Default>(body: &[u8], what: &str) -> Result<T, Problem> {
     if body.is_empty() {
         return Ok(T::default());
@@ -88,7 +87,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Capped<T, MAX>
     }
 }
 
-/// A number or a string, as text. An untagged enum of serde would first build whatever stands there.
+/// A number or a string, as text. An untagged serde enum would first build whatever value is there.
 pub(crate) struct NumberOrName(pub String);
 
 impl<'de> Deserialize<'de> for NumberOrName {

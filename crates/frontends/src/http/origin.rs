@@ -1,6 +1,4 @@
-//! Requests that a page in somebody's browser has made without that person's knowledge. A browser lets any page send simple
-//! requests to any address that its machine can reach, and says by itself from where they come; other clients say nothing
-//! of the kind and are let in.
+//! Cross-origin protection: refuses requests that a web page makes through somebody's browser. A browser lets any page send simple requests to any address that its machine can reach, and adds headers that name their origin. Other clients send no such headers, and are let in.
 
 use std::net::IpAddr;
 
@@ -9,11 +7,10 @@ use http::{HeaderMap, Method};
 
 use crate::http::problem::{Code, Problem};
 
-/// The ends of names that nobody can register for the whole internet.
+/// Domain suffixes that nobody can register publicly.
 const PRIVATE_ENDS: [&str; 3] = ["localhost", "local", "internal"];
 
-/// Why a request is refused that a page of another origin has made; `None` for all others. `own_names` are how the node is
-/// configured to be called if it serves its own machine alone: then it is reached by names that lead to no other machine.
+/// The refusal of a request from a page of another origin; `None` for all others. `own_names` are the node's configured host names if it serves only its own machine. It must then be addressed by a name that leads to no other machine.
 #[must_use]
 pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[String]>) -> Option<Problem> {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));

@@ -9,7 +9,7 @@ const HEX: &[u8; 16] = b"0123456789ABCDEF";
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("'%' at byte {at} is not followed by two hex digits; a literal '%' is written %25")]
 pub struct BadEscape {
-    /// Where the `%` stands.
+    /// The offset of the `%`.
     pub at: usize,
 }
 

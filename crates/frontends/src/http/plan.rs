@@ -1,4 +1,4 @@
-//! Requests for data made into commands: the bucket is looked up, the key decoded, headers read.
+//! Request planning: turns data requests into commands, by looking up the bucket, decoding the key and reading the headers.
 
 use bytes::Bytes;
 use http::HeaderMap;
@@ -106,7 +106,7 @@ pub(crate) fn list(bucket: &str, query: Query, request: &Request<'_>) -> Result<
     })
 }
 
-/// `GET /v1/keys/{bucket}` and `GET /v1/records/{bucket}`: a page of so many.
+/// `GET /v1/keys/{bucket}` and `GET /v1/records/{bucket}`: one page.
 pub(crate) fn keys(
     bucket: &str,
     want: fn(u32) -> KeysWant,
@@ -201,7 +201,7 @@ pub(crate) fn ttl_at(now: Wall, seconds: u64) -> Ttl {
     Ttl::counted(seconds.saturating_mul(1_000), now)
 }
 
-/// The stored form of a content type: none for the one that is told of values without one.
+/// The stored form of a content type. The default type is stored as none.
 pub(crate) fn content_type_of(text: &[u8]) -> Bytes {
     match text {
         b"application/json" => Bytes::from_static(b"application/json"),
@@ -253,7 +253,7 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a Head
     Ok(first)
 }
 
-/// `application/json` alone, with or without a character set: a browser's or a library's list of everything it knows is no change request.
+/// True for `application/json` alone, with or without a character set. A browser's or library's list of everything it knows is no preference.
 pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(ACCEPT).iter();
     let is_json = |value: &HeaderValue| {
@@ -274,7 +274,7 @@ fn context(seal: &Seal, request: &Request<'_>) -> Result<Option<PutContext>, Pro
         .transpose()
 }
 
-/// What a client has seen of the record that the seal is of.
+/// Decodes a client's context, which must carry this record's seal.
 pub(crate) fn context_of(token: &[u8], seal: &Seal, request: &Request<'_>) -> Result<PutContext, Problem> {
     let context = token::decode(token, seal, request.now).map_err(|error| {
         let text = format!("{error}; read the key again and send the context that this answer gives");
@@ -283,7 +283,7 @@ pub(crate) fn context_of(token: &[u8], seal: &Seal, request: &Request<'_>) -> Re
     Ok(PutContext::Seen(context))
 }
 
-/// The client's id of a request, and the same to be answered back.
+/// The client's request id, and the header value to echo.
 pub(crate) fn request_id(headers: &HeaderMap) -> Result<(Option<ClientRequestId>, Option<HeaderValue>), Problem> {
     let Some(value) = only(headers, &names::TORC_REQUEST_ID)? else {
         return Ok((None, None));
@@ -301,7 +301,7 @@ pub(crate) fn content_type(headers: &HeaderMap) -> Result<Bytes, Problem> {
     Ok(value.map_or_else(Bytes::new, |value| content_type_of(value.as_bytes())))
 }
 
-/// Conditions need agreement on what is there, which an available bucket never has.
+/// Conditions need consensus on the current value, which an available bucket never has.
 fn refuse_conditions(bucket: &Bucket, headers: &HeaderMap) -> Result<(), Problem> {
     let name = [IF_MATCH, IF_NONE_MATCH]
         .into_iter()

@@ -1,5 +1,4 @@
-//! Everything that can go wrong, as clients are told: `{"error","message","outcome",…}` with the status of its code. A
-//! message says what is wrong and what to do about it.
+//! Error replies: `{"error","message","outcome",…}`, with the status of the error's code. A message says what is wrong and what to do about it.
 
 use http::StatusCode;
 use http::header::{ALLOW, HeaderValue, RETRY_AFTER};
@@ -10,10 +9,10 @@ use crate::NO_ROOM;
 use crate::http::json;
 use crate::http::reply::HttpReply;
 
-/// When a client should ask again that found no room, in milliseconds.
-const NO_ROOM_RETRY_AFTER_MS: u32 = 100;
+/// When a client that was refused for lack of memory should retry, in milliseconds.
+const NO_MEMORY_RETRY_AFTER_MS: u32 = 100;
 
-/// What can go wrong, by the name that clients go by; each has one status.
+/// The error codes. Each has one HTTP status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Code {
     /// The request can't be understood.
@@ -56,14 +55,13 @@ pub enum Code {
     NotEnoughReplicas,
     /// This node can't serve.
     Unavailable,
-    /// Somebody stayed silent until the deadline.
+    /// A node did not answer before the deadline.
     Deadline,
     /// All replicas are full.
     DiskFull,
 }
 
 impl Code {
-    /// All codes.
     pub const ALL: [Self; 22] = [
         Self::BadRequest,
         Self::BadContext,
@@ -89,7 +87,7 @@ impl Code {
         Self::DiskFull,
     ];
 
-    /// As it stands in `error`.
+    /// Its spelling in the field `error`.
     #[must_use]
     pub fn text(self) -> &'static str {
         match self {
@@ -118,7 +116,6 @@ impl Code {
         }
     }
 
-    /// Its status.
     #[must_use]
     pub fn status(self) -> StatusCode {
         match self {
@@ -144,7 +141,7 @@ impl Code {
     }
 }
 
-/// A refusal or failure, ready to be told.
+/// A refusal or failure, ready to be sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Problem {
     /// Decides the status.
@@ -330,7 +327,7 @@ impl From<Failure> for Problem {
                 )
             },
             Cause::NoSpace => Self {
-                retry_after_ms: Some(NO_ROOM_RETRY_AFTER_MS),
+                retry_after_ms: Some(NO_MEMORY_RETRY_AFTER_MS),
                 ..Self::new(Code::Busy, NO_ROOM)
             },
             Cause::NotEnoughReplicas { needed, answered, n } => {

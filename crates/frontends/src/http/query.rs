@@ -1,5 +1,4 @@
-//! Query parameters: each is known by name, has one shape, and is allowed only where the table says so. Anything else is
-//! refused with its name and with what is allowed.
+//! Query parameters: each has a name and one format, and is allowed only where the route table says so. Anything else is refused with its name and what is allowed.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -20,11 +19,8 @@ const ECHO_CHARS_MAX: usize = 64;
 pub enum Parameter {
     /// `sort`: the sort key.
     Sort,
-    /// `r`.
     R,
-    /// `w`.
     W,
-    /// `strict`.
     Strict,
     /// `stale`: a follower of a consistent bucket may answer.
     Stale,
@@ -140,13 +136,9 @@ pub enum Consistency {
 /// The parameters of one request.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Query {
-    /// `sort`.
     pub sort: Bytes,
-    /// `r`.
     pub r: Option<QuorumSize>,
-    /// `w`.
     pub w: Option<QuorumSize>,
-    /// `strict`.
     pub strict: Option<bool>,
     /// `stale`.
     pub stale: bool,
@@ -154,27 +146,17 @@ pub struct Query {
     pub consistency: Option<Consistency>,
     /// `ttl`.
     pub ttl_seconds: Option<u64>,
-    /// `timeout_ms`.
     pub timeout_ms: Option<u32>,
-    /// `blind`.
     pub blind: bool,
-    /// `key`.
     pub key: Bytes,
-    /// `prefix`.
     pub prefix: Bytes,
     /// `start`, decoded.
     pub start: Bytes,
-    /// `limit`.
     pub limit: Option<u32>,
-    /// `bucket`.
     pub bucket: String,
-    /// `context`.
     pub context: Option<ClientContext>,
-    /// `ttl_ms`.
     pub ttl_ms: u64,
-    /// `owner`.
     pub owner: Bytes,
-    /// `token`.
     pub token: u64,
 }
 

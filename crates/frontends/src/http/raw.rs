@@ -12,7 +12,6 @@ pub struct RawRequest {
     /// The raw path and query.
     pub target: String,
     pub headers: HeaderMap,
-    /// The body.
     pub body: Bytes,
 }
 

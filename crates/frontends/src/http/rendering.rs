@@ -1,4 +1,4 @@
-//! How an outcome is told to the client that asked: status, headers, and raw bytes or JSON.
+//! Rendering: turns an outcome into the HTTP reply, with status, headers, and raw bytes or JSON.
 
 use std::sync::Arc;
 
@@ -62,8 +62,6 @@ impl Rendering {
         }
     }
 
-    /// The answer.
-    ///
     /// # Panics
     /// If `outcome` is not one of the command that this was planned with: that is the caller's bug.
     #[must_use]
@@ -98,7 +96,7 @@ impl Rendering {
     }
 }
 
-/// What became of a read is never unknown: it changed nothing.
+/// A read's outcome is never unknown: it changed nothing.
 fn failed(kind: &Kind, failure: Failure) -> Problem {
     let certainty = match kind {
         Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) => failure.certainty,

@@ -1,4 +1,4 @@
-//! An answer as values: status, headers, body. The shell adds what belongs to the connection (date, length, framing).
+//! An HTTP reply as plain values: status, headers and body. The shell adds what belongs to the connection (date, length, framing).
 
 use bytes::Bytes;
 use http::header::{
@@ -167,7 +167,7 @@ impl HttpReply {
     }
 }
 
-/// `a/n`. At most nine copies there are.
+/// `a/n`. There are at most nine replicas.
 fn fraction(answered: Answered) -> HeaderValue {
     let at = usize::from(answered.answered.min(9)) * 10 + usize::from(answered.n.min(9));
     let text = std::str::from_utf8(&FRACTIONS_TEXT[at * 3..at * 3 + 3]).expect("digits and a slash");

@@ -1,5 +1,4 @@
-//! From a request to what it asks for: found in the table, its parameters read, its bucket looked up. What is wrong with
-//! it by itself is answered here; the rest the core decides.
+//! Routing: finds a request in the route table, reads its parameters and looks up its bucket. A request that is invalid in itself is answered here; the core decides the rest.
 
 use std::sync::Arc;
 
@@ -78,7 +77,7 @@ pub enum NodeRequest {
     SetFaults(Result<FaultSet, Problem>),
 }
 
-/// A command, and how its outcome is told.
+/// A command, and how its outcome is rendered.
 #[derive(Debug)]
 pub struct Planned {
     /// For the core.
@@ -87,8 +86,7 @@ pub struct Planned {
     pub rendering: Rendering,
 }
 
-/// What a request asks for. `target` is the raw path and query as they stood in the request line; contexts and cursors must have
-/// one of these `seals`; `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
+/// Routes a request. `target` is the raw path and query from the request line. Contexts and cursors must carry one of these `seals`. `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
 #[must_use]
 pub fn route(
     method: &Method,
@@ -220,7 +218,7 @@ fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Rout
     dispatch(operation, bucket, key, query, request)
 }
 
-/// A body that is only a part, or is coded for the way, would be taken for the whole (RFC 9110 §14.5, RFC 9112 §6.1).
+/// A partial or transfer-coded body would be taken for the whole value (RFC 9110 §14.5, RFC 9112 §6.1).
 fn check_whole(headers: &HeaderMap) -> Result<(), Problem> {
     let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
     if headers.contains_key(CONTENT_RANGE) {

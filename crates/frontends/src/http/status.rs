@@ -1,4 +1,4 @@
-//! `GET /v1/status`: what this node knows of itself. Sections of what a version does not have yet are null.
+//! A node's status, `GET /v1/status`. Sections for what a version does not have yet are null.
 
 use serde::Serialize;
 
@@ -9,15 +9,15 @@ use crate::http::cluster::{BucketGroupView, GroupView, MovesView};
 pub struct StatusView {
     /// This node's name.
     pub name: String,
-    /// Writes kept for other nodes.
+    /// Hinted handoff: writes kept for other nodes.
     pub hints: HintsView,
     /// Partitions known to differ from another replica's, one for each such replica and each group of buckets that share trees.
     pub dirty_ranges: u64,
-    /// The comparison with other replicas, in the background and for ever.
+    /// The continuous background comparison with other replicas.
     pub anti_entropy: AntiEntropyView,
     /// The verification of everything on disk.
     pub scrub: ScrubView,
-    /// How deleted and expired records are forgotten.
+    /// The collection of deleted and expired records.
     #[serde(rename = "reaping")]
     pub tombstone_gc: TombstoneGcView,
     /// The cluster group.
@@ -26,9 +26,8 @@ pub struct StatusView {
     pub groups: Vec<BucketGroupView>,
     /// Partitions that move to or from this node.
     pub moves: MovesView,
-    /// Copies that are being rebuilt.
+    /// Replicas that are being rebuilt.
     pub transfers: Vec<TransferView>,
-    /// What waits.
     pub queues: QueuesView,
     pub store: StoreView,
     /// Who stamps this node's writes.
@@ -38,7 +37,7 @@ pub struct StatusView {
     pub scaling: Option<ScalingView>,
     /// The keys asked for most; empty where that is not measured.
     pub hot_keys: Vec<HotKey>,
-    /// What somebody should look at, in sentences.
+    /// What needs an operator's attention, in sentences.
     pub warnings: Vec<String>,
 }
 
@@ -55,7 +54,7 @@ pub struct ScalingView {
     pub failure: Option<String>,
 }
 
-/// Hints.
+/// Hinted handoff.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct HintsView {
     /// A run that an operator asked for is not over.
@@ -64,7 +63,7 @@ pub struct HintsView {
     pub pending: u64,
     /// Their bytes.
     pub bytes: u64,
-    /// How many bytes there may be: beyond that the node refuses to stand in.
+    /// The limit, beyond which the node refuses to act as a fallback.
     pub bytes_max: u64,
     /// Delivered since the start.
     pub delivered: u64,
@@ -133,20 +132,20 @@ pub struct ScrubView {
 pub struct TombstoneGcView {
     /// A run that an operator asked for is not over.
     pub run_going: bool,
-    /// Dead records found and on their way to be forgotten, of partitions that this node leads.
+    /// Dead records that are found and await collection, in partitions that this node leads.
     pub waiting: u64,
-    /// Records forgotten here since the start.
+    /// Records collected here since the start.
     #[serde(rename = "reaped")]
     pub collected: u64,
-    /// Records removed since the start because this node's disk was older than what the other replicas had forgotten.
+    /// Records removed since the start because this node's disk was older than what the other replicas had collected.
     pub quarantined: u64,
     /// Whole walks over the partitions that this node leads, since the start.
     pub walks: u64,
-    /// Who is in the way; empty if nobody is.
+    /// The nodes that block collection; empty if none does.
     pub blocked_by: Vec<BlockView>,
 }
 
-/// A node that keeps dead records from being forgotten.
+/// A node that blocks tombstone GC.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct BlockView {
     pub node: String,
@@ -156,7 +155,7 @@ pub struct BlockView {
     pub since: String,
 }
 
-/// One copy on its way.
+/// One replica's transfer.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct TransferView {
     /// `rebuild`.
@@ -175,11 +174,10 @@ pub struct TransferView {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct WaitView {
     pub node: String,
-    /// `away`: it can't be asked; `incomplete`: its own copy is being rebuilt.
+    /// `away`: it can't be asked; `incomplete`: its own replica is being rebuilt.
     pub reason: &'static str,
 }
 
-/// Queues.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct QueuesView {
     /// Client operations that this node coordinates now.
@@ -212,17 +210,17 @@ pub struct PeerQueue {
     pub up: bool,
     /// Bytes waiting to be sent.
     pub bytes: u64,
-    /// `closed`: reads ask it; `open`: it answers none, and they avoid it while others are enough.
+    /// The circuit breaker. `closed`: reads ask the peer; `open`: it answers none, and they avoid it while others are enough.
     pub circuit: &'static str,
     /// Reads that may be in flight to it.
     pub reads_max: u64,
-    /// A running estimate: it answers nineteen of twenty reads sooner. 0 before its first answer.
+    /// A running estimate of the 95th percentile of its read latency. 0 before its first answer.
     pub read_p95_us: u64,
-    /// It says of itself that its syncs are slow.
+    /// It reports that its syncs are slow.
     pub says_slow: bool,
     /// It answers this node, which therefore asks it.
     pub reachable: bool,
-    /// The last that was heard of it is that it is ready.
+    /// It last reported that it is ready.
     pub says_ready: bool,
 }
 
@@ -261,10 +259,9 @@ pub struct CacheView {
     pub misses: u64,
 }
 
-/// The actor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct ActorView {
-    /// The node's life, 16 hex digits.
+    /// The node's actor epoch, 16 hex digits.
     #[serde(rename = "life")]
     pub actor_epoch: String,
     /// This boot's number.

@@ -1,12 +1,11 @@
-//! Requests that are legal, and that many clients send while they mean something else. They are carried out as they stand, and
-//! the answer says so.
+//! Warnings for valid requests by which many clients mean something else. They are carried out as written, and the reply says so.
 
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, HeaderValue};
 
 use crate::http::reply::{HttpReply, names};
 
-/// It stands in JSON as it is.
+/// It goes into JSON unescaped.
 const RAW_PLUS: &str = "'+' in a query is a plus sign, not a space; write a space as %20, and a plus sign as %2B";
 const ENCODED_BODY: &str = "Content-Encoding is neither undone nor kept: the body is taken byte for byte";
 

@@ -1,5 +1,4 @@
-//! Commands that Redis has and Torc has not, once: a client that sends one is told so, and what there is instead. docs/reference/redis.md
-//! names the same.
+//! Unsupported Redis commands: a client that sends one is told so, and what to use instead. docs/reference/redis.md lists the same.
 
 use crate::resp::refused::Refused;
 
@@ -10,7 +9,7 @@ pub struct Absent {
     pub what: &'static str,
     /// In lower case, by name.
     pub names: &'static [&'static str],
-    /// What there is.
+    /// What to use instead.
     pub instead: &'static str,
 }
 

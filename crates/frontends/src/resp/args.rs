@@ -1,4 +1,4 @@
-//! A command's words: offsets into the bytes that it came in, so that taking one out copies nothing.
+//! A command's arguments ("words", its name first): offsets into the input buffer, so taking one out copies nothing.
 
 use std::ops::Range;
 
@@ -58,7 +58,7 @@ impl<'a> Args<'a> {
     /// The word as a number.
     ///
     /// # Errors
-    /// Redis's words.
+    /// Redis's error text.
     pub fn integer(&self, index: usize) -> Result<i64, Refused> {
         number::integer(self.at(index)).ok_or(Refused::NOT_AN_INTEGER)
     }
@@ -69,8 +69,7 @@ impl<'a> Args<'a> {
         String::from_utf8_lossy(&word[..word.len().min(128)]).replace(['\r', '\n'], " ")
     }
 
-    /// Words that outlive the frame's turn. They are copied: a slice of a read buffer would pin all of it, and a client
-    /// could make a few queued bytes hold megabytes.
+    /// A copy that outlives the frame's turn. A slice of a read buffer would pin all of it, and a client could make a few queued bytes hold megabytes.
     pub fn to_owned(self) -> OwnedArgs {
         let (range, spans) = self.moved();
         let frame = Bytes::copy_from_slice(&self.frame[range]);
@@ -129,7 +128,6 @@ impl OwnedArgs {
         }
     }
 
-    /// The words.
     pub fn args(&self) -> Args<'_> {
         Args::new(&self.frame, 0, &self.spans)
     }

@@ -1,4 +1,4 @@
-//! A command on its way: what its handler sees, and what the handler decides.
+//! The interface of command handlers: what a handler sees, and the plan that it returns.
 
 use std::sync::Arc;
 
@@ -126,8 +126,7 @@ impl Call<'_> {
         Ok(Plan::Key(scope.get(key), answer))
     }
 
-    /// A read of a part of the string at word 1: answered on the spot if the node has it at hand and nothing that came
-    /// before is still under way on the key.
+    /// A read of a part of the string at word 1. It is answered inline if the node has it in memory and no earlier command on the key is still running.
     ///
     /// # Errors
     /// NOBUCKET.
@@ -188,14 +187,14 @@ impl Call<'_> {
         (first..self.args.len()).map(|index| self.args.bytes(index)).collect()
     }
 
-    /// Redis's words for a subcommand that is not there.
+    /// Redis's error for an unknown subcommand.
     pub fn unknown_subcommand(&self) -> Refused {
         let name = self.spec.name.to_uppercase();
         let word = self.args.shown(1);
         Refused::of(format!("ERR unknown subcommand '{word}'. Try {name} HELP."))
     }
 
-    /// Redis's words for a subcommand with too many or too few words.
+    /// Redis's error for a subcommand with the wrong number of arguments.
     pub fn subcommand_arity(&self) -> Refused {
         let word = self.args.shown(1).to_lowercase();
         Refused::arity(&format!("{}|{word}", self.spec.name))

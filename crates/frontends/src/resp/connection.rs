@@ -1,6 +1,4 @@
-//! One client connection: bytes in, commands out, outcomes in, bytes out. Commands start as soon as those before them on the same
-//! key are done; replies leave in the order of the requests. What waits is bounded: past the bounds the connection takes no
-//! more input.
+//! A Redis connection's state machine: bytes in, commands out, outcomes in, bytes out. A command starts as soon as the earlier ones on its key are done; replies go out in request order. What waits is bounded: past the bounds the connection takes no more input.
 
 mod backlog;
 mod dispatch;
@@ -52,7 +50,7 @@ pub struct Connection {
     gathered: Option<Gathered>,
     /// How long the replies of its jobs were of late.
     job_size: ReplySize,
-    /// Taken for the replies of the job under way.
+    /// Reserved for the replies of the current job.
     reserved_bytes: usize,
     has_given_up: bool,
     /// The last job got no answer from its bucket.
@@ -67,11 +65,11 @@ pub struct Connection {
     /// Commands found in the input: bytes and arguments of each.
     turn: Vec<(usize, usize)>,
     held_bytes_max: usize,
-    /// Replies that found no room, for the caller to count.
+    /// Replies refused for lack of memory, for the caller to count.
     without_room: u64,
     is_closing: bool,
     speaks_http: bool,
-    /// Of which catalog `bulk_bytes_max` is.
+    /// The catalog from which `bulk_bytes_max` was computed.
     catalog: Option<Arc<Catalog>>,
     bulk_bytes_max: usize,
 }
@@ -261,7 +259,7 @@ impl Connection {
         }
     }
 
-    /// Goes on with the backlog while there is room.
+    /// Continues with the backlog while the connection's bounds allow.
     fn run_backlog(&mut self, host: &mut dyn Host) {
         while !self.backlog.is_empty()
             && (self.is_closing || self.has_room())
@@ -335,7 +333,7 @@ impl Connection {
         }
     }
 
-    /// A command had its outcome before it took a place.
+    /// Handles a command that had its outcome before it took a slot.
     fn answered(&mut self, order: Order, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
         let (protocol, room) = (self.session.protocol, self.room_for_reply(0));
         let is_front = self.slots.is_empty();

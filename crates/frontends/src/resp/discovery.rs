@@ -1,4 +1,4 @@
-//! What Sentinel and Cluster clients are told: the nodes in reach, and which of them is the primary.
+//! The topology for Sentinel and Cluster clients: the reachable nodes, and which of them is the primary.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ pub struct RedisNode {
 }
 
 impl Discovery {
-    /// Of a node with these settings, before it knows any topology.
+    /// The state of a node with these settings, before it knows any topology.
     #[must_use]
     pub fn new(sentinel_names: Vec<String>, is_cluster: bool) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl Discovery {
         }
     }
 
-    /// Takes a new topology of the cluster with this id. A node's Redis port is so far above its base port.
+    /// Applies a new topology of the cluster with this id, given the Redis port's offset from a node's base port.
     pub fn follow(&mut self, topology: &Topology, cluster: u64, port_offset: u16) {
         let own = topology.endpoints.first().map(|own| &own.address);
         let node_of = |endpoint: &Endpoint| {

@@ -1,4 +1,4 @@
-//! What a connection needs of its node.
+//! The host interface: what a connection needs from its node.
 
 use std::sync::Arc;
 
@@ -20,7 +20,6 @@ use crate::resp::scope::Scope;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ticket(pub u64);
 
-/// What a connection needs of the node.
 pub trait Host {
     /// Hands a command to the core. Its outcome comes later by [`super::Connection::on_outcome`], never from inside this call.
     fn submit(&mut self, ticket: Ticket, command: Command);
@@ -63,7 +62,7 @@ pub trait Host {
     fn catalog(&self) -> &Arc<Catalog>;
     /// What the cluster seals contexts with.
     fn seals(&self) -> &Seals;
-    /// The calendar.
+    /// The wall clock.
     fn now(&self) -> Wall;
     /// About the node; asked for only where a client wants to know.
     fn facts(&self) -> ServerFacts;
@@ -71,7 +70,7 @@ pub trait Host {
     fn random(&mut self) -> u64;
     /// A command that ran in several parts is done. The core knows only how long each of them took.
     fn has_run(&mut self, _scope: &Scope) {}
-    /// Passes a message to the other nodes. False if there is no room for it.
+    /// Passes a message to the other nodes. False if the queue is full.
     fn publish(&mut self, _channel: &Bytes, _message: &[u8]) -> bool {
         true
     }
@@ -90,9 +89,9 @@ pub struct ServerFacts {
     pub process_id: u32,
     /// The address that it binds.
     pub host: String,
-    /// An idle client is closed after so long; 0: never.
+    /// An idle client is closed after this long; 0: never.
     pub idle_seconds_max: u64,
-    /// The system probes a silent client after so long.
+    /// The system probes a silent client after this long.
     pub keepalive_seconds: u64,
     /// The port that Redis clients use.
     pub port: u16,

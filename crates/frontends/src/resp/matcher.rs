@@ -1,4 +1,4 @@
-//! Matches names against a client's pattern. That can take the product of their lengths and has no pause, so it has a bound.
+//! Glob matching of names against a client's pattern. It can take the product of their lengths and can't pause, so its steps are bounded.
 
 use std::borrow::Cow;
 

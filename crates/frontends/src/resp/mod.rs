@@ -1,5 +1,4 @@
-//! The Redis protocol, versions 2 and 3: bytes to commands, outcomes to replies in the order of the requests. No socket,
-//! no clock, no async. What commands there are and how many words each has comes from one table (`table.rs`).
+//! The Redis protocol, RESP2 and RESP3: bytes to commands, and outcomes to replies in request order. No socket, no clock, no async. The commands and their arities come from one table (`table.rs`).
 
 mod absent;
 mod answer;

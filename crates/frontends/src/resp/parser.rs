@@ -1,6 +1,4 @@
-//! Requests as they arrive: arrays of bulk strings, or inline lines. Incremental: what was understood of an unfinished
-//! command is kept, so bytes that trickle in are not read twice. A command's arguments are offsets into the input; memory
-//! grows with bytes that have arrived, never with a length that a client claims.
+//! The RESP request parser: arrays of bulk strings, or inline lines. It is incremental: the parsed part of an unfinished command is kept, so bytes that trickle in are not read twice. Arguments are offsets into the input. Memory grows with the bytes that have arrived, never with a length that a client claims.
 
 use std::borrow::Cow;
 
@@ -56,7 +54,7 @@ pub enum Parsed {
 /// What is too long.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TooLong {
-    /// A string of so many bytes.
+    /// A string of this many bytes.
     String(usize),
     /// The command as a whole.
     Command,

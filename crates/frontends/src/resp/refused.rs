@@ -1,4 +1,4 @@
-//! Why a command is answered with an error: the line as the client sees it, prefix first.
+//! Error replies: the line as the client sees it, prefix first.
 
 use std::borrow::Cow;
 
@@ -23,12 +23,12 @@ impl Refused {
     /// A key with several values.
     pub const SIBLINGS: Self = Self(Cow::Borrowed("SIBLINGS use TORC.GET"));
 
-    /// An error of these words.
+    /// An error with this text.
     pub fn of(words: impl Into<Cow<'static, str>>) -> Self {
         Self(words.into())
     }
 
-    /// Too many or too few words.
+    /// The wrong number of arguments.
     pub fn arity(name: &str) -> Self {
         Self(format!("ERR wrong number of arguments for '{name}' command").into())
     }
@@ -67,7 +67,7 @@ pub fn of_failure(failure: &Failure) -> Cow<'static, str> {
         Cause::TooManySiblings { .. } => "TOOMANYSIBLINGS",
         Cause::ValueTooLarge { .. } | Cause::KeyTooLarge { .. } | Cause::ResultTooLarge { .. } => "TOOLARGE",
         Cause::Busy { .. } | Cause::NoSpace => "BUSY",
-        // It passes, as the lack of replicas does: clients that try again later must know it by its prefix.
+        // It is transient, like a lack of replicas: clients that retry must recognise it by its prefix.
         Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_) => "NOREPLICAS",
         Cause::DiskFull => "DISKFULL",
     };

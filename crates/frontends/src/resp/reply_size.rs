@@ -1,5 +1,4 @@
-//! How long replies are that have not come yet, as far as one connection can tell: as long as the longest it has had of
-//! late. A client that asks for many long values at once must not have all of them in memory before the first is sent.
+//! The estimated size of pending replies: that of the longest which the connection has had recently. A client that asks for many long values at once must not have all of them in memory before the first is sent.
 
 /// What a connection expects before it has seen any reply: half of the longest value, so that 32 of them fill it.
 const BYTES_AT_FIRST: usize = 512 << 10;

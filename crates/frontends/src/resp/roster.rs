@@ -1,7 +1,6 @@
-//! The subscriptions and connections of the whole cluster. Clients take Torc for one Redis, and act on its counts: socket.io waits for
-//! as many answers as NUMSUB names, and BullMQ finds its workers in CLIENT LIST.
+//! The roster: the subscriptions and connections of the whole cluster. Clients take Torc for one Redis, and act on its counts: socket.io waits for as many answers as NUMSUB reports, and BullMQ finds its workers in CLIENT LIST.
 //!
-//! This node's go into its table of presence (`torc_core::presence`), and the tables of its peers are kept here. A key is a tag and a name:
+//! This node's go into its presence table (`torc_core::presence`); its peers' tables are kept here. A key is a tag and a name:
 //!
 //! ```text
 //! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE      3 | id, u64 BE → "address name"      4 → nothing: Sentinel has clients
@@ -23,7 +22,7 @@ use crate::resp::matcher::MATCH_STEPS_MAX;
 const PATTERN: u8 = Kind::Pattern as u8;
 const CLIENT: u8 = 3;
 const SENTINEL: u8 = 4;
-/// What an entry of a peer holds in memory beside its key and value: a place in two maps.
+/// A peer's entry's memory beyond its key and value: a slot in two maps.
 const ENTRY_BYTES: usize = 256;
 /// An address and a client's name.
 const VALUE_BYTES_MAX: usize = 2 * NAME_BYTES_MAX;
@@ -53,7 +52,7 @@ struct Others {
 }
 
 impl Roster {
-    /// The tables of peers may hold so many bytes.
+    /// A roster whose peers' tables may hold `bytes_max`.
     pub(super) fn new(bytes_max: usize) -> Self {
         Self {
             own: Mutex::default(),
@@ -87,7 +86,7 @@ impl Roster {
         self.change(key(CLIENT, &id.to_be_bytes()), None);
     }
 
-    /// A name has so many subscribers at this node from now on.
+    /// Sets the number of a name's subscribers at this node.
     pub(super) fn note_subscribers(&self, kind: Kind, name: &[u8], count: usize) {
         let value = (count > 0).then(|| Bytes::copy_from_slice(&(count as u64).to_le_bytes()));
         self.change(key(kind as u8, name), value);
@@ -124,7 +123,7 @@ impl Roster {
         Poll::Ready(std::mem::take(&mut own.changes).into_iter().collect())
     }
 
-    /// Takes news of a peer. False if some of it found no room, and is not counted.
+    /// Applies a peer's update. False if some of it exceeded the memory limit, and is not counted.
     pub fn on_update(&self, update: Update) -> bool {
         if update.changes.iter().any(|(key, _)| key[..] == [SENTINEL]) {
             self.note_sentinel_client();
@@ -136,7 +135,7 @@ impl Roster {
                 .iter()
                 .for_each(|(key, value)| others.subtract(key, value));
         }
-        let mut has_room = true;
+        let mut all_fit = true;
         for (key, value) in update.changes {
             if let Some(before) = table.remove(&key) {
                 others.subtract(&key, &before);
@@ -148,13 +147,13 @@ impl Roster {
             if others.add(&key, &value) {
                 table.insert(key, value);
             } else {
-                has_room = false;
+                all_fit = false;
             }
         }
         if !table.is_empty() {
             others.tables.insert(update.node, table);
         }
-        has_room
+        all_fit
     }
 
     /// How many subscribers a name has at the other nodes.
@@ -243,7 +242,7 @@ fn count(key: &[u8], value: &[u8]) -> Option<u64> {
     (is_name && (1..=u32::MAX.into()).contains(&count)).then_some(count)
 }
 
-/// Address and name stand in a line of CLIENT LIST, and must not add fields or lines to it.
+/// Address and name go into a line of CLIENT LIST, and must not add fields or lines to it.
 fn client(key: &[u8], value: &[u8]) -> Option<(u64, String, String)> {
     let id = u64::from_be_bytes(key.strip_prefix(&[CLIENT])?.try_into().ok()?);
     let (address, name) = std::str::from_utf8(value).ok()?.split_once(' ')?;
@@ -304,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_reported() {
+    fn what_exceeds_the_limit_is_reported() {
         let (own, peer) = (Roster::new(3 * ENTRY_BYTES), Roster::new(0));
         [b"a", b"b", b"c"]
             .iter()

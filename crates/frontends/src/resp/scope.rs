@@ -1,5 +1,4 @@
-//! Where and how a command runs: as its connection was when it came. Its later parts are asked by the same, whatever was said
-//! on the connection meanwhile.
+//! A command's scope: its connection's bucket and quorums when it arrived. Its later parts use the same, whatever the connection has changed meanwhile.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -74,7 +73,7 @@ impl Scope {
         })
     }
 
-    /// At most so many keys of the bucket.
+    /// At most `count` keys of the bucket.
     pub fn keys(&self, start: KeysStart, count: u32) -> Command {
         Command::Keys(Keys {
             bucket: self.bucket,

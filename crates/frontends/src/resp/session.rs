@@ -1,4 +1,4 @@
-//! What a connection has said about itself and how its commands are to run.
+//! Session state: a connection's settings, transaction and subscriptions.
 
 use std::collections::LinkedList;
 use std::sync::Arc;
@@ -69,10 +69,10 @@ pub enum Choice {
 impl Choice {
     const OUT_OF_RANGE: &str = "ERR DB index is out of range";
 
-    /// Of `SELECT index`.
+    /// The choice of `SELECT index`.
     ///
     /// # Errors
-    /// Redis's words.
+    /// Redis's error text.
     pub fn database(args: Args<'_>) -> Result<Self, Refused> {
         let number = u64::try_from(args.integer(1)?);
         number.map(Self::Database).map_err(|_| Refused::of(Self::OUT_OF_RANGE))
@@ -88,7 +88,7 @@ impl Choice {
         ))
     }
 
-    /// Of `TORC.USE bucket`.
+    /// The choice of `TORC.USE bucket`.
     pub fn named(args: Args<'_>) -> Self {
         Self::Named(args.shown(1))
     }
@@ -113,7 +113,7 @@ pub struct Transaction {
     pub commands: LinkedList<OwnedArgs>,
     /// What they weigh.
     pub bytes: usize,
-    /// What their words have.
+    /// The bytes of their arguments.
     pub words_bytes: usize,
     /// One was refused: EXEC will be.
     pub is_refused: bool,
@@ -137,7 +137,7 @@ impl Transaction {
 }
 
 impl Session {
-    /// A fresh connection's, in database 0.
+    /// A fresh connection's session, in database 0.
     pub fn new(id: u64, address: String, channels: Arc<Channels>) -> Self {
         Self {
             id,

@@ -1,6 +1,4 @@
-//! The commands of one connection that have no reply yet, in the order in which they came. A command on a key
-//! waits for those before it on the same key; a barrier waits for all before it, and all after it wait for it. Only the
-//! front's reply can be sent; what is done behind it keeps its bytes here.
+//! Pipeline ordering: a connection's commands that have no reply yet, in arrival order. A command on a key waits for earlier ones on the same key. A barrier waits for all before it, and all after it wait for it. Only the front's reply can be sent; replies finished behind it are kept here.
 
 use std::collections::VecDeque;
 
@@ -158,7 +156,6 @@ impl Slots {
         self.slots.front()
     }
 
-    /// A slot.
     pub fn slot(&mut self, index: usize) -> &mut Slot {
         &mut self.slots[index]
     }
@@ -169,7 +166,7 @@ impl Slots {
         (self.orders[0] == Order::BARRIER && matches!(slot.state, State::Waiting(_))).then_some(slot)
     }
 
-    /// The slot's command holds so many bytes for its reply, and no longer what it held before.
+    /// Replaces the bytes that the slot's command holds for its reply.
     pub fn hold(&mut self, index: usize, before: usize, bytes: usize) {
         let slot = &mut self.slots[index];
         slot.bytes = slot.bytes + bytes - before;

@@ -1,5 +1,4 @@
-//! All commands of the port. Those on data are described by `torc_redis`; this table adds the handlers that available buckets
-//! have for some of them, and the commands that a connection runs itself. One look into a hash table finds a name.
+//! The command table. Data commands are described by `torc_redis`; this table adds the handlers that available buckets have for some of them, and the commands that a connection runs itself. One hash look-up finds a name.
 
 use std::sync::LazyLock;
 
@@ -45,7 +44,7 @@ const LISTENS: u16 = NO_MULTI | IN_TURN | SUBSCRIBED;
 pub struct CommandSpec {
     /// In lower case.
     pub name: &'static str,
-    /// Words with the name; negative: at least as many.
+    /// Arguments including the name; negative: at least that many.
     pub arity: i8,
     /// Those above, and those of `torc_redis`.
     pub flags: u16,
@@ -72,7 +71,7 @@ impl CommandSpec {
         }
     }
 
-    /// True if it may have this many words.
+    /// True if it may have this many arguments.
     pub fn takes(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }
@@ -158,7 +157,7 @@ static OWN: &[CommandSpec] = &[
     spec("readwrite", 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
     spec("auth", -2, FAST, NONE, "connection", client::auth, "As a Redis without a password"),
     spec("client", -2, 0, NONE, "connection", client::client, "About connections: ID INFO LIST GETNAME SETNAME SETINFO"),
-    spec("echo", 2, FAST, NONE, "connection", server::echo, "Its word"),
+    spec("echo", 2, FAST, NONE, "connection", server::echo, "Its argument"),
     spec("hello", -1, FAST, NONE, "connection", client::hello, "Chooses the protocol: 2 or 3, AUTH, SETNAME"),
     spec("ping", -1, FAST | SUBSCRIBED, NONE, "connection", server::ping, "PONG"),
     spec("quit", -1, FAST | AT_ONCE | SUBSCRIBED, NONE, "connection", server::quit, "Closes the connection"),
@@ -206,7 +205,7 @@ pub fn find(name: &[u8]) -> Option<&'static CommandSpec> {
     index[slot(index, name)]
 }
 
-/// The slot that holds the name, or the free one where it belongs. `| 0x20` makes letters small.
+/// The slot that holds the name, or the free one where it belongs. `| 0x20` lower-cases letters.
 fn slot(index: &Index, name: &[u8]) -> usize {
     let mix = |hash: u32, byte: &u8| (hash ^ u32::from(byte | 0x20)).wrapping_mul(0x0100_0193);
     let hash = name.iter().take(NAME_BYTES_MAX).fold(0, mix);

@@ -1,4 +1,4 @@
-//! Replies in RESP2 or RESP3: the same calls, the form that the connection asked for by HELLO.
+//! The reply encoder: the same calls write RESP2 or RESP3, whichever the connection chose with HELLO.
 
 use bytes::BytesMut;
 use torc_redis::{Reply, number};
@@ -16,9 +16,7 @@ pub enum Protocol {
 /// Writes replies at the end of a buffer.
 #[derive(Debug)]
 pub struct Writer<'a> {
-    /// Where to.
     pub out: &'a mut BytesMut,
-    /// In which form.
     pub protocol: Protocol,
 }
 

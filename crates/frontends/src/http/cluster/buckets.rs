@@ -1,4 +1,4 @@
-//! `PUT /v1/buckets/{bucket}`: the body names the settings that are to be other than they are, or than the defaults.
+//! Creating and changing buckets, `PUT /v1/buckets/{bucket}`: the body names the settings that differ from the current ones or the defaults.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::http::{object, percent};
 
 const SPREAD: &str = "spread";
 
-/// Where the copies of a bucket are.
+/// Where a bucket's replicas are placed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(
     untagged,
@@ -27,7 +27,7 @@ const SPREAD: &str = "spread";
 pub enum PlacementView {
     /// `spread`: over as many data centres and racks as there are.
     Named(String),
-    /// So many in each of these data centres.
+    /// This many in each of these data centres.
     ByDc(BTreeMap<String, u8>),
 }
 
@@ -101,7 +101,7 @@ impl BucketChange {
     /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's thread.
     ///
     /// # Errors
-    /// What is wrong with the request. The cluster group judges the bucket itself.
+    /// What is wrong with the request. The cluster group validates the bucket itself.
     pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
         let name = &self.name;
         match cluster.buckets().find(|(bucket, _)| *bucket.name == **name) {
@@ -157,7 +157,7 @@ impl Settings {
     }
 
     fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
-        // Beside `n_wanted`, `n` is what GET has shown: the copies that there were.
+        // Beside `n_wanted`, `n` is only what GET showed: the number of replicas at that time.
         let n = self.n_wanted.or(self.n);
         let spread = Wanted::Copies(n.unwrap_or(old.copies()));
         let wanted = match &self.placement {

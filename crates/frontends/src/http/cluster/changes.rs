@@ -1,4 +1,4 @@
-//! Changes of the members: what is asked, and what it would move and lose.
+//! Membership changes: the requests, and previews of what they would move and lose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +91,7 @@ struct PlanRow {
 }
 
 impl PlanView {
-    /// Of a change request that was tried on this cluster, if a node copies so fast.
+    /// The plan of a change request that was tried on this cluster, at the given transfer rate.
     #[must_use]
     pub fn of(preview: &Preview, cluster: &Cluster, survey: &Survey, bytes_per_second: u64) -> Self {
         let shares = preview.after.shares();
@@ -249,7 +249,7 @@ pub struct RescueView {
 }
 
 impl RescueView {
-    /// Of a rescue without these members.
+    /// A rescue that removes these members.
     #[must_use]
     pub fn of(cluster: &Cluster, lost: &[NodeId]) -> Self {
         Self {

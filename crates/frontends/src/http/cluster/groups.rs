@@ -1,4 +1,4 @@
-//! The groups of consistent buckets as one node sees them: who leads, who is missing, and what to do.
+//! The status of consistent buckets' Raft groups, as one node sees them: who leads, who is missing, and what to do.
 
 use serde::Serialize;
 use torc_core::base::id::NodeId;
@@ -36,7 +36,7 @@ struct CopyRow {
 }
 
 impl BucketGroupView {
-    /// Of all consistent buckets.
+    /// The views of all consistent buckets.
     #[must_use]
     pub fn all(node: &Node) -> Vec<Self> {
         node.groups()
@@ -45,7 +45,7 @@ impl BucketGroupView {
             .collect()
     }
 
-    /// What somebody should look at.
+    /// What needs an operator's attention.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         matches!(self.state, "degraded" | "stopped").then(|| format!("bucket '{}' is {}", self.bucket, self.message))
@@ -136,7 +136,7 @@ mod tests {
 
     use super::*;
 
-    /// It said "voters n1, n2; they will be n1, n2".
+    /// Otherwise it would say "voters n1, n2; they will be n1, n2".
     #[test]
     fn a_group_says_that_a_removed_replica_has_no_successor_yet() {
         let members = ["n1", "n2", "n3"].map(Member::named);

@@ -1,4 +1,4 @@
-//! What operators ask of the cluster, and what they are told: buckets, members, plans, progress.
+//! The cluster administration API: operators' requests and replies about buckets, members, plans and progress.
 
 mod buckets;
 mod changes;

@@ -1,4 +1,4 @@
-//! Why the cluster does not change, in words that say what to do.
+//! Refusals of cluster changes, with messages that say what to do.
 
 use http::StatusCode;
 use torc_core::cluster::group_view::GroupView;
@@ -94,7 +94,7 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
         Obstacle::TooFewNodes { wanted, left } => {
             let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
                 its if its.copies() != wanted => None,
-                // Any node can hold a copy of it.
+                // Any node can hold a replica of it.
                 Wanted::Copies(_) if left == 0 => None,
                 Wanted::Copies(_) => Some(bucket.name.to_string()),
                 Wanted::ByDc(by_dc) => {

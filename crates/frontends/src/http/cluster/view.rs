@@ -1,5 +1,4 @@
-//! `GET /v1/cluster`: the members as one node sees them, how far their moves are, and what is in the way. `docs/reference/http.md`
-//! explains the fields.
+//! The cluster's status, `GET /v1/cluster`: the members as one node sees them, the progress of their moves, and what blocks them. `docs/reference/http.md` explains the fields.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +53,7 @@ struct NodeRow {
     moves: MovesView,
 }
 
-/// A node's part in the moves, in copies of partitions.
+/// A node's part in the moves, in partition replicas.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct MovesView {
     holds: u32,
@@ -110,7 +109,7 @@ impl ClusterView {
     }
 }
 
-/// How many partitions each node has of the bucket with the most copies.
+/// How many partitions each node has of the bucket with the most replicas.
 fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
     let mut counts = BTreeMap::new();
     if let Some(widest) = ring.catalog().iter().max_by_key(|bucket| bucket.n) {
@@ -187,7 +186,6 @@ impl NodeRow {
 }
 
 impl MovesView {
-    /// Of this node.
     #[must_use]
     pub fn of(node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
@@ -213,7 +211,6 @@ impl MovesView {
 }
 
 impl GroupView {
-    /// As this node sees it.
     #[must_use]
     pub fn of(node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());

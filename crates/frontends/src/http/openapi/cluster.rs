@@ -1,4 +1,4 @@
-//! The shapes of JSON bodies about buckets and members.
+//! JSON schemas of the bodies about buckets and members.
 
 use serde_json::{Value, json};
 

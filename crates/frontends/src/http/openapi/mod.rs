@@ -1,4 +1,4 @@
-//! The OpenAPI 3.1 document, written from the table of routes. Made once and kept.
+//! The OpenAPI 3.1 document, generated once from the route table and cached.
 
 mod cluster;
 mod schemas;
@@ -27,7 +27,6 @@ pub(crate) fn reply() -> HttpReply {
     )
 }
 
-/// The document.
 #[must_use]
 pub fn document() -> Value {
     let mut paths = Map::new();

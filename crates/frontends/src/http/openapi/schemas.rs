@@ -1,4 +1,4 @@
-//! The shapes of JSON bodies. Tests hold every document that is rendered against these.
+//! JSON schemas of the bodies. Tests validate every rendered document against them.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! The rows about buckets and members.
+//! The route table's rows for buckets and members.
 
 use http::Method;
 

@@ -1,4 +1,4 @@
-//! Which errors each kind of operation may answer.
+//! The route table's error lists: which errors each kind of operation may return.
 
 use crate::http::problem::Code;
 

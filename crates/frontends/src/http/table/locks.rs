@@ -1,4 +1,4 @@
-//! The row about locks.
+//! The route table's row for locks.
 
 use http::Method;
 

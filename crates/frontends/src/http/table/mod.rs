@@ -1,5 +1,4 @@
-//! The one table of what can be asked: paths, methods, parameters, headers, answers and errors. Requests are matched
-//! against it and the OpenAPI document is written from it, so that the two can't disagree.
+//! The route table: paths, methods, parameters, headers, replies and errors. Requests are matched against it and the OpenAPI document is generated from it, so the two can't disagree.
 
 mod cluster;
 mod errors;
@@ -73,9 +72,9 @@ pub enum Endpoint {
     Ring,
     /// This node.
     Status,
-    /// How a kind of background work goes.
+    /// The pace of a kind of background work.
     ShowPace(Work),
-    /// How it shall go.
+    /// Changes it.
     SetPace(Work),
     /// The faults in force.
     ShowFaults,

@@ -1,4 +1,4 @@
-//! The rows of the table.
+//! The route table's rows.
 
 use http::Method;
 use torc_core::protocol::work::Work;
@@ -63,7 +63,7 @@ pub(super) const fn ok(about: &'static str, headers: &'static [ReplyHeader], con
     }
 }
 
-/// All of it; what is asked most stands first.
+/// All resources, the most requested first.
 pub static RESOURCES: &[Resource] = &[
     Resource {
         prefix: "/v1/kv/",

@@ -1,4 +1,4 @@
-//! `POST /v1/batch`.
+//! Tests of `POST /v1/batch`.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -237,7 +237,7 @@ fn values_past_the_bound_of_an_answer_are_left_out_and_their_results_say_so() {
     );
 }
 
-/// All of the body was built in memory before it was judged: 8 MB of brackets in the place of `r` took 500 MB.
+/// If the body were built in memory before it is validated, 8 MB of brackets in place of `r` would take 500 MB.
 #[test]
 fn nothing_is_kept_of_what_a_batch_may_not_have() {
     let mut server = Server::new();

@@ -1,4 +1,4 @@
-//! Orders about buckets and members, from the request to the cluster group's verdict.
+//! Tests of orders about buckets and members, from the request to the cluster group's verdict.
 
 use serde_json::{Value, json};
 use torc_core::base::id::{BucketId, GroupId, NodeId};
@@ -183,7 +183,7 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
     }
 }
 
-/// n3 had lost its disk, and waited for n4 to rebuild it. The removal of n4 warned only of writes with w = 1, and a tenth of the keys was gone.
+/// n3 has lost its disk, and waits for n4 to rebuild it. Removing n4 then loses more than the writes with w = 1.
 #[test]
 fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot_be_met() {
     let mut cluster = four_nodes();

@@ -1,4 +1,4 @@
-//! What a request asks of the core.
+//! Tests of the commands that requests become.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

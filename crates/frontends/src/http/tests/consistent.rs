@@ -1,4 +1,4 @@
-//! Consistent buckets: conditions, request ids, locks, lists and batches.
+//! Tests of consistent buckets: conditions, request ids, locks, lists and batches.
 
 use std::collections::BTreeSet;
 

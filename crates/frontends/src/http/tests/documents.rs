@@ -1,4 +1,4 @@
-//! Documents about the node and the cluster, faults, and inspection.
+//! Tests of the documents about the node and the cluster, of fault injection, and of inspection.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -203,7 +203,7 @@ fn faults_are_read_checked_and_shown() {
     ));
 }
 
-/// `[true]` paused the work: serde takes the fields of a struct in a row as well.
+/// `[true]` must not pause the work, though serde also accepts a struct's fields as an array.
 #[test]
 fn a_pace_is_an_object_and_nothing_else() {
     let server = Server::new();

@@ -1,4 +1,4 @@
-//! Every cause of failure, as clients are told of it.
+//! Tests of the error reply for every cause of failure.
 
 use http::Method;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Holds an answer against what is documented for the request it answers.
+//! Checks a reply against what is documented for its request.
 
 use http::Method;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! `/v1/kv/{bucket}/{key}`: values, contexts, headers.
+//! Tests of `/v1/kv/{bucket}/{key}`: values, contexts, headers.
 
 use crate::http::tests::schema;
 use crate::http::tests::server::{Server, context, error, header, json, message};
@@ -44,7 +44,7 @@ fn a_value_without_a_type_is_an_octet_stream() {
 
 /// The worked example of the Dynamo paper, as far as one node can tell it: what was not seen stays, what was seen goes.
 #[test]
-fn the_story_of_d1_to_d5_holds_through_http() {
+fn the_dynamo_example_of_d1_to_d5_holds_through_http() {
     let mut server = Server::new();
     let target = "/v1/kv/default/cart";
     let put = |server: &mut Server, value: &str, seen: Option<&str>| {
@@ -70,7 +70,7 @@ fn the_story_of_d1_to_d5_holds_through_http() {
     assert_eq!(context(&resolved), d5);
 }
 
-/// Some libraries add the character set, and got the raw value.
+/// Some libraries add the character set, and must not get the raw value for it.
 #[test]
 fn json_is_given_if_accept_names_a_character_set_too() {
     let mut server = Server::new();
@@ -408,7 +408,7 @@ fn request_ids_have_their_alphabet() {
     assert_eq!(header(&reply, "torc-request-id"), Some(&longest[..]));
 }
 
-/// The document once allowed only Torc's own JSON form under this type. `Server` holds every answer to the document.
+/// The document must allow any JSON under this type, not only Torc's own form. `Server` checks every reply against it.
 #[test]
 fn a_value_of_json_comes_back_as_the_document_says() {
     let mut server = Server::new();

@@ -1,4 +1,4 @@
-//! Pages of sort keys and of keys.
+//! Tests of listings: pages of sort keys and of keys.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +72,7 @@ fn every_key_of_a_bucket_is_listed_once() {
     assert!(pages >= 12, "{pages} pages of 7 for 80 records");
 }
 
-/// An export asked for each record by itself: five thousand a second.
+/// This spares an export one request per record.
 #[test]
 fn a_page_of_records_has_what_each_of_them_alone_is() {
     let mut server = Server::new();
@@ -129,7 +129,7 @@ fn what_is_wrong_with_a_listing_is_named() {
     );
 }
 
-/// The record was repaired before its siblings were counted. That took time by their square: minutes, on the node's thread.
+/// Repairing a record takes time quadratic in its siblings, on the node's thread, so they must be counted first.
 #[test]
 fn an_import_with_countless_siblings_is_refused_while_it_is_read() {
     let mut server = Server::new();

@@ -1,5 +1,4 @@
-//! Requests in, answers out, over the real core on a disk in memory. Every answer is held against the table of routes and
-//! the OpenAPI document: a status, header or field that is not documented fails the test that met it.
+//! Tests of the HTTP frontend, over the real core with an in-memory disk. Every reply is checked against the route table and the OpenAPI document: an undocumented status, header or field fails the test that met it.
 
 mod batch;
 mod cluster;

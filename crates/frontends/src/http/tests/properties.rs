@@ -1,4 +1,4 @@
-//! No request panics, and keys and values of any bytes come back.
+//! Property tests: no request panics, and keys and values of any bytes come back.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -1,4 +1,4 @@
-//! docs/reference/http.md against the table and the schemas: what there is stands in it, and its examples are legal.
+//! Checks docs/reference/http.md against the route table and the schemas: it covers everything, and its examples are valid.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! As much of JSON Schema as the OpenAPI document uses, to hold bodies against it.
+//! A JSON Schema validator, for as much of it as the OpenAPI document uses.
 
 use std::sync::LazyLock;
 

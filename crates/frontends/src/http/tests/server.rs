@@ -1,4 +1,4 @@
-//! One node on a disk in memory, asked through the frontend.
+//! The test server: one node with an in-memory disk, reached through the frontend.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,7 +54,6 @@ pub(crate) fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
     headers
 }
 
-/// One node.
 pub(crate) struct Server {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) ring: Arc<Ring>,
@@ -119,7 +118,7 @@ impl Server {
         )
     }
 
-    /// The answer to a request, held against the table and the document.
+    /// The reply to a request, checked against the route table and the OpenAPI document.
     pub(crate) fn ask(&mut self, method: &str, target: &str, pairs: &[(&str, &str)], body: &[u8]) -> HttpReply {
         let method = Method::from_bytes(method.as_bytes()).expect("a legal method");
         let reply = match self.route(&method, target, pairs, body) {

@@ -1,4 +1,4 @@
-//! The table of routes, the router and the OpenAPI document are one thing.
+//! Tests that the route table, the router and the OpenAPI document agree.
 
 use std::collections::BTreeSet;
 

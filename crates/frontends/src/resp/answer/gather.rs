@@ -1,5 +1,4 @@
-//! Commands of many words: asked part by part, each when the one before is done, and answered as one. So nobody who serves
-//! them, here or at the keys' replicas, has more to do at a time than a part, and others have their turn between the parts.
+//! Multi-key and multi-field commands: run in parts, each after the previous one is done, and answered as one. So no node, here or at the keys' replicas, has more than a part to do at a time, and other clients get a turn in between.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -37,12 +36,12 @@ pub enum Gathering {
 }
 
 impl Gathering {
-    /// The first word that is a key or a field, after a name and, for fields, their key.
+    /// The index of the first key or field, after the command's name and, for fields, their key.
     fn first(self) -> usize {
         if self.is_of_fields() { 2 } else { 1 }
     }
 
-    /// A key or field, and the value that comes with it.
+    /// The arguments per item: a key or field, and the value that comes with it.
     fn words(self) -> usize {
         match self {
             Self::Set | Self::SetFields | Self::SetFieldsOk => 2,
@@ -66,7 +65,7 @@ impl Gathering {
         }
     }
 
-    /// Where the part that begins at a word ends.
+    /// The end of the part that begins at argument `start`.
     fn end_of_part(self, args: Args<'_>, start: usize, items_max: usize) -> usize {
         let (mut end, mut bytes) = (start, 0);
         for _ in 0..items_max {
@@ -81,15 +80,15 @@ impl Gathering {
     }
 }
 
-/// A command of many words, under way.
+/// A multi-key or multi-field command in progress.
 #[derive(Debug)]
 pub struct Gather {
     what: Gathering,
     scope: Scope,
     words: OwnedArgs,
-    /// The words of the part that was asked last.
+    /// The arguments of the part that was submitted last.
     part: Range<usize>,
-    /// Fields before this word were found to have long values.
+    /// Fields before this argument were found to have long values.
     long_until: usize,
     /// Most of those fields that a part has.
     long_items_max: usize,
@@ -186,7 +185,7 @@ impl Gather {
             }
             outcome => self.item(0, outcome, turn)?,
         }
-        // What comes after a failure is not tried: its outcome could not be told.
+        // Nothing after a failure is tried, since its outcome could not be reported.
         if let Some(failure) = &self.failure {
             return Err(self.line_of(failure));
         }

@@ -1,4 +1,4 @@
-//! Fields of a hash: those that a command names, or all of them, which are read part by part.
+//! Replies about a hash's fields: those that a command names, or all of them, which are read in parts.
 
 use std::borrow::Cow;
 
@@ -58,7 +58,7 @@ pub enum Fields {
     Scanned(HashScan),
 }
 
-/// Parts for which there must be room before the next one is asked.
+/// The parts that must fit into the memory budget before the next one is requested.
 const PARTS_AHEAD: usize = 4;
 
 /// A command about all fields of a hash, under way.
@@ -67,8 +67,7 @@ pub struct AllFields {
     scope: Scope,
     key: Bytes,
     fields: Fields,
-    /// Several times what the part that is under way may add to the reply: of many clients that want more than there is, most are
-    /// told so soon, and some get all.
+    /// Several times what the current part may add to the reply. So if many clients want more than the budget, most are refused early and some get everything.
     part_bytes: usize,
 }
 
@@ -95,7 +94,7 @@ impl AllFields {
         &self.scope
     }
 
-    /// What was gathered for the reply, and room for the next parts.
+    /// What was gathered for the reply, plus a reservation for the next parts.
     pub fn held_bytes(&self) -> usize {
         match &self.fields {
             Fields::Shown(_, items) => items.held_bytes() + self.part_bytes,

@@ -47,7 +47,6 @@ pub struct HashScan {
 }
 
 impl HashScan {
-    /// Of which no field is known yet.
     pub fn new(hash: Walked, cursor: u64, pattern: Option<Bytes>, count: usize, known: Option<&HashCursors>) -> Self {
         let start = match known.and_then(|known| known.field(cursor)) {
             _ if cursor == 0 => Start::At(Bytes::new()),

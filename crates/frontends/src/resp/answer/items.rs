@@ -1,4 +1,4 @@
-//! An array whose items come part by part. It is kept until the last has come: its length stands before them.
+//! An array reply that is built in parts. It is buffered until the last item, because its length comes first.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use torc_core::model::outcome::{Cause, Failure};
 
 use crate::resp::writer::{Protocol, Writer};
 
-/// Room for the longest head: a sign, ten digits and a line's end.
+/// The longest array header: a type marker, ten digits and a line ending.
 const HEAD_BYTES: usize = 16;
 
 #[derive(Debug)]

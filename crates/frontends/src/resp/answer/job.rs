@@ -24,7 +24,7 @@ pub struct Run {
     pub came_at: Option<Wall>,
     /// When it was first submitted.
     pub since: Option<Wall>,
-    /// The least room that its replies need, as far as earlier attempts have shown.
+    /// The least memory that its replies need, as far as earlier attempts have shown.
     pub room_min: usize,
     /// What becomes of the replies.
     pub purpose: Purpose,
@@ -35,11 +35,11 @@ pub struct Run {
 /// What becomes of a job's replies.
 #[derive(Debug)]
 pub enum Purpose {
-    /// The client gets so many. If fewer come, the rest of the job is submitted.
+    /// The client gets this many. If fewer come, the rest of the job is submitted.
     Pipeline(usize),
     /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
     Mixed(Vec<Option<OwnedArgs>>),
-    /// WATCH, with its words: the session keeps the revision.
+    /// WATCH, with its arguments: the session keeps the revision.
     Watch(OwnedArgs),
     /// XREAD with `$`: the reply says which ids that means now, and the command then waits with those.
     Pin(OwnedArgs),
@@ -60,7 +60,7 @@ impl Run {
         }
     }
 
-    /// The job of a command that may block; `None` if these words don't make it wait.
+    /// The job of a command that may block; `None` if these arguments don't make it wait.
     pub fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
         let words = args.to_vec();
         match torc_redis::pin_job(&words) {
@@ -69,7 +69,7 @@ impl Run {
         }
     }
 
-    /// The job that waits with exactly these words.
+    /// The job that waits with exactly these arguments.
     pub fn waiting(bucket: BucketId, words: &[Bytes]) -> Option<Self> {
         let wait_ms = torc_redis::wait_of(words)?;
         let mut builder = JobBuilder::pipeline();
@@ -80,7 +80,7 @@ impl Run {
         })
     }
 
-    /// True if its next attempt may wait. One that has taken room for a long reply does not: it would hold that room for ever.
+    /// True if its next attempt may block. One that has reserved memory for a long reply does not: it would hold that memory for ever.
     pub fn may_wait(&self) -> bool {
         self.wait_ms > 0 && self.room_min == 0
     }

@@ -26,7 +26,7 @@ use crate::resp::refused;
 const TIMEOUT_MS: u32 = 500;
 /// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has other replicas.
 const PAGES_MAX: u32 = 20;
-/// Such an INFO uses the count of an available bucket again for so long, in milliseconds: if it took one page, or more.
+/// How long such an INFO reuses an available bucket's count, in milliseconds: if the count took one page, and if it took more.
 const KEPT_MS: [u64; 2] = [1_000, 5_000];
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,5 +1,4 @@
-//! What makes a reply of an outcome. Most answers take one outcome; some ask the core once more.
-//! An answer writes only when it is complete: until then nothing of it may be in the output.
+//! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
 
 mod gather;
 mod hash;
@@ -41,14 +40,14 @@ pub struct Turn<'a> {
     pub reply: Writer<'a>,
     pub session: &'a mut Session,
     pub host: &'a mut dyn Host,
-    /// The longest reply for which there is room.
+    /// The longest reply that the memory budget allows.
     pub room: usize,
-    /// Replies that found no room.
+    /// Counts the replies refused for lack of memory.
     pub without_room: &'a mut u64,
 }
 
 impl Turn<'_> {
-    /// Asked before a reply of so many bytes is written, where it may repeat a value and so be far longer than what was read.
+    /// Called before writing a reply that may repeat a value, and so be far longer than what was read.
     ///
     /// # Errors
     /// TOOLARGE, BUSY.
@@ -67,7 +66,7 @@ impl Turn<'_> {
 pub enum Next {
     /// The reply is written.
     Done,
-    /// One more question, whose outcome this answer takes.
+    /// One more command, whose outcome this answer takes.
     Ask(Command, Answer),
 }
 
@@ -313,7 +312,7 @@ fn kind_of(view: &KeyView) -> Option<KeyKind> {
     }
 }
 
-/// A core that answers another question than was asked.
+/// The error for an outcome that does not match its command.
 fn misfit(answer: &Answer) -> Cow<'static, str> {
     format!("ERR the node gave no fitting answer to {answer:?}").into()
 }

@@ -1,4 +1,4 @@
-//! HRANDFIELD.
+//! HRANDFIELD: chooses random fields of a hash.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ pub const RANDOM_FIELDS_MAX: usize = 1 << 16;
 
 #[derive(Debug)]
 pub struct RandomFields {
-    /// Not given: one field, as a string. Negative: so many, and one may come twice.
+    /// Not given: one field, as a string. Negative: that many, and one may come twice.
     count: Option<i64>,
     /// WITHVALUES.
     with_values: bool,
@@ -21,7 +21,6 @@ pub struct RandomFields {
 }
 
 impl RandomFields {
-    /// Of which no field is known yet.
     pub fn new(count: Option<i64>, with_values: bool) -> Self {
         Self {
             count,
@@ -46,7 +45,7 @@ impl RandomFields {
         self.bytes
     }
 
-    /// Chooses.
+    /// Chooses the fields and writes them.
     ///
     /// # Errors
     /// TOOLARGE, BUSY.

@@ -1,4 +1,4 @@
-//! Strings and parts of them.
+//! Replies with strings and substrings.
 
 use bytes::Bytes;
 use torc_core::model::keyspace::KeyView;

@@ -1,4 +1,4 @@
-//! Keys of a bucket: SCAN, KEYS, how many, and when one expires.
+//! Walks over a bucket's keys, for SCAN, KEYS, DBSIZE and RANDOMKEY; and a key's time to live.
 
 use std::borrow::Cow;
 
@@ -63,7 +63,7 @@ pub enum Keys {
     Matching(Bytes, Items),
     /// DBSIZE.
     Counted(u64),
-    /// RANDOMKEY: the first one from a place chosen by chance, or else from the beginning.
+    /// RANDOMKEY: the first key from a random position on, or else from the beginning.
     Any {
         /// It has begun at the beginning.
         is_from_beginning: bool,

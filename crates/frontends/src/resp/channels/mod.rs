@@ -1,5 +1,4 @@
-//! Publish and subscribe within one node: which connection listens to what. All threads share it. A publisher leaves its
-//! message in each listener's inbox, and learns how far it is ahead of them. What waits is bounded for each inbox, and for all together.
+//! Pub/sub within one node: the subscriptions of all connections, shared by all threads. A publisher puts its message into each subscriber's inbox, and learns how far ahead of them it is. Unread messages are bounded per inbox and in total.
 
 mod subscriber;
 
@@ -18,18 +17,18 @@ use subscriber::{Content, Inbox, Message};
 
 /// Longest channel or pattern.
 pub const NAME_BYTES_MAX: usize = 1_024;
-/// Coming to a pattern, a channel or a subscriber counts as so many steps of matching.
+/// Visiting a pattern, a channel or a subscriber counts as this many steps of matching.
 pub const VISIT_STEPS: usize = 64;
 /// The steps that trying a pattern takes beside its bytes.
 const PATTERN_STEPS: usize = 16;
 /// What a subscription holds in memory beside its name: mostly a node of a map.
 const SUBSCRIPTION_BYTES: usize = 384;
 
-/// What a message holds in memory beside its words.
+/// A message's memory beyond its channel and text.
 const MESSAGE_BYTES: usize = 128;
 /// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
 const UNREAD_BYTES_MAX: usize = 32 << 20;
-/// All messages may exceed their bound by so much. So the inboxes are searched only once for so many bytes.
+/// How far all messages may exceed their bound, so that the inboxes are searched only once per this many bytes.
 const UNREAD_BYTES_SLACK: usize = 4 << 20;
 /// A subscriber for which no more bytes wait is not behind. Neither it nor its publishers wait for those that are.
 pub const SHORT_INBOX_BYTES: usize = 16 << 10;
@@ -78,8 +77,7 @@ struct Table {
 }
 
 impl Channels {
-    /// None yet, at a node whose clients may hold so many bytes. Subscriptions may hold a quarter of that. Unread messages may hold
-    /// all of it, and what one subscriber may be behind.
+    /// The channels of a node whose clients may hold `in_flight_bytes_max`. Subscriptions may hold a quarter of that. Unread messages may hold all of it, plus what one subscriber may be behind.
     #[must_use]
     pub fn new(in_flight_bytes_max: usize) -> Self {
         Self {
@@ -167,7 +165,7 @@ impl Channels {
         }
     }
 
-    /// If all messages hold too much, the subscribers of the oldest lose theirs. Who reads promptly has only new ones, however long.
+    /// If all messages hold too much, the subscribers of the oldest lose theirs. A prompt reader has only new ones, however long.
     fn make_room(&self, table: &Table) {
         let bytes_max = self.unread_bytes_max.load(Ordering::Relaxed);
         if self.unread_bytes() > bytes_max.saturating_add(UNREAD_BYTES_SLACK) {
@@ -181,7 +179,7 @@ impl Channels {
         }
     }
 
-    /// The most steps that a message for so many subscribers takes.
+    /// The most steps that a message for this many subscribers takes.
     #[must_use]
     pub fn delivery_steps(&self, subscribers: usize) -> usize {
         self.table().patterns_weight + VISIT_STEPS * (1 + subscribers)

@@ -1,4 +1,4 @@
-//! One connection's subscriptions, and the messages that wait for it.
+//! A subscriber: one connection's subscriptions, and its inbox.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,7 +18,7 @@ pub(super) struct Content {
     text: Box<[u8]>,
     /// Less for older ones.
     position: u64,
-    /// What it holds, with its places in all inboxes.
+    /// Its memory, including its entries in all inboxes.
     bytes: usize,
     sum: Arc<AtomicUsize>,
 }
@@ -83,7 +83,7 @@ impl Mail {
         }
     }
 
-    /// Takes the first messages until they weigh so much.
+    /// Takes the first messages, up to about `bytes`.
     fn take(&mut self, bytes: usize) -> VecDeque<Arc<Message>> {
         let left = self.bytes.saturating_sub(bytes);
         if left == 0 {
@@ -197,7 +197,7 @@ impl Subscriber {
         }
     }
 
-    /// Has the next message wake a task. False if the client is too far behind, with so many bytes still in its output.
+    /// Has the next message wake a task. False if the client is too far behind, given the bytes still in its output.
     pub fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
         let mut waiting = self.inbox.waiting();
         waiting.waker.get_or_insert_with(|| waker.clone());
@@ -205,7 +205,7 @@ impl Subscriber {
         !waiting.has_lost && !is_behind
     }
 
-    /// Writes messages that have come, until about so many bytes are written. True if some are left.
+    /// Writes the messages that have arrived, up to about the given number of bytes. True if some are left.
     pub fn write_messages(&self, writer: &mut Writer<'_>, bytes: usize) -> bool {
         let (messages, has_more) = {
             let mut waiting = self.inbox.waiting();

@@ -1,4 +1,4 @@
-//! What clients ask before they work: COMMAND and INFO.
+//! COMMAND and INFO, which clients send before they start work.
 
 use crate::resp::answer::{Answer, Keyspace};
 use crate::resp::call::{Call, Plan};
@@ -7,7 +7,7 @@ use crate::resp::refused::Refused;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, WRITE};
 use crate::resp::writer::Writer;
 
-/// The Redis whose words Torc speaks.
+/// The Redis version that Torc follows.
 pub const REDIS_VERSION: &str = "7.0.15";
 
 /// `COMMAND [COUNT | DOCS name … | INFO name … | LIST | GETKEYS command …]`
@@ -140,7 +140,7 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
     Ok(())
 }
 
-/// The places of the keys that the table knows, in a command of so many words.
+/// The key positions that the table knows, in a command of `words` arguments.
 fn fixed_keys(spec: &CommandSpec, words: usize) -> Vec<usize> {
     let [first, last, step] = <[i8; 3]>::from(spec.keys).map(|place| usize::from(place.unsigned_abs()));
     if first == 0 {
@@ -154,7 +154,7 @@ fn fixed_keys(spec: &CommandSpec, words: usize) -> Vec<usize> {
     (first..=last).step_by(step).collect()
 }
 
-/// The place of the key after the last STORE. A pattern of BY or GET may be that word too.
+/// The position of the key after the last STORE. A pattern of BY or GET may be that word too.
 fn sort_target(words: usize, is: impl Fn(usize, &str) -> bool) -> Option<usize> {
     let (mut target, mut index) = (None, 2);
     while index + 1 < words {
@@ -166,7 +166,7 @@ fn sort_target(words: usize, is: impl Fn(usize, &str) -> bool) -> Option<usize> 
     target
 }
 
-/// The place of the word that says how many keys follow it.
+/// The position of the argument that says how many keys follow it.
 fn count_at(name: &str) -> Option<usize> {
     match name {
         "lmpop" | "sintercard" | "zdiff" | "zinter" | "zintercard" | "zmpop" | "zunion" => Some(1),

@@ -1,4 +1,4 @@
-//! The connection itself: protocol, name, bucket.
+//! Connection commands: protocol version, client name and bucket.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,4 @@
-//! With `redis_cluster`, every node answers as a node of a Redis Cluster with one shard: the primary has all slots. So clients learn
-//! every address, and count nothing twice. A node out of reach is left out: Lettuce keeps commands for a node as long as it is listed.
+//! Redis Cluster emulation. With `redis_cluster`, every node answers as a node of a Redis Cluster with one shard, whose primary has all slots. So clients learn every address, and count nothing twice. An unreachable node is left out: Lettuce keeps commands for a node as long as it is listed.
 
 use std::sync::Arc;
 
@@ -140,7 +139,7 @@ fn lines_of(nodes: &[RedisNode]) -> String {
     nodes.iter().enumerate().map(line).collect()
 }
 
-/// As the specification of Redis Cluster says: CRC-16/XMODEM of the key, or of what stands between its first braces.
+/// The hash slot, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between its first braces.
 fn slot_of(key: &[u8]) -> u16 {
     let after_brace = key.splitn(2, |byte| *byte == b'{').nth(1);
     let tag = after_brace.and_then(|rest| Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]));

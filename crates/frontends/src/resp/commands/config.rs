@@ -1,4 +1,4 @@
-//! CONFIG, for clients that will not do without: torc.toml is the configuration, and nothing of it changes here.
+//! CONFIG, for clients that require it. The configuration is torc.toml, and nothing here changes it.
 
 use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::{Durability, StorageClass};
@@ -11,7 +11,7 @@ use crate::resp::refused::Refused;
 /// No parameter has a longer name. Matching one would take long.
 const NAME_BYTES_MAX: usize = 64;
 
-/// What CONFIG SET takes without effect: how Redis lays its memory out, which is not how Torc does.
+/// What CONFIG SET accepts without effect: settings of Redis's memory layout, which Torc does not share.
 const WITHOUT_EFFECT: &[&str] = &[
     "*-max-listpack-*",
     "*-max-ziplist-*",

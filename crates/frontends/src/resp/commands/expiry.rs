@@ -1,4 +1,4 @@
-//! When a key is to expire, as commands say it: EX PX EXAT PXAT, EXPIRE and its kin.
+//! Expiry arguments: EX, PX, EXAT and PXAT, and those of the EXPIRE family.
 
 use torc_core::base::time::Wall;
 
@@ -50,7 +50,7 @@ pub fn form_of(option: &[u8]) -> Option<TimeForm> {
 /// The moment that word `index` names. One before 1970 is 1970.
 ///
 /// # Errors
-/// Redis's words, if it is no number or no time.
+/// Redis's error text, if it is not a number or not a valid time.
 pub fn moment(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Refused> {
     let invalid = || Refused::expiry(call.spec.name);
     let mut ms = call.args.integer(index)?;
@@ -67,7 +67,7 @@ pub fn moment(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Ref
 /// As `moment`, for commands that take no time of zero or less.
 ///
 /// # Errors
-/// Redis's words.
+/// Redis's error text.
 pub fn later(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Refused> {
     if call.args.integer(index)? <= 0 {
         return Err(Refused::expiry(call.spec.name));

@@ -1,4 +1,4 @@
-//! Hashes.
+//! Hash commands.
 
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
 use torc_core::model::keyspace::{Update, Want};

@@ -1,4 +1,4 @@
-//! Keys of any type: whether they are there, when they expire, and an end to them.
+//! Commands on keys of any type: existence, expiry and deletion.
 
 use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 

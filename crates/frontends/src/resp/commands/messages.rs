@@ -1,4 +1,4 @@
-//! Publish and subscribe. Channels belong to no bucket. Messages reach all nodes, and counts are those of all nodes.
+//! Pub/sub commands. Channels belong to no bucket. Messages reach all nodes, and counts cover all nodes.
 
 use std::sync::Arc;
 

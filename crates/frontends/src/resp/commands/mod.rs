@@ -1,4 +1,4 @@
-//! What each command asks of the core: one file a group, one function a command.
+//! Command handlers: one file per group, one function per command.
 
 pub mod about;
 pub mod client;

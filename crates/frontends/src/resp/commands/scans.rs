@@ -1,4 +1,4 @@
-//! Walks over a bucket's keys, and its end.
+//! Commands on a whole bucket: SCAN, KEYS, RANDOMKEY, DBSIZE and FLUSHDB.
 
 use bytes::Bytes;
 use torc_core::base::limits::PAGE_ITEMS_MAX;
@@ -15,7 +15,6 @@ const COUNT_DEFAULT: u32 = 10;
 
 /// What SCAN and HSCAN have in common.
 pub struct Page {
-    /// From where.
     pub cursor: u64,
     /// MATCH.
     pub pattern: Option<Bytes>,
@@ -29,7 +28,7 @@ impl Page {
     /// Reads the cursor at word `index`, and the options behind it.
     ///
     /// # Errors
-    /// Redis's words.
+    /// Redis's error text.
     pub fn read(call: &Call<'_>, index: usize, takes_type: bool) -> Result<Self, Refused> {
         let cursor = number::cursor(call.args.at(index)).ok_or_else(|| Refused::of("ERR invalid cursor"))?;
         let mut page = Self {

@@ -1,4 +1,4 @@
-//! Every node answers as a Sentinel too, so that a client finds another node when its own is gone.
+//! Sentinel emulation: every node also answers as a Sentinel, so that a client finds another node when its own is gone.
 
 use crate::resp::call::{Call, Plan};
 use crate::resp::discovery::{Discovery, RedisNode};
@@ -70,7 +70,7 @@ pub fn sentinel(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
-/// While there is none, this node stands for it, and is down.
+/// While there is no primary, this node is reported in its place, as down.
 fn write_primary(name: &str, discovery: &Discovery, reply: &mut Writer<'_>) {
     let (node, flags) = match (discovery.primary(), discovery.own()) {
         (Some(primary), _) => (primary, "master"),

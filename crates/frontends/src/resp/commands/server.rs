@@ -1,4 +1,4 @@
-//! Small talk with the node.
+//! Server commands: PING, ECHO, TIME, WAIT and the like.
 
 use crate::resp::answer::Answer;
 use crate::resp::call::{Call, Plan};

@@ -1,4 +1,4 @@
-//! Strings. What needs no read writes the head alone; what reads runs at a replica of the key.
+//! String commands. A blind write writes only the key's head; a read-modify-write runs at a replica of the key.
 
 use torc_core::model::command::Ttl;
 use torc_core::model::keyspace::{ExpiryChange, Update};

@@ -1,4 +1,4 @@
-//! What Redis has no words for: contexts, quorums, buckets.
+//! Torc's own commands, for what Redis lacks: contexts, quorums and buckets.
 
 use torc_core::model::causality::{Value, token};
 use torc_core::model::command::{Command, Put, PutAction, PutContext, Ttl};

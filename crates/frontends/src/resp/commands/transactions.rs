@@ -17,7 +17,7 @@ use crate::resp::session::{Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI};
 use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
 
-/// The room that each command of a transaction takes for its reply at first. With too little, the whole transaction runs again.
+/// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction runs again.
 const REPLY_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`

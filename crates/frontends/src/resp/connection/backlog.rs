@@ -1,5 +1,4 @@
-//! What must run before all further input: a transaction after its EXEC, a command that waits for its turn, and what was read
-//! together with them.
+//! The backlog: what must run before any further input. That is a transaction after its EXEC, a command that waits for its turn, and what was read together with them.
 
 use std::collections::VecDeque;
 
@@ -106,7 +105,7 @@ impl Backlog {
 mod tests {
     use super::*;
 
-    /// EXEC moved half a million commands into the backlog before the first of them ran.
+    /// Otherwise EXEC would move half a million commands into the backlog before the first of them ran.
     #[test]
     fn a_transaction_is_unpacked_one_command_at_a_time_and_counts_until_it_has_run() {
         let command = OwnedArgs::of_words(&[b"PING".to_vec()]);

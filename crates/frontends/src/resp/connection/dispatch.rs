@@ -1,4 +1,4 @@
-//! Where a command goes: into a transaction, into a job, back to wait for its turn, or to its handler.
+//! Dispatch: sends a command into a transaction, into a job, back to wait for its turn, or to its handler.
 
 use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::Mode;
@@ -15,13 +15,13 @@ use crate::resp::refused::Refused;
 use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
 use crate::resp::writer::Writer;
 
-/// After so many steps of work, a pipeline pauses until it is asked to go on, so that other clients have their turn.
+/// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
 /// The steps that every command counts. The most GETs that one read brings are less than a turn.
 const COMMAND_STEPS: usize = 32;
-/// The steps that each of its words counts.
+/// The steps that each of its arguments counts.
 const WORD_STEPS: usize = 16;
-/// Most words of a command that the connection answers itself, which it does without a pause.
+/// The most arguments of a command that the connection answers itself, which it does without a pause.
 const OWN_WORDS_MAX: usize = 1 << 14;
 
 impl Connection {
@@ -41,7 +41,7 @@ impl Connection {
         }
     }
 
-    /// Takes a command that came in so many bytes.
+    /// Dispatches a command, given its size on the wire.
     pub(super) fn dispatch(&mut self, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
         if self.must_pause() {
             return self.backlog.push_front(Step::Command(args.to_owned()));

@@ -1,4 +1,4 @@
-//! What a connection holds in memory, and how it goes on when it may hold no more.
+//! A connection's memory accounting and backpressure: what it holds, and what it does at its limit.
 
 use bytes::BytesMut;
 use torc_core::model::outcome::{Cause, Failure};
@@ -16,7 +16,7 @@ const AWAITED_MAX: usize = 64;
 /// Most bytes that they, their replies and replies that are not yet sent hold, or may be expected to hold, before the
 /// connection takes no more input. It is less while all connections together hold much.
 const HELD_BYTES_MAX: usize = 16 << 20;
-/// A reply of so many bytes is sent whatever the others hold.
+/// A reply of this many bytes is sent whatever the other connections hold.
 pub(super) const SHORT_REPLY_BYTES: usize = 16 << 10;
 
 impl Connection {
@@ -60,12 +60,12 @@ impl Connection {
         commands + self.reserved_bytes + self.output.len() + subscribed
     }
 
-    /// How many replies have found no room since this was asked last.
+    /// How many replies were refused for lack of memory since the last call.
     pub fn take_without_room(&mut self) -> u64 {
         std::mem::take(&mut self.without_room)
     }
 
-    /// A reply was just written, from `start` on. If it is long and there is no room for it, an error takes its place.
+    /// Replaces the reply just written from `start` on with an error, if it is long and exceeds the memory budget.
     pub(super) fn find_room(&mut self, is_front: bool, start: usize, has_changed: bool) {
         let out = if is_front { &self.output } else { &self.scratch };
         if !self.has_room_for(out.len() - start) {
@@ -73,13 +73,13 @@ impl Connection {
         }
     }
 
-    /// How long a reply may be that takes the place of so many bytes which were gathered for it.
+    /// How long a reply may be that replaces the bytes which were gathered for it.
     pub(super) fn room_for_reply(&self, gathered: usize) -> usize {
         let others = self.held_bytes().saturating_sub(gathered);
         self.held_bytes_max.saturating_sub(others).max(SHORT_REPLY_BYTES)
     }
 
-    /// True if a reply of so many bytes, which the connection holds already, may stay.
+    /// True if a reply of this many bytes, which the connection already holds, may stay.
     pub(super) fn has_room_for(&self, bytes: usize) -> bool {
         bytes <= SHORT_REPLY_BYTES || self.held_bytes() + self.scratch.len() <= self.held_bytes_max
     }
@@ -111,8 +111,7 @@ impl Connection {
         queued + self.session.watches.bytes() + self.backlog.bytes()
     }
 
-    /// There is no room for the rest of what has begun to arrive, and nothing under way that would make some: a command at the
-    /// front of `input` is refused and the rest of it passed over; a transaction is forgotten, and its EXEC will be refused.
+    /// Refuses partial input whose rest exceeds the memory budget, when nothing in flight would free any. A command at the front of `input` is refused and its rest skipped; a transaction is dropped, and its EXEC will be refused.
     pub fn refuse_begun(&mut self, input: &[u8]) {
         let refused = Refused::of(
             "BUSY clients hold as many bytes as they may (limits.in_flight_bytes_max); send the command again in a moment",

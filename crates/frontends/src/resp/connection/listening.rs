@@ -1,4 +1,4 @@
-//! A connection that has subscriptions: published messages go into its output, between whole replies.
+//! Message delivery to a subscribed connection: published messages go into its output, between whole replies.
 
 use std::task::Waker;
 
@@ -6,7 +6,7 @@ use super::Connection;
 use crate::resp::channels::Subscriber;
 use crate::resp::writer::Writer;
 
-/// No message is copied into an output that has so many bytes. Many subscribers of one message would hold up the node.
+/// No message is copied into an output that has this many bytes. Many subscribers of one message would stall the node.
 const COPIED_BYTES_MAX: usize = 512 << 10;
 
 impl Connection {

@@ -1,7 +1,6 @@
-//! A pipeline that is too long for the node's memory, from a client that reads nothing before it has sent all.
+//! Pipeline overflow: a pipeline too long for the node's memory, from a client that reads nothing before it has sent all of it.
 //!
-//! Each further command is counted and dropped, so that the client gets to its reading. Then each has an error for its reply, and the
-//! connection ends. A mere close would tell the client nothing, and some would send the whole pipeline again.
+//! Each further command is counted and dropped, so that the client gets to read. Then each gets an error reply, and the connection is closed. A mere close would tell the client nothing, and some would send the whole pipeline again.
 
 use bytes::{Buf, BytesMut};
 
@@ -20,17 +19,17 @@ pub(super) struct Overflow {
 }
 
 impl Connection {
-    /// So many bytes of the output don't keep further commands from running.
+    /// Lets this many bytes of output stay unread without blocking further commands.
     pub fn may_leave_unread(&mut self, bytes: usize) {
         self.unread_bytes_allowed = bytes;
     }
 
-    /// The bytes of the output that do.
+    /// The bytes of output that do block them.
     pub(super) fn unread_bytes(&self) -> usize {
         self.output.len().saturating_sub(self.unread_bytes_allowed)
     }
 
-    /// Runs no command that is still in the input, or comes later. The connection could hold so many bytes.
+    /// Runs no command that is still in the input, or comes later. `bytes_max` is what the connection could hold.
     pub fn refuse_rest(&mut self, bytes_max: usize) {
         let words = format!(
             "TOOLARGE this command was not run: its pipeline and the unread replies exceed the {bytes_max} bytes that are free for it \

@@ -1,4 +1,4 @@
-//! What a node says as a Sentinel and as a node of a Redis Cluster.
+//! Tests of Sentinel and Redis Cluster emulation.
 
 use std::sync::Arc;
 use std::task::Waker;

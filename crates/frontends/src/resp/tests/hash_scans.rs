@@ -1,4 +1,4 @@
-//! What a page of HSCAN costs, and what a walk shows when it changes nodes or the hash changes.
+//! Tests of HSCAN: what a page costs, and what a walk shows when it changes nodes or the hash changes.
 
 use crate::resp::HashCursors;
 use crate::resp::tests::node::Client;
@@ -45,7 +45,6 @@ fn walk(client: &mut Client, mut between: impl FnMut(&mut Client, &[String])) ->
     (seen, most)
 }
 
-/// Every page read the whole hash.
 #[test]
 fn a_page_reads_little_more_than_it_shows() {
     let mut client = with_hash();

@@ -1,4 +1,4 @@
-//! Consistent buckets: how commands become jobs, and replies find their commands.
+//! Tests of consistent buckets: how commands become jobs, and replies find their commands.
 
 use torc_core::model::command::{Call, Command};
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
@@ -83,9 +83,9 @@ fn the_rest_of_a_job_waits_until_the_client_has_read() {
     assert_eq!(counts, ":1:2:3:4:5:6:7:8");
 }
 
-/// A pop was committed, its reply found no room, and the elements were gone.
+/// If a pop were committed and its reply then refused for lack of memory, the elements would be lost.
 #[test]
-fn a_command_whose_reply_finds_no_room_is_refused_and_has_done_nothing() {
+fn a_command_whose_reply_finds_no_memory_is_refused_and_has_done_nothing() {
     let mut client = client();
     pipeline(&mut client, &format!("RPUSH q {}", "x".repeat(300_000)));
     client.connection.may_hold(100_000);
@@ -101,14 +101,14 @@ fn a_command_whose_reply_finds_no_room_is_refused_and_has_done_nothing() {
     client.settle_nth(0);
     assert!(
         client.connection.held_bytes() > 200_000,
-        "room is taken before the reply comes"
+        "memory is reserved before the reply comes"
     );
     client.settle();
     assert!(client.taken().starts_with(":1\r\n$300000\r\n"));
     client.story("INCR n => :2\nLLEN q => :0");
 }
 
-/// The leader took such a job for a broken message, and closed the link again and again.
+/// The leader would take such a job for a broken message, and close the link again and again.
 #[test]
 fn the_core_refuses_a_job_above_the_limit() {
     let mut client = client();
@@ -230,9 +230,9 @@ fn flushall_empties_only_the_connections_bucket() {
     assert_eq!(pipeline(&mut client(), commands).replace("+OK|", ""), "$1|a|$-1|$1|b|");
 }
 
-/// Each waiting pop was promised all the room that was free, and took none of it.
+/// A waiting pop must not be promised all free memory without reserving any.
 #[test]
-fn a_pop_takes_room_for_a_long_element_and_never_waits_with_it() {
+fn a_pop_reserves_memory_for_a_long_element_and_never_waits_with_it() {
     let mut client = client();
     let push = format!("RPUSH q {}", "x".repeat(100_000));
     let attempt = |client: &Client| {
@@ -260,7 +260,7 @@ fn a_pop_takes_room_for_a_long_element_and_never_waits_with_it() {
     assert!(pipeline(&mut client, &format!("{push}; BLPOP q 0")).starts_with(":1|*2|$1|q|$100000|"));
 }
 
-/// One idle BLPOP of 260,000 keys took all the memory that a leader has for waiters.
+/// Otherwise one idle BLPOP of 260,000 keys could take all the memory that a leader has for waiters.
 #[test]
 fn a_blocking_command_names_a_limited_number_of_keys() {
     let mut client = client();
@@ -280,9 +280,9 @@ fn a_blocking_command_names_a_limited_number_of_keys() {
     }
 }
 
-/// Large waiters filled the leader's memory. All others then got their elements only when their nodes asked again.
+/// If large waiters filled the leader's memory, all others would get their elements only when their nodes asked again.
 #[test]
-fn large_waiters_leave_room_for_usual_ones() {
+fn large_waiters_leave_memory_for_usual_ones() {
     let mut client = client();
     client.story("LLEN q => :0");
     let bucket = calls(&client)[0].bucket;

@@ -1,4 +1,4 @@
-//! Publish and subscribe among the connections of one node.
+//! Tests of pub/sub among the connections of one node.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -89,7 +89,7 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
 }
 
 #[test]
-fn subscriptions_are_confirmed_while_room_is_short() {
+fn subscriptions_are_confirmed_while_memory_is_short() {
     let mut client = Client::new();
     client.connection.may_hold(1_000);
     assert_eq!(
@@ -113,7 +113,7 @@ fn a_subscriber_that_does_not_read_is_closed() {
     assert_eq!(closed_at, Some(31), "the 32nd message is too much");
 }
 
-/// One KEYS with a long class held the thread for minutes.
+/// Otherwise one KEYS with a long character class could hold the thread for minutes.
 #[test]
 fn no_command_matches_a_pattern_for_longer_than_its_steps() {
     let (_, [mut listener, mut client]) = two_clients(usize::MAX);
@@ -129,7 +129,7 @@ fn no_command_matches_a_pattern_for_longer_than_its_steps() {
     }
 }
 
-/// One message of a mebibyte was copied for each of 32 patterns of 200 subscribers before anybody looked for room.
+/// A 1 MiB message must not be copied for each of 32 patterns of 200 subscribers before the memory budget is checked.
 #[test]
 fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not() {
     let (channels, [mut listener, _]) = two_clients(usize::MAX);
@@ -146,8 +146,7 @@ fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not(
     assert_eq!(heard(&mut listener), "");
 }
 
-/// Messages that wait for their subscriber's turn, or for the end of its EXEC, count for no client. While they were too many, every
-/// subscriber was closed that fell 16 KiB behind, and those who held them stayed.
+/// Messages that wait for their subscriber's turn, or for the end of its EXEC, count for no client. When there are too many, those who hold them must be closed, not every subscriber that falls 16 KiB behind.
 #[test]
 fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_closed() {
     let (channels, [mut stuck, mut prompt]) = two_clients(1 << 20);
@@ -163,7 +162,7 @@ fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_close
     assert!(!stuck.connection.take_messages(Waker::noop()));
 }
 
-/// A short message counted once, though it took a place in each of thousands of inboxes.
+/// A short message takes an entry in each of thousands of inboxes, so it can't count only once.
 #[test]
 fn the_places_of_a_message_in_all_inboxes_count() {
     let channels = Arc::new(Channels::new(2 << 20));
@@ -179,7 +178,7 @@ fn the_places_of_a_message_in_all_inboxes_count() {
     assert!(stuck.iter().all(|subscriber| !subscriber.listen(Waker::noop(), 0)));
 }
 
-/// It kept 32 MiB that nobody would read, until its turn came.
+/// Otherwise it would keep 32 MiB that nobody will read, until its turn came.
 #[test]
 fn a_subscriber_that_has_lost_a_message_holds_no_others() {
     let (channels, [mut listener, _]) = two_clients(usize::MAX);
@@ -191,7 +190,7 @@ fn a_subscriber_that_has_lost_a_message_holds_no_others() {
     assert!(!listener.connection.take_messages(Waker::noop()));
 }
 
-/// Behind a BLPOP without end, it collected messages that were never written.
+/// Behind an endless BLPOP, it would collect messages that are never written.
 #[test]
 fn a_connection_that_only_waits_for_its_last_replies_has_no_subscriptions() {
     for end in ["QUIT", "*x"] {

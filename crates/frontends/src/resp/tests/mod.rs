@@ -1,4 +1,4 @@
-//! Commands against a whole node with a store in memory: what a client sends, what it gets.
+//! Tests of the Redis frontend, against a whole node with an in-memory store: what a client sends, and what it gets.
 
 mod discovery;
 mod hash_scans;

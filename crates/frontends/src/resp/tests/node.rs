@@ -1,4 +1,4 @@
-//! One node over a store in memory, and a client of it.
+//! The test harness: one node with an in-memory store, and a client of it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct World {
     seals: Seals,
     records: BTreeMap<RecordKey, Arc<Record>>,
     pub now: Now,
-    /// Reads are answered on the spot where they can be, as in a running node.
+    /// Reads are answered inline where they can be, as in a running node.
     pub answers_now: bool,
     /// Commands in the order in which they were submitted.
     pub submitted: Vec<(Ticket, Command)>,
@@ -324,7 +324,7 @@ impl Client {
         self.connection.receive(&mut self.input, &mut self.world);
     }
 
-    /// The node has no room for the rest of what was begun.
+    /// The node has no memory for the rest of the partial input.
     pub fn find_no_room(&mut self) {
         self.connection.refuse_begun(&self.input);
         self.give(b"");

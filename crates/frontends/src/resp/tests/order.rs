@@ -1,4 +1,4 @@
-//! What overlaps, what waits, and that replies keep the order of the requests.
+//! Tests of pipeline ordering: what overlaps, what waits, and that replies keep the order of the requests.
 
 use crate::resp::tests::node::{Client, command};
 
@@ -171,7 +171,7 @@ fn large_values_in_flight_stop_the_input_too() {
     assert_eq!(client.taken(), "+OK\r\n".repeat(100));
 }
 
-/// A pipeline of reads of values of 1 MiB had 1,024 of them on their way at once, and their answers in memory.
+/// Otherwise a pipeline of 1 MiB reads would have 1,024 of them in flight at once, and their replies in memory.
 #[test]
 fn reads_of_large_values_in_flight_stop_the_input_before_the_values_are_known() {
     let mut client = Client::new();
@@ -204,7 +204,7 @@ fn reads_of_large_values_in_flight_stop_the_input_before_the_values_are_known() 
     reads(&mut client);
     assert!(client.world.waiting() <= 16, "{}", client.world.waiting());
     assert_eq!(all_answered(&mut client), 100 * reply_bytes);
-    // After short replies it expects short ones, and is wrong: then a thousand long ones were on their way.
+    // After short replies it expects short ones, and is wrong. That must not put a thousand long ones in flight.
     for _ in 0..200 {
         assert_eq!(client.ask("GET none"), "$-1\r\n");
     }
@@ -227,7 +227,7 @@ fn nothing_is_read_after_quit_and_what_came_before_is_answered() {
     assert_eq!(client.world.submitted.len(), 1);
 }
 
-/// A transaction of half a million INFOs ran without a pause, and all other clients of the node waited five seconds.
+/// A transaction of half a million INFOs that ran without a pause would stall all other clients for seconds.
 #[test]
 fn commands_that_the_port_answers_itself_leave_others_their_turn() {
     for (line, count) in [
@@ -262,7 +262,7 @@ fn commands_that_the_port_answers_itself_leave_others_their_turn() {
     assert!(!client.connection.must_pause(), "a usual pipeline is one turn");
 }
 
-/// COMMAND DOCS with a million names made a reply of 128 MB, and CONFIG SET matched names of a mebibyte.
+/// Otherwise COMMAND DOCS with a million names would make a reply of 128 MB, and CONFIG SET would match 1 MiB names.
 #[test]
 fn commands_that_the_port_answers_itself_have_few_words() {
     let mut client = Client::new();

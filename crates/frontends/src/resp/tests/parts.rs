@@ -1,4 +1,4 @@
-//! Commands of many words: what the core is asked for them at a time, and that they answer as one.
+//! Tests of multi-key and multi-field commands: how much the core is asked at a time, and that they answer as one.
 
 use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX, VALUE_BYTES_MAX};
 use torc_core::model::command::Command;
@@ -43,7 +43,7 @@ fn names(command: &Command) -> usize {
     }
 }
 
-/// One command of half a million fields held up everybody for ten seconds.
+/// Run at once, a command of half a million fields would stall all clients for seconds.
 #[test]
 fn a_command_of_many_fields_or_keys_asks_for_a_part_at_a_time_and_answers_as_one() {
     let mut client = Client::new();
@@ -146,7 +146,7 @@ fn all_fields_and_all_keys_are_read_in_parts() {
     assert!(client.ask("RANDOMKEY").starts_with('$'));
 }
 
-/// What had been read until then was answered as if it were all.
+/// What was read until then must not be answered as if it were all.
 #[test]
 fn a_hash_that_expires_between_two_parts_is_answered_as_none() {
     for (asked, none) in [
@@ -165,7 +165,7 @@ fn a_hash_that_expires_between_two_parts_is_answered_as_none() {
     }
 }
 
-/// A part had 512 fields however long their values were. Replicas could not send so much, so these commands failed for good.
+/// If a part had 512 fields however long their values, replicas could not send it, and these commands would always fail.
 #[test]
 fn fields_with_long_values_are_read_and_written_a_few_at_a_time() {
     const FIELDS: usize = 70;

@@ -1,4 +1,4 @@
-//! The bytes: split anywhere, malformed, in both versions of the protocol; and what clients ask before they work.
+//! Tests of the wire protocol, in both versions: input that is split anywhere or malformed, and the commands that clients send first.
 
 use bytes::BytesMut;
 use proptest::prelude::*;
@@ -278,7 +278,7 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
     );
 }
 
-/// XREAD had no keys, and SORT lacked the one that it writes.
+/// XREAD's keys, and the key that SORT writes, follow a keyword.
 #[test]
 fn keys_that_follow_a_word_are_found() {
     Client::new().story(

@@ -1,4 +1,4 @@
-//! Strings, keys and hashes in bucket `redis`, in Redis's words.
+//! Tests of strings, keys and hashes in the bucket `redis`, with Redis's own replies.
 
 use crate::resp::tests::node::Client;
 
@@ -349,7 +349,7 @@ fn commands_on_a_key_of_the_other_type_say_so() {
     );
 }
 
-/// `unknown command` sent people to look for a typing error.
+/// `unknown command` would send people looking for a typo.
 #[test]
 fn a_command_of_redis_that_is_missing_is_told_from_one_that_nobody_knows() {
     let mut client = Client::new();
@@ -399,7 +399,7 @@ fn what_needs_agreement_is_refused_by_name() {
     }
 }
 
-/// The core saw the parts of KEYS and DBSIZE, each of them short, and nobody the whole.
+/// The core sees only the parts of KEYS and DBSIZE, each of them short, so the shell must be told of the whole.
 #[test]
 fn the_shell_is_told_of_commands_that_ran_in_parts() {
     let mut client = Client::new();

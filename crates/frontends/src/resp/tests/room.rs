@@ -1,9 +1,9 @@
-//! What a connection does when the node has no room for what it sends, and with lines that are no commands.
+//! Tests of a connection that exceeds the memory budget, and of lines that are not commands.
 
 use crate::resp::tests::node::{Client, command};
 
 #[test]
-fn a_command_without_room_is_refused_and_the_next_one_runs() {
+fn a_command_without_memory_is_refused_and_the_next_one_runs() {
     let mut client = Client::new();
     let set = command(&[b"SET", b"k", &[b'x'; 100_000]]);
     client.give(&set[..60_000]);
@@ -19,7 +19,7 @@ fn a_command_without_room_is_refused_and_the_next_one_runs() {
 }
 
 #[test]
-fn a_transaction_without_room_is_forgotten_and_its_exec_refused() {
+fn a_transaction_without_memory_is_forgotten_and_its_exec_refused() {
     let mut client = Client::new();
     client.ask("MULTI");
     client.give(&command(&[b"SET", b"k", &[b'x'; 100_000]]));
@@ -34,7 +34,7 @@ fn a_transaction_without_room_is_forgotten_and_its_exec_refused() {
 }
 
 #[test]
-fn a_line_without_an_end_and_without_room_ends_the_connection() {
+fn a_line_without_an_end_and_without_memory_ends_the_connection() {
     let mut client = Client::new();
     client.give(&[b'x'; 20_000]);
     client.find_no_room();
@@ -71,9 +71,9 @@ fn with_large_hash() -> Client {
     client
 }
 
-/// What was gathered for a long reply was counted by nobody until the reply was complete.
+/// What is gathered for a long reply must count before the reply is complete.
 #[test]
-fn a_reply_that_is_read_part_by_part_is_refused_once_it_finds_no_room() {
+fn a_reply_that_is_read_part_by_part_is_refused_once_it_finds_no_memory() {
     let mut client = with_large_hash();
     client.give(b"HGETALL h\r\n");
     let before = client.connection.held_bytes();
@@ -87,9 +87,9 @@ fn a_reply_that_is_read_part_by_part_is_refused_once_it_finds_no_room() {
     assert_eq!(client.connection.held_bytes(), 0);
 }
 
-/// HLEN and HSCAN of a large hash were refused while other clients held much, though their answers are short.
+/// HLEN and HSCAN have short replies, so they must not be refused while other clients hold much.
 #[test]
-fn a_short_reply_about_a_large_hash_needs_no_room() {
+fn a_short_reply_about_a_large_hash_needs_no_memory() {
     let mut client = with_large_hash();
     client.connection.may_hold(20_000);
     assert!(client.ask("HGETALL h").starts_with("-BUSY "));
@@ -101,9 +101,9 @@ fn a_short_reply_about_a_large_hash_needs_no_room() {
     );
 }
 
-/// A hundred clients that read nothing held as many answers, each as long as a hash can be.
+/// Otherwise a hundred clients that read nothing would hold as many replies, each as long as a hash can be.
 #[test]
-fn a_long_reply_without_room_becomes_an_error() {
+fn a_long_reply_without_memory_becomes_an_error() {
     let mut client = Client::new();
     let long = [b'x'; 50_000];
     client.give(&command(&[b"SET", b"long", &long]));
@@ -120,7 +120,7 @@ fn a_long_reply_without_room_becomes_an_error() {
     assert_eq!(client.ask("GET long"), "$-1\r\n");
 }
 
-/// Each was counted with half of the longest value, and other clients were refused while the memory was empty.
+/// If each counted as half of the longest value, other clients would be refused while memory is free.
 #[test]
 fn replies_that_have_not_come_hold_nothing() {
     let mut client = Client::new();
@@ -148,7 +148,7 @@ fn what_follows_a_line_of_http_is_not_run() {
     }
 }
 
-/// HMGET named one field of a mebibyte 511 times, and got it as often.
+/// HMGET can name one 1 MiB field 511 times.
 #[test]
 fn a_reply_that_repeats_a_value_is_as_limited_as_any() {
     let mut client = Client::new();

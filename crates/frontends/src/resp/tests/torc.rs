@@ -1,4 +1,4 @@
-//! Torc's own commands, and Redis's in a bucket that keeps siblings.
+//! Tests of Torc's own commands, and of Redis's in a bucket that keeps siblings.
 
 use crate::resp::tests::node::Client;
 
