@@ -1,5 +1,4 @@
-//! What the disk says when a node starts: read once, before the first operation. This boot is counted and the clean
-//! marker is taken away in one durable commit, so that no crash lets a life go on that has not ended cleanly.
+//! The boot state: what the disk says when a node starts, read once before the first operation. One durable commit counts this boot and removes the clean-shutdown marker, so an actor epoch never continues after a crash.
 
 use std::io;
 use std::path::Path;
@@ -13,7 +12,7 @@ use crate::meta::{self, Facts};
 use crate::scan::Scan;
 use crate::shared::Shared;
 
-/// Reads the facts, counts this boot and takes the marker.
+/// Reads the node's metadata, counts this boot and removes the clean-shutdown marker.
 pub(crate) fn boot(
     dir: &Path,
     shared: &Shared,

@@ -1,4 +1,4 @@
-//! Whose data directory this is: a lock, and a file that names format, cluster and node, which all must agree.
+//! The data directory's ownership: a lock, and an identity file whose format, cluster and node must all match.
 //!
 //! ```text
 //! DIR/lock      held while the store is open; names the process
@@ -16,13 +16,13 @@ use crate::error::OpenError;
 use crate::log::Salt;
 use crate::options::StoreOptions;
 
-/// The format that is written. It also rises with the rules of the cluster group, whose log a start judges again.
+/// The format that is written. It also rises when the cluster group's rules change, since a start replays that group's log.
 pub const FORMAT: u32 = 7;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
 const BEGINNING: &str = "torc-store\nformat ";
-/// Its name while a store is being made. A start that finds it makes the store anew.
+/// The identity file's name while a store is being created. A start that finds it creates the store again.
 const UNFINISHED: &str = "identity.new";
 const STORE: &str = "store";
 
@@ -79,7 +79,7 @@ impl Directory {
         })
     }
 
-    /// The store is made, and durable: it must be there from now on.
+    /// Marks the new store as complete and durable: from now on it must exist.
     pub fn complete(&self) -> io::Result<()> {
         if self.is_new {
             File::open(tables_dir(&self.dir))?.sync_all()?;
@@ -110,10 +110,10 @@ fn begin_anew(options: &StoreOptions) -> io::Result<Salt> {
     File::open(dir)?.sync_all().map(|()| salt)
 }
 
-/// Finds out whether a store can be opened there, as far as that can be told without a change: a process may have it open.
+/// Checks whether a store can be opened there, as far as that is possible read-only: a process may have it open.
 ///
 /// # Errors
-/// Those of [`crate::Store::open`], but for damaged files.
+/// Those of [`crate::Store::open`], except for damaged files.
 pub fn check(options: &StoreOptions) -> Result<(), OpenError> {
     let dir = &options.dir;
     salt_if_ours(options)?;
@@ -130,17 +130,16 @@ pub fn format_of(dir: &Path) -> Option<u32> {
     identity.strip_prefix(BEGINNING)?.lines().next()?.parse().ok()
 }
 
-/// Moves what a data directory holds into a new directory inside it, `damaged-1` and so on, and deletes nothing: the next
-/// start finds the directory empty, and fetches this node's copies from the others. Says where it went.
+/// Moves a data directory's contents into a new subdirectory, `damaged-1` and so on, and deletes nothing. The next start finds the directory empty, and fetches this node's replicas from the others. Returns the subdirectory.
 ///
 /// # Errors
-/// `NotOurs` while a process has it open; the file system's.
+/// `NotOurs` while a process has it open, or the file system's error.
 pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let _lock = lock(dir)?;
     let aside = next_aside(dir);
     let work = || -> io::Result<()> {
         std::fs::create_dir(&aside)?;
-        // In this order: data whose owner is not known any more are refused, never taken for another's.
+        // In this order: data without an identity are refused, never taken for another node's.
         for name in [IDENTITY, STORE, OLD_ENGINE] {
             match std::fs::rename(dir.join(name), aside.join(name)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),

@@ -1,4 +1,4 @@
-//! Reads a file from the disk, past the operating system's cache. A scrub of the cache would vouch for a disk that it never asked.
+//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub of the cache would vouch for a disk that it never read.
 
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
@@ -9,7 +9,7 @@ use std::path::Path;
 const ALIGNMENT: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
 
-/// See the module. It leaves the cache as it is, so the pages that clients need stay.
+/// It leaves the page cache as it is, so the pages that clients need stay.
 pub(crate) struct DiskReader {
     file: File,
     is_direct: bool,

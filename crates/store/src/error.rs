@@ -1,4 +1,4 @@
-//! Why a store was not opened. Each says what was found, where, and what to do about it.
+//! Errors from opening a store. Each says what was found, where, and what to do about it.
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ pub enum OpenError {
         "{0} is damaged ({1}): restore it, or run `torc serve --rebuild`, which sets the damaged data aside and fetches this node's copies from the others"
     )]
     Damaged(PathBuf, String),
-    /// The system refused something with this file or directory: it may not the next time.
+    /// An IO error on this file or directory, which may be transient.
     #[error("{0}: {1}")]
     Io(PathBuf, #[source] io::Error),
 }
@@ -38,7 +38,7 @@ impl OpenError {
         Self::Damaged(place.into(), what.into())
     }
 
-    /// True if the data can't be used as they are: then this node's copies can be rebuilt from the other nodes.
+    /// True if the data can't be used as they are. This node's replicas can then be rebuilt from the other nodes.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(
@@ -48,7 +48,7 @@ impl OpenError {
     }
 }
 
-/// True if the system refused space or a file handle: it may give them later.
+/// True if the system ran out of disk space or file descriptors, which may pass.
 pub(crate) fn is_for_want_of_space(error: &io::Error) -> bool {
     let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
     // EMFILE and ENFILE have no kind.

@@ -1,5 +1,4 @@
-//! Two threads that carry what the log holds into tables. One writes a table of every segment that is full; one merges tables.
-//! What fails is tried again: until it succeeds the log holds everything. While space is short, the merger gets it back sooner.
+//! Flush and compaction. One thread flushes each full WAL segment to a table; another merges tables. Failures are retried, and until a flush succeeds the WAL holds everything. While disk space is short, the merger reclaims it sooner.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use crate::watch::space_for_merges;
 
 /// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold up commits.
 const NICENESS: i32 = 5;
-/// How long after a failure it is tried again.
+/// The pause before a failure is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 /// The flusher looks this often for segments that nobody needs any more.
 const RELEASE_PERIOD: Duration = Duration::from_secs(1);
@@ -33,13 +32,12 @@ const FAILED_MERGE_PERIOD: Duration = Duration::from_secs(10);
 /// After it has reclaimed space, the merger pauses four times as long as that took, within these bounds.
 const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(1);
 const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
-/// Whoever looks for a damaged file waits so long before each read of 64 KiB.
+/// The pause before each 64 KiB read while searching for a damaged file.
 const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 /// Shorter than any stored record, so it reads as damaged.
 const NO_RECORD: Bytes = Bytes::from_static(&[0]);
 
-/// Writes tables of what is handed to it, until nothing more can come; what is left then is found in the log. Tells the merger of
-/// each.
+/// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then stays in the WAL.
 pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Sender<()>) {
     give_way();
     loop {
@@ -88,7 +86,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
     true
 }
 
-/// What is stored in the log. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
+/// Reads a stored form from the WAL. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
 fn read(shared: &Shared, part: &Part, name: &[u8], place: Spot) -> io::Result<Option<Bytes>> {
     part.segment.read(place).or_else(|error| {
         let path = shared.log.path(part.segment.number);
@@ -173,7 +171,7 @@ fn find_damage(shared: &Shared) -> bool {
     !corrupt.is_empty()
 }
 
-/// Gives way to those that serve clients when there are too few processors.
+/// Lowers this thread's priority, so that it yields to those that serve clients when processors are short.
 pub(crate) fn give_way() {
     // Elsewhere it would concern the whole process, and not the calling thread alone.
     if cfg!(target_os = "linux") {

@@ -1,6 +1,4 @@
-//! The logs that this node keeps as a member of groups. They are in the store's own log alone and never in tables, since most
-//! entries are dropped before their segment is full. What is needed longer is written to the log again, so that a group
-//! that has nothing to say holds no segment back. Used by the node's thread alone.
+//! Raft logs: the logs that this node keeps as a member of groups. They are stored only in the write-ahead log, never in tables, since most entries are dropped before their segment is full. What is needed longer is rewritten to the WAL, so an idle group pins no segment. Used only by the node's thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -30,10 +28,9 @@ const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
 const HEAD: u8 = 0;
 const SNAPSHOT: u8 = 1;
 const ENTRY: u8 = 2;
-/// So much is written again at a time, or one thing that is longer: it is read on the node's thread. Clients may write fifty times as
-/// much meanwhile.
+/// The bytes rewritten at a time, or one item if that is longer: they are read on the node's thread. Clients may write fifty times as much meanwhile.
 const COPY_BYTES: usize = 1 << 20;
-/// The token of the commits that write something again. The core uses neither this one nor the next.
+/// The token of the commits that rewrite items. The core uses neither this one nor the next.
 const COPIED: Token = Token(0);
 /// The flusher tells the node's thread with this answer that a segment is in tables.
 pub(crate) const FLUSHED: Token = Token(u64::MAX);
@@ -52,7 +49,7 @@ struct Commit {
 pub(crate) struct Groups {
     /// All that is needed, and where it is. A segment stays as long as something here is in it.
     needed: BTreeMap<Name, Found>,
-    /// The numbers before the first entry and of the last one. What is on its way to the disk counts.
+    /// The index before the first entry, and that of the last. Commits in flight count.
     extents: BTreeMap<GroupId, (u64, u64)>,
     /// What is in segments that nothing else needs, the oldest first.
     left: VecDeque<Name>,
@@ -70,7 +67,7 @@ fn name_of(group: GroupId, kind: u8, number: u64) -> Name {
     Name::from_slice(&[&PREFIX[..], &of_what].concat())
 }
 
-/// What [`name_of`] was given.
+/// The inverse of [`name_of`].
 fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
     let (group, rest) = name.strip_prefix(&PREFIX)?.split_first_chunk()?;
     let (kind, number) = rest.split_first()?;
@@ -78,7 +75,7 @@ fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
     Some((GroupId(u64::from_be_bytes(*group)), *kind, number))
 }
 
-/// Adds an item to a batch, with its sum.
+/// Adds an item to a batch, with its checksum.
 fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
     let place = batch.store(&name, |stored| {
         let begin = stored.len();
@@ -89,7 +86,7 @@ fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
     (name, place)
 }
 
-/// What was stored there, without its sum.
+/// What was stored there, without its checksum.
 fn read(found: &Found) -> Result<Bytes, StoreError> {
     let stored = found.read()?.ok_or(StoreError::Damaged)?;
     Ok(stored.slice_ref(without_sum(&stored).ok_or(StoreError::Damaged)?))
@@ -123,7 +120,7 @@ impl Groups {
         self.on_their_way.push_back(Commit { token, written, _held });
     }
 
-    /// To be told of every answer. A segment's commits are answered before it is flushed.
+    /// Must see every answer. A segment's commits are answered before it is flushed.
     pub fn answered(&mut self, token: Token, reply: &StoreReply, shared: &Shared) {
         if let Some(commit) = self.on_their_way.pop_front_if(|commit| commit.token == token)
             && *reply == StoreReply::Done
@@ -149,8 +146,7 @@ impl Groups {
         }
     }
 
-    /// Lists what is needed of flushed segments, if to copy it frees more than it writes. Else long logs would be copied for ever.
-    /// A damaged segment must go whatever that costs.
+    /// Lists the live items of flushed segments, if rewriting them frees more than it writes; otherwise long logs would be rewritten for ever. A damaged segment must go whatever that costs.
     fn look_for_left(&mut self, shared: &Shared) {
         let left = self.needed.iter().filter(|(_, found)| found.segment.is_flushed());
         let bytes: u64 = left.clone().map(|(_, found)| u64::from(found.place.bytes)).sum();
@@ -161,7 +157,7 @@ impl Groups {
         }
     }
 
-    /// Writes the next items again, so that their segments can go. Skips names with a commit on its way: the copy would undo it.
+    /// Rewrites the next items, so that their segments can go. Skips names with a commit in flight, which the rewrite would undo.
     fn copy_left(&mut self, shared: &Shared) {
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while bytes < COPY_BYTES
@@ -196,7 +192,7 @@ impl Groups {
         entries.map_or_else(StoreReply::Failed, StoreReply::Entries)
     }
 
-    /// Everything, as a start finds it, but for the data of applied entries. `Damaged` also if something is missing.
+    /// All logs as a start finds them, without the data of applied entries. `Damaged` also if something is missing.
     pub fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
         let (mut logs, mut applied): (Vec<GroupLog>, u64) = (Vec::new(), 0);
         for (name, found) in &self.needed {

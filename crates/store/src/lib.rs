@@ -1,10 +1,10 @@
-//! Torc's store keeps the records of one node. `docs/internals/storage.md` has the pictures. Read the code in this order:
+//! Torc's storage engine, an LSM tree that keeps one node's records. `docs/internals/storage.md` has the pictures. In reading order:
 //!
-//! 1. **Log.** Every commit is written here first: `log/`. Beside records it holds facts (`meta`) and the logs of `groups`.
-//! 2. **Names** say where in the log a record is: `names`, `unflushed`.
-//! 3. **Tables** hold the records in order: `tables/`. Reads look at names first, then at tables: `loads`, `scan`, `readers`.
-//! 4. **Flush.** A full segment of the log becomes a table, and tables are merged: `flusher`, `garbage`. `watch` keeps space.
-//! 5. **Recovery.** A start: `directory`, `log/recovery`, `boot`. Damage: `scrub`, `disk`, `read_errors`, `prober`, `tables/damage`, `salvage`.
+//! 1. **Write-ahead log** (WAL), `log/`: every commit goes here first. It also holds the node's metadata ("facts", `meta`) and the Raft logs (`groups`).
+//! 2. **Memtables** map each storage key ("name") to its place in the WAL: `names`, `unflushed`.
+//! 3. **Sorted tables**: `tables/`. Reads try the memtables first, then the tables: `loads`, `scan`, `readers`.
+//! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`. `watch` reserves disk space for them.
+//! 5. **Recovery.** At startup: `directory`, `log/recovery`, `boot`. From damage: `scrub`, `disk`, `read_errors`, `prober`, `tables/damage`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
 mod boot;

@@ -1,5 +1,4 @@
-//! Records that are not in the cache: how they are read, and who waits for which. A load that a write overtakes still
-//! answers those who asked before the write, but must not get into the cache.
+//! Cache misses: how records are loaded, and which operations wait for each load. A load that a write overtakes still answers those who asked before the write, but must not enter the cache.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +12,7 @@ use torc_core::model::storage::StoreError;
 
 use crate::shared::{Shared, lock};
 
-/// Who else waits for a record.
+/// The other operations that wait for the same record.
 pub(crate) type Others = SmallVec<[Token; 2]>;
 
 /// The loads under way, as the node thread knows them.
@@ -38,20 +37,19 @@ impl Loads {
         true
     }
 
-    /// The record is written: what is being loaded is old.
+    /// The record was written, so a load of it in flight is stale.
     pub fn written(&mut self, key: &RecordKey) {
         if !self.newest.is_empty() {
             self.newest.remove(key);
         }
     }
 
-    /// Records were given up: everything that is being loaded is old.
+    /// Records were discarded, so all loads in flight are stale.
     pub fn all_old(&mut self) {
         self.newest.clear();
     }
 
-    /// A load has come back: whose record it is, if it is to be kept, and who else waits for it. `None`: the token is of something
-    /// else.
+    /// Finishes a load. Returns its key if the record may be cached, and the other waiters. `None` if the token is not a load's.
     pub fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
         let (key, others) = self.loads.remove(&token)?;
         let is_newest = self.newest.get(&key) == Some(&token);

@@ -1,5 +1,4 @@
-//! The records of `memory` buckets: on no disk, gone with the process. Used by the node thread alone, so that reads and
-//! writes of such buckets are answered at once.
+//! The records of `memory` buckets: never on disk, and gone with the process. Only the node's thread uses them, so their reads and writes are answered at once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Small durable facts about this node, stored as records are, under names that no record has.
+//! The node's metadata: small durable "facts", stored like records under names that no record has.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::log::Batch;
 const VERSION: u8 = 1;
 /// What the names of facts begin with: the bucket of no record.
 const FACTS: [u8; 4] = [0xff; 4];
-/// How much there is of a copy: stored as 1, 2 and so on.
+/// A replica's states, stored as 1, 2 and so on.
 const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
 
 /// What a fact becomes on disk.
@@ -31,13 +31,14 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// kind                      of what, numbers BE         words                            rest
 /// i  this node's boots                                  their number
 /// n  one of the last boots  a slot u32                  its number, its nonce
-/// m  a clean stop                                       life, key epoch, clock, boot         the core's trees
+/// m  a clean stop                                       actor epoch, key epoch, clock,   the Merkle trees
+///                                                       boot
 /// p  a peer's boots         node u32                    incarnation, nonce, before, heard
-/// c  a copy                 partition u16, bucket u32   how much of it there is
+/// c  a replica              partition u16, bucket u32   its state
 /// h  a partition's head     its name                    cleared at
-/// g  a GC generation      partition u16, bucket u32   pinned, collected, epoch
+/// g  a GC generation        partition u16, bucket u32   pinned, collected, epoch
 /// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
-/// k  kept for a replica        node u32, a name            since                            the stored form of the record
+/// k  a hint                 node u32, a name            since                            the stored form of the record
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Stored {
@@ -56,7 +57,7 @@ impl Stored {
         Self { name, value }
     }
 
-    /// The fact is no longer so.
+    /// The removal of a fact.
     fn removed(kind: u8, of_what: &[u8]) -> Self {
         let (name, value) = (Self::new(kind, of_what, &[], &[]).name, Vec::new());
         Self { name, value }
@@ -116,7 +117,7 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
     }
 }
 
-/// The stored form of a clean marker, and of the trees that belong to it.
+/// The stored form of a clean-shutdown marker, and of the Merkle trees that belong to it.
 pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> Stored {
     let words = [marker.actor_epoch.0, marker.key_epoch, marker.hlc.0, marker.incarnation];
     Stored::new(b'm', &[], &words, trees)
@@ -154,7 +155,7 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// Counts a boot, which takes the place of one long ago, and takes the clean marker away. Gives what is to be stored for that.
+    /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the facts to store for that.
     pub fn boot(&mut self, nonce: u64) -> [Stored; 3] {
         let incarnation = self.state.incarnation.saturating_add(1);
         let earlier = self.boots.iter().sorted().map(|boot| boot.1).tail(LINEAGE_MAX - 1);
@@ -234,7 +235,7 @@ pub(crate) fn without_sum(stored: &[u8]) -> Option<&[u8]> {
     (crc_fast::crc32_iscsi(body) == u32::from_le_bytes(*sum)).then_some(body)
 }
 
-/// The words of a value and what follows them, if it is whole.
+/// A value's 64-bit words and what follows them, if it is intact.
 fn opened(value: &[u8]) -> Option<(Vec<u64>, &[u8])> {
     let (&[version, count], body) = without_sum(value)?.split_first_chunk()?;
     let (words, rest) = body.split_at_checked(usize::from(count) * 8)?;

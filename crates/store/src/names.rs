@@ -1,4 +1,4 @@
-//! Names and where in the log their last stored form is: what a segment holds, in the order of tables.
+//! The memtable: one WAL segment's names (storage keys), in table order, each with the position of its latest stored form.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,13 @@ use crate::log::Spot;
 const IN_PLACE_BYTES: usize = 40;
 /// What an entry costs beside a longer name: 80 bytes, in nodes of which a third is empty.
 const ENTRY_BYTES: usize = 128;
-/// A sample has at most so many names. Then it is halved.
+/// A sample that exceeds this many names is halved.
 const SAMPLE_MAX: usize = 256;
 
 /// A name of a record or a fact.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
-/// A name behind its first sixteen bytes, as a number of the same order. They hold the hash of a record's name, so a search
-/// mostly compares numbers.
+/// A name, preceded by its first sixteen bytes as a number that sorts the same. They hold the hash of a record's name, so a search mostly compares numbers.
 fn ranked(name: &[u8]) -> (u128, Name) {
     let mut first = [0; 16];
     let length = name.len().min(16);

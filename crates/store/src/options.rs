@@ -1,4 +1,4 @@
-//! How a store is opened, and what may be changed later.
+//! The store's options, memory budget and injected faults.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -39,12 +39,12 @@ pub enum FsyncFault {
     Slow(Duration),
 }
 
-/// What goes wrong.
+/// Injected faults, for tests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Faults {
     /// What syncs do.
     pub fsync: FsyncFault,
-    /// So much space is free beside what the store needs; `None` asks the file system. What is written is still written.
+    /// The pretended free space beyond what the store needs; `None` asks the file system. Writes still go to the disk.
     pub free_bytes: Option<u64>,
     /// Every read of a record that is not in the cache takes this much longer.
     pub read_delay: Duration,

@@ -1,11 +1,9 @@
-//! Whether reads of records that are not in the cache find their pages in the operating system's memory, as far as their
-//! time tells. A read that does is cheaper on the spot than two thread hops; one that waits for the disk must not hold
-//! up the node thread.
+//! Inline or offloaded reads: estimates from their latency whether cache misses are served from the page cache. Such a read is cheaper inline than two thread hops; one that waits for the disk must not block the node's thread.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Reads that take less than this on average are done on the spot.
+/// Reads that take less than this on average are done inline.
 const QUICK_NS: u64 = 25_000;
 /// The average moves by this part of each read's distance from it.
 const WEIGHT: u64 = 32;
@@ -19,14 +17,14 @@ pub(crate) struct ReadPace {
 }
 
 impl ReadPace {
-    /// A read took this long. Of two threads that say so at once, one may not be heard.
+    /// Notes a read's latency. Of two concurrent calls, one may be lost.
     pub fn note(&self, took: Duration) {
         let ns = (took.as_nanos() as u64).min(READ_NS_MAX);
         let mean = self.mean_ns.load(Relaxed);
         self.mean_ns.store(mean - mean / WEIGHT + ns / WEIGHT, Relaxed);
     }
 
-    /// True if the next read may be done on the spot.
+    /// True if the next read may be done inline.
     pub fn is_quick(&self) -> bool {
         self.mean_ns.load(Relaxed) < QUICK_NS
     }

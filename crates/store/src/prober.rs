@@ -1,5 +1,4 @@
-//! The thread that follows up failed reads. It reports tables whose I/O errors last, and has a damaged segment of the log flushed,
-//! so that it goes. A thread of its own, because a bad sector may hold a read for seconds.
+//! The prober: a thread that follows up failed reads. It reports tables whose I/O errors persist, and has a damaged WAL segment flushed so that it can go. It is a separate thread because a bad sector may block a read for seconds.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

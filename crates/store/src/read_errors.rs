@@ -1,5 +1,4 @@
-//! Tells I/O errors that last from those that pass. ZFS and Btrfs report a flipped bit as an I/O error, and so does a disk a bad
-//! sector. But so does a cable that is loose for a moment, and then the data are sound.
+//! Read errors: tells persistent I/O errors from transient ones. ZFS and Btrfs report a flipped bit as an I/O error, as a disk does a bad sector. But a cable that is loose for a moment causes one too, and then the data are sound.
 //!
 //! ```text
 //! a read fails ──▶ suspect ──the same place fails for LASTING, while another file can be read──▶ damaged
@@ -21,7 +20,7 @@ use crate::tables::damaged;
 
 /// Longer than the reset of a controller or a link takes. Meanwhile the other replicas answer.
 pub(crate) const LASTING: Duration = Duration::from_secs(20);
-/// So many probes in a row must fail, however long they take.
+/// This many probes in a row must fail, however long they take.
 const FAILURES_MIN: u32 = 3;
 /// The pause between two rounds of probes.
 pub(crate) const PROBE_PERIOD: Duration = Duration::from_secs(1);
@@ -43,7 +42,7 @@ pub(crate) struct ReadErrors {
     pub count: AtomicU64,
 }
 
-/// True if the device or the file system says that it can't give these bytes. Want of memory or file handles says nothing of them.
+/// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing about them.
 pub(crate) fn is_of_medium(error: &io::Error) -> bool {
     // The others are what file systems and the block layer say of wrong checksums and bad media.
     let errors = [Errno::IO, Errno::BADMSG, Errno::ILSEQ, Errno::NODATA];
@@ -53,7 +52,7 @@ pub(crate) fn is_of_medium(error: &io::Error) -> bool {
 }
 
 impl ReadErrors {
-    /// Notes that a read of the file has failed. Gives damage in place of an I/O error if those of the file are known to last.
+    /// Notes a failed read of the file. Turns the I/O error into damage if the file's errors are known to persist.
     pub fn note(&self, path: &Path, error: io::Error) -> io::Error {
         if !is_of_medium(&error) {
             return error;

@@ -1,4 +1,4 @@
-//! Threads for reads that may wait for the disk, so that they hold up nobody else.
+//! Reader thread pools, for reads that may wait for the disk and must block nothing else.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -8,8 +8,7 @@ use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::shared::{Shared, lock};
 
-/// So many reads may wait for each thread that is awake before another one is woken, which costs more than a read that finds
-/// its page in memory.
+/// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the page cache.
 const WAITING_EACH: usize = 2;
 
 type Read = Box<dyn FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send>;

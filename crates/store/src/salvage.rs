@@ -1,4 +1,4 @@
-//! The way out for damaged tables of which no other node has copies. An operator must ask for it, since it loses records.
+//! Salvage: the last resort for damaged tables of which no other node has a replica. An operator must ask for it, since it loses records.
 
 use std::fs::File;
 use std::io;
@@ -17,11 +17,10 @@ use crate::tables::Tables;
 
 const CACHE_BYTES: u64 = 8 << 20;
 
-/// Replaces damaged tables by a copy of their readable records. The store must have been opened with `boot`, and dropped: so the
-/// next start takes a new life. Says where the old tables went and how many entries had no readable name; `None` if all is sound.
+/// Replaces damaged tables with a copy of their readable records. The store must have been opened with `boot` and dropped, so that the next start takes a new actor epoch. Returns where the old tables went and how many entries had no readable name; `None` if all is sound.
 ///
 /// # Errors
-/// The file system's. The store has all old tables then, or all new ones.
+/// If the file system fails. The store then has all old tables, or all new ones.
 pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>, OpenError> {
     let _lock = lock(dir)?;
     let (tables, aside) = (tables_dir(dir), next_aside(dir));

@@ -1,4 +1,4 @@
-//! A page of records in order: what the tables hold, and over it what is only in the log yet.
+//! Range scans: a page of records in order, from the tables overlaid with what is still only in the WAL.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -12,9 +12,9 @@ use torc_core::model::storage::{Range, ScanPage, StoreError};
 use crate::names::Name;
 use crate::shared::{Shared, lock};
 
-/// A scan takes at most so many more names from the log than it needs records. They may all be removals; then the page ends early.
+/// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the page ends early.
 const REMOVED_MAX: usize = 1_000;
-/// A page ends early when it has passed so many tombstones: about a millisecond's work.
+/// A page ends early when it has passed this many tombstones: about a millisecond's work.
 const TOMBSTONES_MAX: u64 = 4_000;
 
 /// A name and what is stored under it; `None` is a tombstone.
@@ -159,7 +159,7 @@ mod tests {
         assert!(found.into_iter().eq(expected));
     }
 
-    /// The scan had waited for the reader. Of two fields that were set together it showed one as it was before.
+    /// The scan waits for the reader. Of two fields that are set together meanwhile, it must not show only one.
     #[test]
     fn a_scan_that_is_read_late_shows_no_half_of_a_later_commit() {
         let (_dir, shared, mut writer) = new_log();

@@ -1,5 +1,4 @@
-//! A scrub's parts. First the log and every file of the tables are read from the disk, past all caches, and their sums compared:
-//! a bad filter would make records absent. Then the checksum of every record is verified, and of every fact about this node.
+//! The scrub, one part at a time. First the WAL and every table file are read from the disk, bypassing all caches, and their checksums verified: a bad Bloom filter would hide records. Then the checksum of every record and of the node's metadata is verified.
 //!
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
@@ -34,7 +33,7 @@ struct Reading {
     sum: Hasher,
 }
 
-/// See the module. The file that is half read is kept from part to part; if it was forgotten it is read again from its beginning.
+/// Keeps the half-read file from one part to the next. If that was forgotten, the file is read again from its beginning.
 #[derive(Default)]
 pub(crate) struct Scrubber {
     reading: Option<Reading>,
@@ -90,7 +89,7 @@ impl Scrubber {
         Ok(part)
     }
 
-    /// What rests on the first damaged file. `must_stop` is asked before each read.
+    /// The tables that depend on the first damaged file. `must_stop` is asked before each read.
     pub fn first_corruption(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Corruption> {
         for (number, file) in tables.files() {
             while !must_stop() {
@@ -104,7 +103,7 @@ impl Scrubber {
         Vec::new()
     }
 
-    /// Reads the next bytes of a file; `None`: it has ended, and its sum is right.
+    /// Reads the next bytes of a file; `None` if it has ended and its checksum is right.
     fn read_on(&mut self, tables: &Tables, number: u64, file: &TableFile) -> io::Result<Option<u64>> {
         let read = self.read_piece(number, file);
         read.map_err(|error| tables.read_errors.note(&file.path, error))
@@ -217,7 +216,7 @@ fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile)
     (done.map(|(_, file)| file.bytes).sum::<u64>() * 1_000 / all.max(1)) as u16
 }
 
-/// All tables that rest on a damaged file; none if a merge has replaced it meanwhile.
+/// All tables that depend on a damaged file; none if a merge has replaced it meanwhile.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if !tables.files().contains_key(&number) {
         return Vec::new();
@@ -256,7 +255,7 @@ mod tests {
         let (_dir, shared, mut writer) = new_log_in(dir);
         let noise = |bytes: usize| {
             let mut noise = vec![0; bytes];
-            getrandom::fill(&mut noise).expect("chance");
+            getrandom::fill(&mut noise).expect("random bytes");
             noise
         };
         writer.write_now(|batch| batch.store(b"name", |stored| stored.extend(noise(1 << 20))))?;

@@ -1,4 +1,4 @@
-//! What the threads of one store share.
+//! State shared by a store's threads.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,17 +14,17 @@ use crate::store::Completions;
 use crate::tables::Tables;
 use crate::unflushed::Unflushed;
 
-/// See the module. Whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
+/// Lock order: whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
 pub(crate) struct Shared {
     pub log: Log,
     pub queue: Queue,
     pub unflushed: Mutex<Unflushed>,
     pub tables: Tables,
-    /// Where records are read that wait for the disk.
+    /// The threads for cache misses that wait for the disk.
     pub loaders: Readers,
-    /// Where the long reads of requests go: one after the other.
+    /// The thread for requests' long reads, one after the other.
     pub reader: Readers,
-    /// Where those of background work go. No request waits behind them, and their thread gives way.
+    /// The thread for background work's long reads. No request waits behind them, and it has a lower priority.
     pub background: Readers,
     pub scrubber: Mutex<Scrubber>,
     pub pace: ReadPace,
@@ -34,7 +34,7 @@ pub(crate) struct Shared {
     pub stats: Mutex<StoreStats>,
     /// When the batch that is being written was begun.
     pub batch_since: Mutex<Option<Instant>>,
-    /// By the scans of requests, since garbage was last compacted away.
+    /// Tombstones that requests' scans have skipped since garbage was last compacted away.
     pub tombstones_passed: AtomicU64,
     /// The disk has too little space for all writes.
     pub is_space_short: AtomicBool,
@@ -69,7 +69,7 @@ impl Shared {
     }
 }
 
-/// What a thread that panicked has left is as good as any: each change is whole.
+/// Ignores poisoning: each change is atomic, so what a panicked thread left is valid.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

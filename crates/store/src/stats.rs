@@ -1,4 +1,4 @@
-//! Plain numbers about a store, for metrics and status pages.
+//! A store's statistics, for metrics and status.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub struct SyncTimes {
     pub sum_us: u64,
 }
 
-/// What a store has done since it was opened, and how it is.
+/// A store's counters since it was opened, and its current state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StoreStats {
     /// Tables and log on disk, in bytes.

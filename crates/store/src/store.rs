@@ -1,5 +1,4 @@
-//! The store as the shell's node thread sees it: operations go in, answers come back at once where nothing blocks, and
-//! through [`Completions`] where a commit must become durable first.
+//! The store's API, as the node's thread sees it. An operation is answered at once if nothing blocks, and through [`Completions`] if a commit must become durable first.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -34,17 +33,15 @@ use crate::tables::Tables;
 use crate::unflushed::Part;
 use crate::watch::watch;
 
-/// A scan of one key reads this many records on the spot before it is handed over: that is cheaper than two hops
-/// between threads.
+/// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread hops.
 const ON_THE_SPOT_RECORDS: u32 = 64;
 
-/// So many records are read at a time if they wait for the disk.
+/// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
 
 /// Where answers go; called from the store's threads.
 pub trait Completions: Send + Sync + 'static {
-    /// Answers to operations for which [`Store::submit`] gave `None`: all of one batch at once. Whatever is left in
-    /// `batch` is dropped. The store's own news come this way too, so [`Store::answered`] must see them all, in order.
+    /// Answers to operations for which [`Store::submit`] returned `None`, a whole batch at once. Whatever is left in `batch` is dropped. The store's internal notifications come this way too, so [`Store::answered`] must see them all, in order.
     fn stored(&self, batch: &mut Vec<(Token, StoreReply)>);
     /// The store's health has changed.
     fn health(&self, health: StoreHealth);
@@ -57,7 +54,7 @@ pub struct Opened {
     pub boot: BootState,
 }
 
-/// See the module. Used by one thread.
+/// An open store. Used by one thread.
 pub struct Store {
     shared: Arc<Shared>,
     groups: Groups,
@@ -214,11 +211,10 @@ impl Store {
         }
     }
 
-    /// Stops: writes what was submitted, keeps the marker and the trees that belong to it durably. Nothing may be asked of the
-    /// store afterwards. The other threads are waited for when it is dropped: a merge hears no stop while it only drops records.
+    /// Stops cleanly: writes what was submitted, then durably stores the marker and its Merkle trees. Nothing may be asked of the store afterwards. The other threads are joined only on drop, since a merge does not notice a stop while it only drops records.
     ///
     /// # Errors
-    /// `OutOfService`: the store had failed, or fails now; no marker was written, so the next boot takes a new life.
+    /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot takes a new actor epoch.
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
         let mut writer = self.close().ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
@@ -232,12 +228,11 @@ impl Store {
     /// Closes a store that holds nothing, because its node never had a cluster. Any node may have the directory then.
     ///
     /// # Errors
-    /// The file system's.
+    /// If the file system fails.
     pub fn abandon(self) -> io::Result<()> {
         self.directory.disown()
     }
 
-    /// What the store has done, and how it is.
     #[must_use]
     pub fn stats(&self) -> StoreStats {
         let log_bytes = self.shared.log.disk_bytes();
@@ -317,7 +312,7 @@ impl Store {
         self.cache.set_bytes_max(share.saturating_sub(bytes).max(share / 16));
     }
 
-    /// Few records of one key are read on the spot, unless there are many such scans at a time.
+    /// A few records of one key are read inline, unless there are many such scans at a time.
     fn scan(
         &mut self,
         token: Token,
@@ -354,7 +349,7 @@ impl Store {
         None
     }
 
-    /// On the spot as long as that is quick: it costs less than two thread hops.
+    /// Reads inline as long as that is quick: it costs less than two thread hops.
     fn read(&mut self, token: Token, key: RecordKey, class: StorageClass) -> Option<StoreReply> {
         if let Some(record) = self.at_hand(&key, class) {
             return Some(StoreReply::Record(record.cloned()));
@@ -367,8 +362,7 @@ impl Store {
         None
     }
 
-    /// To be told of every answer of [`Completions::stored`] before anybody else is: a record that was loaded is kept, and
-    /// groups let go of their segments. Gives the other operations that have the same answer.
+    /// Must see every answer of [`Completions::stored`] before anybody else does: it caches a loaded record, and lets groups release their segments. Returns the other operations that have the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
         self.groups.answered(token, reply, &self.shared);
@@ -431,7 +425,7 @@ impl AtHand for Store {
 }
 
 impl Drop for Store {
-    /// Without [`Store::stop`] nothing is lost that was acknowledged, but the next boot takes a new life.
+    /// Without [`Store::stop`] nothing acknowledged is lost, but the next boot takes a new actor epoch.
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {

@@ -1,7 +1,6 @@
-//! What the log holds and no table does yet: the names of the segment that is being written, and of those that wait for their flush.
+//! The memtables: the names in the WAL segment being written, and in those that wait for their flush.
 //!
-//! The writer notes the names of a batch all at once, after it has written the batch and before it answers. So nobody reads half a
-//! commit, or one that may yet fail. That work mostly waits for memory, and the node's thread is spared it.
+//! The writer inserts a batch's names all at once, after writing the batch and before answering. So nobody reads half a commit, or one that may yet fail. That work is mostly memory-bound, and the node's thread is spared it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

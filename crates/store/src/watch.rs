@@ -1,5 +1,4 @@
-//! The thread that watches free space and the age of the current batch, and tells when the store's health changes. A
-//! thread of its own, because a writer that hangs in a sync can't tell anybody.
+//! The health watchdog: a thread that watches free disk space and the age of the current batch, and reports changes in the store's health. It is a separate thread because a writer that hangs in a sync can't report anything.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -15,7 +14,7 @@ const PERIOD: Duration = Duration::from_millis(100);
 const BATCH_LIMIT: Duration = Duration::from_millis(500);
 /// For this long after a slow batch the store stays slow, so that it does not flap.
 const SLOW_FOR: Duration = Duration::from_secs(2);
-/// A store that can't write for so long takes no more: whoever asks is told at once.
+/// A store that can't write for this long accepts no more writes, and refuses them at once.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 /// For the log's next segment and small files: what was on its way when the last write was refused.
 const SPARE_BYTES: u64 = 32 << 20;
@@ -132,7 +131,7 @@ mod tests {
         assert_eq!(space(999, DiskSpace::Scarce), DiskSpace::Gone);
     }
 
-    /// Merges had failed for days. Then commits waited, without end, and nobody was told why.
+    /// If merges fail for days, commits stall, and the store must report why.
     #[test]
     fn there_is_no_space_while_nothing_can_be_written() {
         let (_dir, shared, _writer) = new_log();

@@ -1,4 +1,4 @@
-//! What the log consists of. All integers are little-endian.
+//! The write-ahead log's format. All integers are little-endian.
 //! ```text
 //! NNNNNNNN.log: a segment; numbers in hexadecimal, one after the other
 //! segment: | a mark | batches | rubbish or zeros |
@@ -11,8 +11,7 @@ use bytes::{Buf, BufMut};
 use torc_core::base::id::Token;
 use torc_core::model::storage::StoreReply;
 
-/// A batch's head names its own position, so no batch from an earlier use of the file is taken for a part of the log. It also says
-/// how far the log was on the disk before the batch was written: nothing below that can be torn.
+/// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log. It also says how far the log was durable before the batch was written: nothing below that can be torn.
 pub(super) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
 /// Batches begin at multiples of it.
@@ -20,8 +19,7 @@ pub(super) const ALIGNMENT: usize = 8;
 /// A buffer that is used again gives back what one huge commit has added to it.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 
-/// A random number of each store, which no client knows. A file that is used again still holds clients' values, and a start looks for
-/// batches in them. Without the salt nobody can forge the position of a batch, or its sum.
+/// A per-store random number that no client knows. A recycled file still holds clients' values, and recovery looks for batches in them. Without the salt nobody can forge a batch's position or checksum.
 pub(crate) type Salt = u64;
 
 /// A place in the log: the segment's number and an offset in its file.
@@ -73,14 +71,14 @@ fn kind_of(stored_bytes: u32) -> u8 {
 /// Commits that are written and synced together.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
-    /// Where it will stand.
+    /// Its position in the log.
     pub at: Position,
     pub bytes: Vec<u8>,
-    /// Whom to answer, and what if all goes well.
+    /// The tokens to answer, each with its reply on success.
     pub answers: Vec<(Token, StoreReply)>,
     /// One of the commits asks for it.
     pub must_sync: bool,
-    /// The next batch stands in the next segment.
+    /// The next batch goes into the next segment.
     pub ends_segment: bool,
 }
 
@@ -119,7 +117,7 @@ impl Batch {
         self.at.plus(self.bytes.len().next_multiple_of(ALIGNMENT))
     }
 
-    /// Completes it: its place, up to where the log is on the disk, and the sum.
+    /// Fills in the header: its position, how far the log is durable, and the checksum.
     pub(super) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
         let bytes = self.bytes.len().next_multiple_of(ALIGNMENT);
         self.bytes.resize(bytes, 0);
@@ -133,7 +131,7 @@ impl Batch {
     }
 }
 
-/// The items of the batch at `at`, if a whole one that belongs there is there; and up to where the log was on the disk before it.
+/// The items of the batch at `at`, if a complete one that belongs there is there, and how far the log was durable before it.
 pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[u8], Position)> {
     let rest = segment.get(at.offset() as usize..)?;
     let (sum, bytes, durable) = read_head(rest.first_chunk()?, at, salt)?;
@@ -141,14 +139,14 @@ pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[
     (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, durable))
 }
 
-/// The sum, the length and `durable` of a batch, if its head belongs at `at`.
+/// A batch's checksum, length and `durable`, if its header belongs at `at`.
 pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<(u32, usize, Position)> {
     let mut head = &head[..];
     let (sum, bytes) = (head.get_u32_le(), head.get_u32_le() as usize);
     (head.get_u64_le() == at.0 ^ salt).then(|| (sum, bytes, Position(head.get_u64_le())))
 }
 
-/// Shows the items that end at `end`. `None` if one makes no sense.
+/// Visits the items that end at `end`. `None` if one is malformed.
 pub(super) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Spot)) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;

@@ -1,5 +1,4 @@
-//! The log. Every commit is written here first and acknowledged once it is here; its names are in memory until a flush has
-//! written them to tables. Then the segment is used again.
+//! The write-ahead log (WAL). Every commit is written here first, and acknowledged once it is here. Its names stay in a memtable until a flush has written them to tables; then the segment's file is recycled.
 //!
 //! ```text
 //! node's thread ──encodes──▶ Queue ──a batch──▶ Writer ──write, sync──▶ segment ──▶ names ──▶ answers
@@ -43,7 +42,7 @@ pub(crate) struct Segment {
     file: File,
     /// Its tables are on the disk. It goes once nobody holds it or an older one.
     is_flushed: AtomicBool,
-    /// Up to here it is whole batches, and on the disk.
+    /// Up to here it consists of complete, durable batches.
     durable_bytes: AtomicU64,
     /// A scrub or a read has found a fault in it. It is to go soon, and its file is not used again.
     is_damaged: AtomicBool,
@@ -100,8 +99,7 @@ pub(crate) struct Log {
     directory: File,
     /// The oldest first.
     segments: Mutex<VecDeque<Arc<Segment>>>,
-    /// A file that is kept for the next one. To write over a file is cheaper than to make one: a sync need not wait for where its
-    /// blocks are.
+    /// A file kept for the next segment. Overwriting a file is cheaper than creating one: a sync need not wait for block allocation.
     spare: Mutex<Option<PathBuf>>,
 }
 
@@ -132,8 +130,7 @@ impl Log {
         Ok(segment)
     }
 
-    /// Says that the log was on the disk up to `durable`. As a segment's beginning it says where the one before ended, or 0 if that is
-    /// not needed any more; behind a segment's end, that the next one has begun.
+    /// Writes a mark that says the log was durable up to `durable`. At a segment's start it says where the previous one ended, or 0 if that one is no longer needed. After a segment's end it says that the next one has begun.
     fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
         file.write_all_at(Batch::default().begin(at).seal(durable, self.salt), at.offset())
     }
@@ -168,8 +165,7 @@ impl Log {
         Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
     }
 
-    /// Gives up the segments that are in tables and that nobody reads any more. They go one after the other, the oldest first,
-    /// each durably: an older one that came back after a crash would write old records over newer ones.
+    /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably: an older one that came back after a crash would write old records over newer ones.
     pub fn release(&self) -> io::Result<()> {
         let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
         let oldest_if_free = || Some(lock(&self.segments).front().filter(is_free)?.number);

@@ -1,5 +1,4 @@
-//! Commits on their way to the disk. The node's thread encodes each into the batch that is open; the writer takes the batch
-//! as a whole. The lock is held for the encoding of one commit, or for a swap.
+//! The group commit queue. The node's thread encodes each commit into the open batch, and the writer takes the batch as a whole. The lock is held only to encode one commit, or for a swap.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -41,7 +40,7 @@ impl State {
     }
 }
 
-/// See the module. Bounded by the operations that the core admits (`OPERATIONS_MAX`).
+/// Bounded by the operations that the core admits (`OPERATIONS_MAX`).
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
@@ -49,7 +48,7 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Says where the first batch will stand.
+    /// Sets the position of the first batch.
     pub(super) fn begin(&self, at: Position) {
         lock(&self.state).open = Batch::default().begin(at);
     }

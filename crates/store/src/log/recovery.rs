@@ -1,8 +1,8 @@
-//! What the log holds when a store is opened. Three things are told apart:
+//! WAL recovery: reads the log when a store is opened. It tells three cases apart:
 //!
-//! - what was being written when the node stopped, in the newest segment: a torn tail, which nobody was told of;
-//! - unsynced batches of which the power took some and left others: the log ends at the first one that is gone;
-//! - damage: something is gone that a later batch or segment says was on the disk. The store is not opened.
+//! - a torn tail in the newest segment, being written when the node stopped, which was never acknowledged;
+//! - unsynced batches of which a power failure lost only some: the log ends at the first one that is gone;
+//! - damage: something is gone that a later batch or segment says was durable. The store is not opened.
 
 use std::fs::File;
 use std::io;
@@ -19,7 +19,6 @@ use crate::groups::{Groups, is_of_group};
 use crate::names::{Name, Names};
 use crate::unflushed::Part;
 
-/// What was found.
 pub(crate) struct Recovered {
     pub log: Log,
     /// The names that each segment wrote last, the oldest segment first.
@@ -32,7 +31,7 @@ pub(crate) struct Recovered {
 /// Reads the log in `dir`, and makes what it relies on durable.
 ///
 /// # Errors
-/// `Damaged`, with file and offset; or the file system's.
+/// `Damaged`, with file and offset, or the file system's error.
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
@@ -53,7 +52,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             if !is_newest || durable > end || number != end.segment() + 1 {
                 return Err(damaged(number, 0, "its beginning makes no sense"));
             }
-            // It was being begun when the node stopped, and is begun anew.
+            // It was being created when the node stopped, and is created again.
             break;
         }
         if !is_oldest && number != end.segment() + 1 || is_oldest && found.begin != Position::default() {
@@ -69,8 +68,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         }
         let file = open(&path).map_err(OpenError::io(&path))?;
         if is_newest {
-            // After a sync that failed the system may show what the disk does not hold: it is written again before anybody
-            // relies on it.
+            // After a failed sync the page cache may show what the disk does not hold, so this is rewritten before anything relies on it.
             let whole = &bytes[..end.offset() as usize];
             let written = file.write_all_at(whole, 0).and_then(|()| file.set_len(end.offset()));
             let written = written.and_then(|()| file.sync_all());
@@ -124,7 +122,7 @@ struct Found {
     durable: Position,
 }
 
-/// `Err`: the offset of a batch whose sum is right, and that makes no sense.
+/// `Err`: the offset of a malformed batch with a correct checksum.
 fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
     let mut found = Found {
         end: Position::new(number, 0),
@@ -145,7 +143,7 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
     Ok(found)
 }
 
-/// The highest `durable` that whole batches behind `end` tell of, if there are any.
+/// The highest `durable` in any complete batch after `end`, if there is one.
 fn last_mark_behind(segment: &[u8], end: Position, salt: Salt) -> Option<Position> {
     let offsets = (end.offset() as usize..segment.len()).step_by(ALIGNMENT);
     let batches = offsets.filter_map(|offset| read_batch(segment, Position::new(end.segment(), offset), salt));

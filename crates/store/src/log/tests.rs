@@ -1,4 +1,4 @@
-//! Logs that a power failure or a bad disk has changed.
+//! Tests of WAL recovery after a power failure or a bad disk.
 
 use std::fs::File;
 use std::path::Path;
@@ -76,7 +76,7 @@ fn changed(segment: &Written, change: impl FnOnce(&mut Vec<u8>)) -> (Result<Vec<
     if let Ok(found) = &found {
         let again = names_in(dir.path()).expect("sound still");
         assert_eq!(again, *found, "a second start finds the same");
-        // A node that was started again and again filled the disk with what lay behind the ends.
+        // Otherwise a node that restarts again and again would fill the disk with what lies after the segments' ends.
         let length = Segment::path(dir.path(), 7).metadata().expect("there").len();
         assert_eq!(length as usize, segment.begins[usize::from(whole)]);
     }
@@ -136,7 +136,7 @@ fn a_segment_must_reach_to_where_the_next_one_says_that_it_ended() {
     assert_eq!(offset(names_in(dir.path())), first.begins[4]);
 }
 
-/// A start did not notice the loss of the first segment, or of the last one.
+/// A start must also notice the loss of the first segment, or of the last one.
 #[test]
 fn whichever_segment_is_missing_it_is_missed() {
     let dir = directory();
@@ -170,8 +170,7 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     let dir = directory();
     let found = log_of(dir.path(), 4);
     let mut segments: Vec<_> = found.segments.into_iter().map(|part| part.segment).collect();
-    // The system reports a failed write once per handle. A release used the writer's handle and took that report, so the writer
-    // acknowledged what was lost. Here that handle is read-only.
+    // The system reports a failed write once per handle. A release that used the writer's handle would consume that report, and the writer would acknowledge what was lost. Here that handle is read-only.
     let only_read = File::open(Segment::path(dir.path(), 4)).expect("there");
     lock(&found.log.segments)[3] = Arc::new(Segment::new(4, only_read));
     let left = || {

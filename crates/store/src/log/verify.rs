@@ -1,4 +1,4 @@
-//! Checks on the disk what the log has made durable. Otherwise damage there would first show at the next start, which it stops.
+//! The WAL's scrub: verifies on the disk what the log has made durable. Otherwise damage there would first show at the next start, and prevent it.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::sync::atomic::Ordering::{Acquire, Relaxed};

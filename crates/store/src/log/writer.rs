@@ -1,6 +1,4 @@
-//! The thread that writes and syncs the log: one write and one sync for all commits that wait, then one call that answers
-//! them. A system that refuses space or a file handle is asked again until it gives them. After other errors of a write it is
-//! asked for three seconds. Then, or when a sync of commits fails, the store is out of service: nobody knows what the disk holds.
+//! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits and one call to answer them. A write that lacks disk space or a file descriptor is retried until it succeeds; after other errors, for three seconds. Then, or when a sync of commits fails, the store is out of service, because what the disk holds is unknown.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -22,24 +20,23 @@ use crate::unflushed::Part;
 
 /// An alarm is due above this.
 const SLOW_BATCH: Duration = Duration::from_millis(50);
-/// So long after the last commit the log says that it is on the disk: damage of it is then told from a torn tail.
+/// This long after the last commit, a mark records that it is durable, so that damage to it can be told from a torn tail.
 const MARK_AFTER: Duration = Duration::from_millis(100);
 /// How often the system is asked again for what it refused.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
-/// So often a write is tried that fails for another reason than want of space.
+/// The attempts at a write that fails for another reason than lack of space.
 const TRIES_MAX: u32 = 30;
-/// With so many sealed segments the writer waits: reads would have to look into too many.
+/// With this many sealed segments the writer stalls: reads would have to search too many.
 const SEALED_MAX: usize = 3;
 const STALL_STEP: Duration = Duration::from_millis(1);
-/// Zeros are laid so far ahead in a file that is written for the first time. A sync of what makes a file longer waits for the
-/// disk once more, for where the blocks are; what overwrites zeros syncs alone, as in PostgreSQL (`wal_init_zero`).
+/// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
 const ZEROS_BYTES: u64 = 512 << 10;
 static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     sync_interval: Duration,
-    /// A segment ends when its names take so much memory.
+    /// A segment ends when its memtable takes this much memory.
     names_bytes_max: usize,
     segment: Arc<Segment>,
     /// The length of its file.
@@ -59,7 +56,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Begins the log's next segment, which the first batch of the queue stands in.
+    /// Begins the log's next segment, which gets the queue's first batch.
     pub fn new(
         shared: &Arc<Shared>,
         sync_interval: Duration,
@@ -315,7 +312,7 @@ mod tests {
     use crate::log::Spot;
     use crate::shared::tests::new_log;
 
-    /// A start waited for space, and did not hear the signal to stop.
+    /// A start that waited for space would not hear the signal to stop.
     #[test]
     fn a_start_that_finds_no_space_ends() {
         let (_dir, _, mut writer) = new_log();
@@ -341,7 +338,7 @@ mod tests {
         found
     }
 
-    /// When a sync had failed, the writer took a whole processor until the next start.
+    /// After a failed sync the writer must not spin.
     #[test]
     fn a_writer_that_has_failed_rests() {
         let (_dir, shared, writer) = new_log();
@@ -350,7 +347,7 @@ mod tests {
         assert!(place.at.offset() < 1_000, "many batches in a moment: {place:?}");
     }
 
-    /// There was no file handle for the next segment. Every commit waited, and nobody was told that there was no space.
+    /// With no file descriptor for the next segment every commit waits, so the store must report that it has no space.
     #[test]
     fn a_wait_for_the_next_segment_is_seen() {
         let (dir, shared, writer) = new_log();

@@ -1,4 +1,4 @@
-//! Stops merges. `lsm-tree` asks before each record that it keeps.
+//! Cancellation of merges. `lsm-tree` checks it before each record that it keeps.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
 
-/// See the module. Clones mean the same one.
+/// Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct Brake {
     /// A merge that is under way fails.

@@ -1,8 +1,8 @@
-//! What went wrong in the tables. What they held is still there, and the next try may succeed. The error's kind says more:
+//! Errors of the tables. What they held is still there, and a retry may succeed. The error's kind says more:
 //!
-//! - `InvalidData`: damage. A file holds something else than was written, or its I/O errors last.
-//! - `Other`: `lsm-tree` gave up. Whether something is damaged, the files' sums tell.
-//! - The system gives neither of these kinds. All others are its own: no space, no file handles, a failing disk.
+//! - `InvalidData`: damage. A file's content differs from what was written, or its I/O errors persist.
+//! - `Other`: `lsm-tree` gave up. The files' checksums tell whether something is damaged.
+//! - Any other kind comes from the system, which gives neither of those: no space, no file descriptors, a failing disk.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -66,7 +66,7 @@ pub(super) fn of_read(error: io::Error) -> StoreError {
     }
 }
 
-/// Tells a refusal of the system from damage.
+/// Tells a system error from damage.
 pub(super) fn of_open(error: io::Error, dir: &Path) -> OpenError {
     match error.kind() {
         // The trailer was looked for before the beginning of the file.

@@ -1,4 +1,4 @@
-//! The files that tables consist of, and what they take on the disk.
+//! Table files: their list, and their size on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,14 +15,14 @@ use super::{Tables, Tree};
 const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
 
-/// A file that a table rests on.
+/// A file that a table depends on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableFile {
     pub path: PathBuf,
     /// XXH3-128 of the whole file, as the manifest has it.
     pub sum: u128,
     pub bytes: u64,
-    /// First and last names of the tables that rest on it.
+    /// First and last names of the tables that depend on it.
     pub names: Vec<(Bytes, Bytes)>,
 }
 

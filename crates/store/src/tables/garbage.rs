@@ -1,5 +1,4 @@
-//! How much of the tables is garbage, and the merge that removes all of it. The garbage is told from the tables themselves, so a
-//! restart forgets none: their tombstones are counted, and a sample of each table's names is looked up in the older ones.
+//! The garbage estimate, and the full compaction that removes all garbage. The estimate comes from the tables themselves, so it survives a restart: their tombstones are counted, and a sample of each table's names is looked up in the older ones.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,17 +15,17 @@ use super::space::{FILE_BYTES, index_of, rest_fits};
 use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
 use crate::shared::lock;
 
-/// An entry costs a merge or a scan about as much time as so many bytes do.
+/// An entry costs a merge or a scan about as much time as this many bytes do.
 const ENTRY_BYTES: u64 = 64;
 /// What a tombstone counts for, with its name.
 pub(crate) const TOMBSTONE_BYTES: u64 = ENTRY_BYTES + 32;
 /// Less garbage is not worth a flush and a merge.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
-/// A merge must remove one part in so many of what it reads. So it writes at most four bytes for each that it frees.
+/// A merge must remove one part in this many of what it reads. So it writes at most four bytes for each that it frees.
 const GARBAGE_PART_MIN: u64 = 5;
-/// So many names of a table are looked up.
+/// The sample size: how many names of a table are looked up.
 const SAMPLE_NAMES: u64 = 1_024;
-/// A survey begins no further table after so long: merges that are due wait meanwhile.
+/// A survey begins no further table after this long, since merges that are due wait meanwhile.
 const SURVEY_TIME: Duration = Duration::from_millis(300);
 
 /// What a merge of all tables would free and what it would read, in bytes.
@@ -170,7 +169,7 @@ mod tests {
     fn write(tables: &Tables, numbers: impl Iterator<Item = u32>, length: usize) {
         let items = numbers.map(|number| {
             let mut stored = vec![0; length];
-            getrandom::fill(&mut stored).expect("chance");
+            getrandom::fill(&mut stored).expect("random bytes");
             let name = Bytes::copy_from_slice(&number.to_be_bytes());
             Ok((name, (length > 0).then(|| stored.into())))
         });
@@ -191,7 +190,7 @@ mod tests {
         assert!(!is_worth_a_merge(tables), "more than the least, and an eighth");
         write(tables, 5_000..12_000, 1);
         assert!(is_worth_a_merge(tables));
-        assert!(!tables.compact(Kind::Records, 1 << 20).expect("no room"));
+        assert!(!tables.compact(Kind::Records, 1 << 20).expect("no space"));
         assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
         assert!(!is_worth_a_merge(tables) && tables.disk_bytes() < 30 << 20);
         assert!((0..40_000_u32).all(|at| {

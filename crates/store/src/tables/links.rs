@@ -1,5 +1,4 @@
-//! Which files of values each table points to. `lsm-tree` reads that from the table when it drops it, which an I/O error prevents. So
-//! it is read while the table is sound, and kept.
+//! Blob links: which value files each table points to. `lsm-tree` reads that from the table when it drops it, which an I/O error prevents. So it is read while the table is sound, and kept.
 
 use std::collections::BTreeMap;
 use std::fs::File;

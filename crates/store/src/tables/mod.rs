@@ -1,5 +1,4 @@
-//! The sorted tables of a store: what the log's segments hold is written into them, name by name, and merged. The only
-//! place that knows the crate `lsm-tree`. Facts have tables of their own: a damaged table of records may be given up.
+//! The LSM tree's sorted tables: WAL segments are flushed into them, and they are merged. This is the only module that knows the crate `lsm-tree`. The node's metadata has its own tables, because a damaged table of records may be discarded.
 
 mod brake;
 mod damage;
@@ -39,22 +38,21 @@ pub(crate) use garbage::{Garbage, TOMBSTONE_BYTES};
 use tree::{BLOCK_BYTES, Tree};
 use trickle::trickling;
 
-/// The most files that a store has open: those that stay open for later reads, the log, and what flushes, merges and readers are
-/// at.
+/// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and readers.
 pub const OPEN_FILES_MAX: usize = 512;
 /// Reads see the newest version of a name, and merges drop all older ones. A scan keeps its view by holding the files.
 const NEWEST: SeqNo = SeqNo::MAX;
-/// A flush writes one run: tables whose names do not overlap. With so many unmerged runs, commits wait.
+/// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
 const RUNS_MAX: usize = 26;
-/// Merges may fail, or wait for a damaged file to be given up. Then commits go on, up to so many runs.
+/// Merges may fail, or wait for a damaged file to be discarded. Commits then go on, up to this many runs.
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
 /// A manifest counts the runs of a level in one byte.
 const MANIFEST_RUNS_MAX: usize = 255;
-/// A look-up that finds a removed name in a table has read a block in vain. A flush may have so many more of these than of others.
+/// A look-up that finds a removed name in a table has read a block in vain. A flush may have this many more of these than of others.
 const VAIN_LOOK_UPS_MAX: usize = 64;
-/// Indexes may take so much memory in the smallest store before blocks grow.
+/// Indexes may take this much memory in the smallest store before blocks grow.
 const INDEX_STEP_BYTES_MIN: u64 = 2 << 20;
-/// Blocks grow fourfold so often: to 256 KiB.
+/// How many times blocks may grow fourfold: to 256 KiB.
 const INDEX_STEPS_MAX: u64 = 3;
 
 /// A name and what is stored under it.
@@ -86,7 +84,7 @@ pub(crate) struct Tables {
     is_damaged: AtomicBool,
     /// The last merge of records failed.
     merges_fail: AtomicBool,
-    /// See [`Self::fit_indexes`].
+    /// The growth of the indexes at which [`Self::fit_indexes`] makes blocks longer.
     index_step_bytes: u64,
     /// One flush runs at a time, so later data get higher numbers.
     flushing: Mutex<()>,
@@ -169,7 +167,7 @@ impl Tables {
     /// Durable when it returns. A later flush wins over an earlier one.
     ///
     /// # Errors
-    /// Nothing was written, or a part, or all of it: the caller has it still, and tries again before it writes anything else.
+    /// Nothing, some or all of it was written. The caller still has it, and must retry before it writes anything else.
     pub fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
         let _alone = lock(&self.flushing);
         let mut items = items.peekable();

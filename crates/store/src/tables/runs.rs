@@ -1,5 +1,4 @@
-//! The tables of a tree as they were after its last change. `lsm-tree` has its own list, and keeps it locked while it syncs a new
-//! manifest to the disk: for a tenth of a second and more under load, in which every read would wait.
+//! A snapshot of a tree's sorted runs after its last change, for reads. `lsm-tree` has its own list, but keeps it locked while it syncs a new manifest: for a tenth of a second and more under load, during which every read would wait.
 
 use std::io;
 use std::ops::Bound::{Excluded, Included, Unbounded};

@@ -1,4 +1,4 @@
-//! How merges make do with the space on the disk. Here `space` is what they may fill, in bytes.
+//! Compaction within the free disk space. Here `space` is what merges may fill, in bytes.
 
 use std::io;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::shared::lock;
 pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Of merged tables a merge reads one, and the ten or so of the next level that overlap it.
 const MERGED_BYTES_MAX: u64 = 16 * FILE_BYTES;
-/// A record takes at most so much of a table beside its name and value: lengths, filter, index.
+/// The most that a record takes in a table beyond its name and value: lengths, filter, index.
 const ENTRY_BYTES: usize = 32;
-/// A merge holds a value and a buffer of each file whose values it moves. Together they take about so much memory at most.
+/// A merge holds a value and a buffer for each file whose values it moves. Together they take about this much memory at most.
 const MOVING_BYTES_MAX: u64 = 16 << 20;
 /// The buffer, and more: each file takes a handle too, and this keeps them at 128.
 const MOVING_FILE_BYTES: u64 = 128 << 10;

@@ -1,4 +1,4 @@
-//! Tables in directories of their own: damage, faults of the system, space on the disk.
+//! Tests of the tables, each in its own directory: damage, system faults and disk space.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -29,8 +29,7 @@ use crate::shared::tests::{directory, new_log};
 
 const CACHE_BYTES: u64 = 1 << 20;
 
-/// Tables with a flush of each text. The path is relative, as a node's is by default. With such a path all tables once counted as
-/// unfinished, and the disk filled up.
+/// Tables with a flush of each text. The path is relative, as a node's is by default: with such a path, tables must not count as unfinished and fill the disk.
 fn new(texts: &[&str]) -> (TempDir, Tables) {
     let dir = directory();
     let up = "../".repeat(std::env::current_dir().expect("there").iter().count());
@@ -111,7 +110,7 @@ fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_re
     }
 }
 
-/// Large values were deleted. Their bytes counted as what a merge would write, so a half-full node refused all writes for good.
+/// If deleted large values counted towards what a merge would write, a half-full node would refuse all writes for good.
 #[test]
 fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_space() {
     let (_dir, tables) = new(&[]);
@@ -140,7 +139,7 @@ fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_
     }
 }
 
-/// The whole index of each unmerged table stayed in memory: half as much as all its names.
+/// The whole index of an unmerged table would take half as much memory as all its names.
 #[test]
 fn of_long_names_only_a_small_part_stays_in_memory() {
     let (_dir, tables) = new(&[]);
@@ -177,7 +176,7 @@ fn what_was_written_and_removed_a_hundred_times_leaves_little() {
     }
 }
 
-/// Whoever opened the tree anew let merges go on again. So a stop that came just before waited for a merge of all tables.
+/// If reopening the tree resumed merges, a stop that came just before would wait for a merge of all tables.
 #[test]
 fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
     let (_dir, tables) = new(&["a 1"]);
@@ -186,7 +185,7 @@ fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
     assert!(!merge(&tables.records, PullDown(0, 6)).expect("stopped"));
 }
 
-/// Space got short, so the tree was opened anew. That deleted a replaced table which a scan had yet to read.
+/// The tree is reopened when space gets short. That must not delete a replaced table which a scan has yet to read.
 #[test]
 fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
     let (_dir, tables) = new(&["a 1"]);
@@ -202,7 +201,7 @@ fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
     });
 }
 
-/// A node crashed after it had dropped a table, and before it had removed the older records below it. They all came back.
+/// A crash after dropping a table, and before removing the older records below it, would bring those back.
 #[test]
 fn nothing_is_given_up_before_what_it_covers_is_removed() {
     let (dir, tables) = new(&["a 1, b 1, c 1, d 1", "b, c 2"]);
@@ -223,7 +222,7 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
     assert_eq!(all(&tables), "a 1, b 3, c 2, d 1");
 }
 
-/// A second damaged table kept an old record from being removed. When both tables were gone, that record came back.
+/// A second damaged table must not keep an old record from being removed, or it comes back when both tables are gone.
 #[test]
 fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     let (_dir, tables) = new(&["a 1, b 1, c 1, z 1", "c 2, y 1", "b, d 1"]);
@@ -233,7 +232,7 @@ fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     assert_eq!(all(&tables), "a 1, d 1, z 1");
 }
 
-/// The manifest still counted the garbage of a file that was given up. A new file got its number, seemed dead, and was deleted.
+/// If the manifest still counted a discarded file's garbage, a new file with its number would seem dead and be deleted.
 #[test]
 fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     let (dir, tables) = new(&[]);
@@ -248,7 +247,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     assert_eq!(all(&tables), long);
 }
 
-/// Such a record was merely unreadable. Nobody repaired it, no scrub got past it, and no merge succeeded any more.
+/// If such a record were merely unreadable, nothing would repair it, no scrub would get past it, and no merge would succeed.
 #[test]
 fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_given_up() {
     let (_dir, tables) = new(&[]);
@@ -266,7 +265,7 @@ fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table
     assert_eq!(all(&tables), "b 1");
 }
 
-/// While a damaged table was given up, a merge carried older names that lay beside it into a table that stayed.
+/// While a damaged table is discarded, a merge must not carry the older names beside it into a table that stays.
 #[test]
 fn no_merge_saves_what_is_to_be_given_up() {
     let (_dir, tables) = new(&[]);
@@ -285,7 +284,7 @@ fn no_merge_saves_what_is_to_be_given_up() {
     assert_eq!(all(&tables), "a 1, b 2, z 1");
 }
 
-/// A merge ended together with a flush, and showed the tables as they had been before that: what was flushed was gone, or old again.
+/// A merge that ends together with a flush must not publish the tables as they were before it, which would lose what was flushed.
 #[test]
 fn whoever_changes_tables_at_the_same_time_hides_nothing() {
     let (_dir, tables) = new(&[]);
@@ -304,8 +303,7 @@ fn whoever_changes_tables_at_the_same_time_hides_nothing() {
     });
 }
 
-/// A manifest counts the runs of a level in one byte. The 256th made that 0, and no start took it. Facts got there under a steady
-/// load, because they were merged only when no records were due.
+/// A manifest counts the runs of a level in one byte. The 256th would make that 0, and no start would accept it. Facts would get there under a steady load if they were merged only when no records are due.
 #[test]
 fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_records_are() {
     let (dir, tables) = new(&[]);
@@ -318,8 +316,7 @@ fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_record
     assert_eq!(flush(&tables), [true; 2], "there is space again");
 }
 
-/// One sector could not be read, no merge succeeded, and after a while every commit waited for ever. When the disk had another sector in
-/// its place, nobody looked for the damage.
+/// An unreadable sector makes every merge fail. Commits must not wait for ever, and the damage must still be found after the disk has remapped the sector.
 #[test]
 fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     let (dir, shared, _writer) = new_log();
@@ -352,8 +349,7 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     }
 }
 
-/// The index of a table had gone bad while the node ran. After the next failure of any kind nothing could be flushed, nor the table be
-/// given up, and soon every commit waited for ever.
+/// A table's index goes bad while the node runs. After the next failure of any kind, flushing and discarding the table must still work, or every commit would soon wait for ever.
 #[test]
 fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     let (dir, tables) = new(&["a 1, b 1"]);
@@ -369,8 +365,7 @@ fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     Tables::open(dir.path(), CACHE_BYTES).expect("sound");
 }
 
-/// A flush and a merge failed one after the other for want of a file handle: the first when the new manifest was in force, the second
-/// when it had begun to write another one over it. No start took the tables.
+/// A flush and a merge fail in turn for lack of a file descriptor: the first when the new manifest is in force, the second when it has begun to write another over it. A start must still accept the tables.
 #[test]
 fn when_a_manifest_is_half_written_over_the_one_before_it_counts() {
     for must_restart in [false, true] {
@@ -487,7 +482,7 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
     }
 }
 
-/// An update of a node without peers wrote over what it could not read for want of a file handle.
+/// On a node without peers, an update must not overwrite what it could not read for lack of a file descriptor.
 #[test]
 fn only_what_is_proven_is_damage() {
     for (error, is_damage) in [
@@ -510,14 +505,14 @@ fn only_what_is_proven_is_damage() {
 #[test]
 fn without_file_handles_or_space_nothing_is_lost() {
     let test = std::env::current_exe().expect("this test");
-    let arguments = "--exact tables::tests::lacks_handles_and_room --ignored";
+    let arguments = "--exact tables::tests::lacks_handles_and_space --ignored";
     let limited = format!("trap '' XFSZ; ulimit -n 512; exec {} {arguments}", test.display());
     let output = Command::new("sh").args(["-c", &limited]).output().expect("starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }
 
 #[test]
-#[ignore = "a process of its own, started by `without_file_handles_or_room_nothing_is_lost`"]
+#[ignore = "a process of its own, started by `without_file_handles_or_space_nothing_is_lost`"]
 fn lacks_handles_and_space() {
     let (dir, tables) = new(&[]);
     let long = "long".repeat(2_000);

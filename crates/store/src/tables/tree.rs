@@ -1,8 +1,6 @@
-//! One tree of `lsm-tree`: how it is laid out, and how it goes on after an error.
+//! One `lsm-tree` tree: its configuration, and its recovery from errors.
 //!
-//! After an error nobody knows what the manifest on the disk says: it may have been switched already, and the next change would
-//! write over it. So the tree is opened anew before anything else is written; half-written files go with that. Reads go on
-//! meanwhile, in the files that they know.
+//! After an error the manifest on disk is in an unknown state: it may have been switched already, and the next change would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files. Reads continue meanwhile, on the files that they know.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -61,7 +59,7 @@ pub(super) struct Tree {
     must_reopen: AtomicBool,
     /// The highest number of a file with separated values that was ever there when the tree was opened anew.
     last_blobs: AtomicU64,
-    /// Of the files of values that are worth writing anew, a merge takes one in so many.
+    /// Of the value files that are worth rewriting, a merge takes one in this many.
     pub parts: AtomicU64,
     /// The size of the blocks of new tables, uncompressed.
     block_bytes: AtomicU32,
@@ -73,7 +71,7 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// So many of its files stay open for later reads.
+    /// Opens the tree, with a bound on the files that stay open for later reads.
     pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize, errors: &Arc<ReadErrors>) -> io::Result<Self> {
         if exists(dir)? {
             verify_manifest(dir)?;
@@ -116,7 +114,7 @@ impl Tree {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Values are moved in at least so many parts from now on. The tree is opened anew for that, so small changes don't count.
+    /// Values are moved in at least this many parts from now on. That reopens the tree, so small changes are ignored.
     pub fn move_values_in(&self, parts: f64) {
         let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
@@ -286,7 +284,7 @@ fn verify_manifest(dir: &Path) -> io::Result<u64> {
     }
 }
 
-/// `name` is a file that has the number of a manifest, and its sum.
+/// `name` is a file that has a manifest's number and checksum.
 fn verify(dir: &Path, name: &str) -> io::Result<u64> {
     let wrong = || damaged("the list of tables does not have its sum");
     let current = std::fs::read(dir.join(name))?;

@@ -1,5 +1,4 @@
-//! Sends tables to the disk piece by piece while they are written. `lsm-tree` syncs a file when it is complete, and then every read
-//! and every commit waits behind 64 MiB.
+//! Incremental sync: sends tables to the disk piece by piece while they are written. `lsm-tree` syncs a file only when it is complete, and then every read and commit waits behind 64 MiB.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,7 +13,7 @@ use super::files::numbers_in;
 
 const PERIOD: Duration = Duration::from_millis(20);
 const PIECE_BYTES: u64 = 2 << 20;
-/// The files that grow are among so many with the highest numbers.
+/// The files that grow are among this many with the highest numbers.
 const NEWEST_FILES: usize = 8;
 
 /// Runs a flush or a merge of the tree in `dir`. Durability does not rest on these syncs, so their errors don't count: Linux (4.13

@@ -1,4 +1,4 @@
-//! Where a separated value is. `lsm-tree` keeps the fields of its pointers to itself.
+//! Blob pointers: decodes where a separated value is, since `lsm-tree` keeps its pointers' fields private.
 //!
 //! ```text
 //! pointer: | offset | number of the file | bytes on the disk | bytes |     each LEB128

@@ -1,4 +1,4 @@
-//! Processes that are killed while they write, and system calls that fail.
+//! Crash tests: processes that are killed while they write, and system calls that fail.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -14,9 +14,9 @@ const DIR_VARIABLE: &str = "TORC_STORE_TEST_DIR";
 /// Enough to fill seven segments, so that files are used again and tables are merged.
 const ROUNDS: u8 = 28;
 
-/// What a life of the child writes in a round. The long names fill a segment in four rounds.
-fn writes(actor_epoch: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
-    let name = move |number| key(actor_epoch << 16 | number).with_sort_key(&[round; 5_000]);
+/// What one run of the child writes in a round. The long names fill a segment in four rounds.
+fn writes(run: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
+    let name = move |number| key(run << 16 | number).with_sort_key(&[round; 5_000]);
     (0..20).map(move |number| (name(number), vec![round; 250 * number as usize]))
 }
 
@@ -68,24 +68,24 @@ fn start(dir: &Dir) -> (Child, UnixStream) {
     (child, ours)
 }
 
-/// The store must open, and hold the acknowledged rounds of each life.
-fn check(dir: &Dir, lives: &[u8]) {
+/// The store must open, and hold the acknowledged rounds of each run.
+fn check(dir: &Dir, runs: &[u8]) {
     let mut tested = dir.open();
     assert_eq!(tested.boot.marker, None);
-    for (actor_epoch, &rounds) in (1..).zip(lives) {
-        for (key, value) in (0..rounds).flat_map(|round| writes(actor_epoch, round)) {
+    for (run, &rounds) in (1..).zip(runs) {
+        for (key, value) in (0..rounds).flat_map(|round| writes(run, round)) {
             assert!(
                 tested.get(&key) == Ok(record(&value)),
-                "life {actor_epoch} of {lives:?}"
+                "run {run} of {runs:?}"
             );
         }
     }
 }
 
-/// A directory whose process was killed in each life, in the round after so many.
-fn killed_after(lives: &[u8]) -> Dir {
+/// A directory whose process was killed in each run, after the given number of rounds.
+fn killed_after(runs: &[u8]) -> Dir {
     let dir = Dir::new();
-    for &rounds in lives {
+    for &rounds in runs {
         let (mut child, mut socket) = start(&dir);
         assert!((0..=rounds).all(|_| exchange(&mut socket)));
         socket.write_all(&[0]).expect("it listens");
@@ -96,12 +96,11 @@ fn killed_after(lives: &[u8]) -> Dir {
 
 #[test]
 fn acknowledged_commits_survive_a_kill() {
-    let lives = [3, 4, 0, 5, 6, 13, ROUNDS];
-    check(&killed_after(&lives), &lives);
+    let runs = [3, 4, 0, 5, 6, 13, ROUNDS];
+    check(&killed_after(&runs), &runs);
 }
 
-/// Lets strace spoil calls of the child, from its start on or once the store is open. Gives the acknowledged rounds, or `None` if
-/// the store was not opened.
+/// Has strace inject faults into the child's system calls, from its start or once the store is open. Returns the acknowledged rounds, or `None` if the store was not opened.
 fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
     let (mut child, mut socket) = start(dir);
     assert!(from_start || exchange(&mut socket));

@@ -1,4 +1,4 @@
-//! Logs of groups outlast crashes, and the segments that they were written to.
+//! Tests of Raft logs: they outlast crashes, and the segments that they were written to.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -81,7 +81,7 @@ fn entries_are_read_back_up_to_the_first_one_that_is_gone() {
     }
 }
 
-/// After a restart a leader knows no sizes of its applied entries, and asked for more than a message between nodes can hold.
+/// After a restart a leader knows no sizes of its applied entries, and may ask for more than a message between nodes can hold.
 #[test]
 fn long_entries_are_read_back_one_batch_at_a_time() {
     let (mut tested, group) = (Dir::new().open(), GroupId(1));
@@ -101,7 +101,7 @@ fn long_entries_are_read_back_one_batch_at_a_time() {
     assert_eq!(counts, [2, 1, 1, 1]);
 }
 
-/// One group rests while others and records fill segment after segment: its few entries held them all back.
+/// One group is idle while others and records fill segment after segment. Its few entries must not pin them all.
 #[test]
 fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
     let dir = Dir::new();
@@ -131,7 +131,7 @@ fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
     assert_eq!(logs(&tested.end().open()), model);
 }
 
-/// The copies filled a segment. Its flush began the next round of copies, and so on without end.
+/// The rewritten entries fill a segment. Its flush must not start another round of rewrites, and so on without end.
 #[test]
 fn a_log_that_is_longer_than_a_segment_is_not_copied_again_and_again() {
     let mut tested = Dir::in_memory().open();

@@ -1,4 +1,4 @@
-//! A data directory, a store with its answers collected, and shorthands for records and operations.
+//! The test harness: a data directory, a store with its answers collected, and shorthands for records and operations.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -80,7 +80,7 @@ impl Dir {
         self.try_open().expect("sound")
     }
 
-    /// The store must refuse to open, with these words.
+    /// The store must refuse to open, with this message.
     pub fn refuses(&self, words: &str) -> OpenError {
         let error = self.try_open().err().expect("refused");
         assert!(error.to_string().contains(words), "{error}");

@@ -1,4 +1,4 @@
-//! Reads that wait for the disk leave the node thread, and what they bring never hides what was written meanwhile.
+//! Tests of cache misses: reads that wait for the disk leave the node's thread, and never hide what was written meanwhile.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ fn slow() -> Tested {
 #[test]
 fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
     let mut tested = slow();
-    // A busy machine may make any try late. Reads on the spot, or one after the other, make all of them late.
+    // A busy machine may make any try late. Inline or sequential reads make all of them late.
     let is_in_time = |first: u64| {
         let begun = Instant::now();
         let tokens: Vec<_> = (first..first + 8).map(|at| tested.submit(get(&key(at)))).collect();
@@ -37,7 +37,7 @@ fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
         held_up < DELAY && begun.elapsed() < 6 * DELAY
     };
     assert!((100..500).step_by(8).any(is_in_time));
-    // They are kept, and reads that turn out to be quick again are done on the spot.
+    // They are cached, and reads that turn out to be quick again are done inline.
     let known = tested.submit(get(&key(107)));
     assert!(tested.answered.contains_key(&known));
     tested.store.faults().read_delay = Duration::ZERO;
@@ -62,7 +62,7 @@ fn a_record_that_is_written_while_it_is_loaded_is_shown_as_written() {
     assert_eq!(tested.get(&key(70)), Ok(record(b"new")));
 }
 
-/// A stop wrote its marker only after all threads had ended. Whoever lost patience with a long merge killed a node without one.
+/// If a stop wrote its marker only after all threads had ended, a node killed during a long merge would have none.
 #[test]
 fn a_stop_is_clean_before_the_other_threads_have_ended() {
     let mut tested = slow();

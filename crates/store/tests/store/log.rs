@@ -1,4 +1,4 @@
-//! The log from outside: what is acknowledged is on the disk, and its damage is told from a torn tail.
+//! Tests of the write-ahead log: what is acknowledged is on the disk, and damage is told from a torn tail.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn a_flipped_byte_in_the_last_commit_is_damage_once_the_store_has_rested() {
     }
 }
 
-/// A client's value looked like batches of a later segment. When its file was used again, a start took them for proof of damage.
+/// A client's value may look like batches of a later segment. When its file is recycled, a start must not take them for proof of damage.
 #[test]
 fn what_a_file_held_before_is_no_part_of_the_log_even_if_another_store_has_written_it() {
     let mut forger = Dir::new().open();

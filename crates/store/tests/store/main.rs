@@ -1,4 +1,4 @@
-//! The store from outside: real files, real threads.
+//! The store's integration tests, with real files and real threads.
 
 mod crash;
 mod groups;

@@ -1,4 +1,4 @@
-//! Random operations against a map, across restarts: in three buckets on disk, and one in memory.
+//! A model-based test: random operations against a map, across restarts, in three buckets on disk and one in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Whose directory it is, and who may open it.
+//! Tests of opening a store: who owns a directory, and who may open it.
 
 use torc_store::{OpenError, check};
 
@@ -57,7 +57,7 @@ fn data_of_another_version_are_refused_with_advice_and_can_be_set_aside() {
     assert_eq!(dir.open().boot.incarnation, 1);
 }
 
-/// An engine that found no list of its tables began a new one, and forgot them all.
+/// An engine that began a new manifest when it found none would forget all its tables.
 #[test]
 fn a_store_that_lacks_a_part_is_refused_unless_its_creation_was_interrupted() {
     for part in [

@@ -1,4 +1,4 @@
-//! Records, facts and scans, in one life and the next. `model.rs` tries long random sequences.
+//! Tests of records, metadata and scans, before and after a restart. `model.rs` tries long random sequences.
 
 use std::process::Command;
 
@@ -15,7 +15,7 @@ use torc_store::FsyncFault;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, MARKER, all_of, commit, get, key, put, record, scan, write};
 
-/// Few sort keys are read on the spot, many by the reader, and all if the scan may wait: the page is the same.
+/// A few sort keys are read inline, many by the reader, and all if the scan may wait: the page is the same.
 #[test]
 fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
     let mut tested = Dir::new().open();
@@ -42,7 +42,7 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
     }
 }
 
-/// One thread read for both. So a client's listing waited behind the pages of moves, trees and the scrub.
+/// With one thread for both, a client's listing would wait behind the scans of moves, Merkle trees and the scrub.
 #[test]
 fn a_request_does_not_wait_behind_the_scans_of_background_work() {
     let mut tested = Dir::new().open();
@@ -54,7 +54,7 @@ fn a_request_does_not_wait_behind_the_scans_of_background_work() {
     assert!(!tested.answered.contains_key(&background[299]));
 }
 
-/// The node's thread stood still while it copied a hundred thousand removed names.
+/// Copying a hundred thousand removed names at once would stall the node's thread.
 #[test]
 fn a_scan_of_many_removed_names_comes_forward_page_by_page() {
     let mut tested = Dir::new().open();
@@ -148,7 +148,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     assert!(boot.trees.is_empty(), "they went with the marker");
 }
 
-/// Reads and scans walked over every old version of a field, or of a head that FLUSHALL writes.
+/// Reads and scans must not walk over every old version of a field, or of a head that FLUSHALL writes.
 #[test]
 fn a_record_that_is_written_a_hundred_thousand_times_has_one_name() {
     let mut tested = Dir::new().open();

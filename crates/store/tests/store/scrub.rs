@@ -1,4 +1,4 @@
-//! Scrubs of real tables: sound files, flipped bytes anywhere in a table, files given up.
+//! Tests of the scrub on real tables: sound files, flipped bytes anywhere in a table, discarded files.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -94,8 +94,7 @@ fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once()
     assert!(refused < 12, "{refused} of 24: most are found while the node serves");
 }
 
-/// A file system that was repaired may leave files without their end, or empty. The start said "invalid argument", and
-/// `--rebuild` did not help.
+/// A repaired file system may leave files truncated or empty. That must count as damage, not as "invalid argument", or `--rebuild` would not help.
 #[test]
 fn a_table_without_its_end_is_damage() {
     let dir = filled();
@@ -123,7 +122,7 @@ fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
     assert!(refused.len() > 5, "{refused:?}");
 }
 
-/// An I/O error was taken for damage: the file was given up, and what was written since replaced the only copy.
+/// If a transient I/O error counted as damage, the file would be discarded, and later writes would replace the only copy.
 #[test]
 fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     let mut tested = filled().open();
@@ -144,8 +143,7 @@ fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     }
 }
 
-/// All records between the first and the last name of a damaged file went with it. If another replica had just lost its disk, some of
-/// them were the last copies of acknowledged writes.
+/// The readable records in a damaged file's range must survive. If another replica has just lost its disk, some may be the last copies of acknowledged writes.
 #[test]
 fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() {
     let mut tested = with_a_damaged_block();
@@ -162,7 +160,7 @@ fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() 
     tested.stop().open().holds(0..COUNT, value);
 }
 
-/// Merges stop at the first damaged block. Once they took the store out of service.
+/// Merges stop at the first damaged block. That must not take the store out of service.
 #[test]
 fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     let mut tested = with_a_damaged_block();
@@ -190,7 +188,7 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     tested.until(|_| !table.exists());
 }
 
-/// The start took the time of a clear from the partition's head. With a damaged head, all that FLUSHDB had deleted came back.
+/// If a start took the time of a clear from the partition's head, damage to the head would bring back all that FLUSHDB deleted.
 #[test]
 fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
     let mut tested = Dir::new().open();
@@ -208,7 +206,7 @@ fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
     assert_eq!(dir.open().get(&head), Ok(record));
 }
 
-/// Nobody read the log before the next start, and then the node refused to start.
+/// Otherwise nothing reads the WAL before the next start, which would then fail.
 #[test]
 fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() {
     let mut tested = Dir::new().open();

@@ -1,4 +1,4 @@
-//! Memory and disks that are too small.
+//! Tests with too little memory or disk space.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ fn the_caches_keep_their_bounds_and_give_way_to_memory_buckets_until_the_store_i
     tested.tells(|health| health.space == DiskSpace::Scarce);
 }
 
-/// All records of a full node were removed. That filled no segment and made no merge due, so the node stayed full.
+/// Removing all records of a full node fills no segment and makes no merge due, yet must free its space.
 #[test]
 fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
     let mut tested = Dir::in_memory().open();
@@ -50,7 +50,7 @@ fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
 
 /// A delete fills no segment and makes no merge due. An available bucket deletes by writing a short record.
 #[test]
-fn the_space_of_removed_and_replaced_records_comes_back_on_a_disk_with_space() {
+fn the_space_of_removed_and_replaced_records_comes_back_though_the_disk_is_not_full() {
     let long = |number: u64| value(100 * number).repeat(2);
     let in_tables = |store: &Store| store.stats().disk_bytes - store.stats().log_bytes;
     let check = |replacement: Option<Arc<Record>>, restarts: bool| {
@@ -74,7 +74,7 @@ fn the_space_of_removed_and_replaced_records_comes_back_on_a_disk_with_space() {
     });
 }
 
-/// Each RANDOMKEY passed all names that were ever deleted.
+/// Otherwise each RANDOMKEY would skip over all names that were ever deleted.
 #[test]
 fn soon_after_a_large_delete_one_page_reaches_the_end() {
     let mut dir = Dir::in_memory();
@@ -97,8 +97,7 @@ fn soon_after_a_large_delete_one_page_reaches_the_end() {
     }
 }
 
-/// Once a flush that failed took the store out of service. And while facts could not be written, the records that came with them
-/// were written again and again, until the disk was full.
+/// A failed flush must not take the store out of service. And while facts can't be written, the records that came with them must not be rewritten again and again until the disk is full.
 #[test]
 fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
     let value = |number: u64| number.to_le_bytes().to_vec();
