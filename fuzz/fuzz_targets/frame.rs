@@ -52,7 +52,7 @@ fn repeat_handshake(frame: Frame) {
     assert_eq!(FrameDecoder::new().next_frame(&mut bytes), Ok(Some(frame)));
 }
 
-/// The fuzzer can't guess checksums: they are repaired, so that it gets at what is behind them.
+/// The fuzzer can't guess checksums: they are recomputed, so that it gets at what is behind them.
 fn with_checksums(stream: &[u8]) -> Vec<u8> {
     let mut repaired = stream.to_vec();
     let mut at = 0;

@@ -32,8 +32,8 @@ pub struct Derived {
 }
 
 impl Derived {
-    /// `rng` is drawn at random.
-    pub fn new(layout: &Layout, identity: &Identity, rng: u64) -> Self {
+    /// `random` is drawn at random.
+    pub fn new(layout: &Layout, identity: &Identity, random: u64) -> Self {
         let mut by_name: Vec<&old::Member> = layout.members.iter().collect();
         by_name.sort_by_key(|member| &member.name);
         let nodes: BTreeMap<u32, NodeId> = by_name
@@ -53,7 +53,7 @@ impl Derived {
         };
         // Single nodes mostly have the same settings, and must not take one another for one cluster.
         let id = match by_name.len() {
-            1 => rng,
+            1 => random,
             _ => XxHash3_64::oneshot_with_seed(identity.ring_hash, identity.cluster.as_bytes()),
         };
         let members = by_name.into_iter().map(member).collect();
@@ -71,15 +71,15 @@ impl Derived {
         }
     }
 
-    /// What this node's disk is to hold of the cluster group's log. `rng` is drawn at random.
-    pub fn log(&self, rng: u64) -> LogChange {
+    /// What this node's disk is to hold of the cluster group's log. `random` is drawn at random.
+    pub fn log(&self, random: u64) -> LogChange {
         let votes = self
             .snapshot
             .start
             .voters
             .iter()
             .any(|member_id| member_id.node == self.own);
-        self.snapshot.log_of(self.own, if votes { VOTER_SEED } else { rng })
+        self.snapshot.log_of(self.own, if votes { VOTER_SEED } else { random })
     }
 
     /// The same on all nodes that have come to the same snapshot.

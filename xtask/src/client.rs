@@ -16,7 +16,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
 pub struct Answer {
     pub status: u16,
     pub context: Option<String>,
-    /// The write was taken by nodes that stand in for replicas.
+    /// The write was taken by fallbacks in place of replicas.
     pub sloppy: bool,
     pub body: String,
 }

@@ -42,7 +42,7 @@ enum Task {
     Clients,
     /// Compare one node with Redis at the same durability, and measure three nodes.
     Bench(bench::Options),
-    /// Run real nodes under load, ring changes and every kind of trouble, and check what clients were promised.
+    /// Run real nodes under load, ring changes and every kind of fault, and check what clients were promised.
     Chaos(chaos::Options),
     /// Let real frameworks and clients work on three nodes while these are killed.
     Frameworks(frameworks::Options),

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! value: | 01 | words u64 LE | rest | CRC32C u32 LE of all before |
-//! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k replica u32, name: a hint
-//! words and rest:   life key epoch clock boot                             pinned collected                  since, 01, the record
+//! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k node u32, name: a hint
+//! words and rest:   actor epoch, key epoch, clock, boot               pinned, collected              since, 01, the record
 //! ```
 
 use bytes::Bytes;

@@ -61,7 +61,7 @@ pub struct Options {
     /// Measure this `torc` instead of one that is built now with the profile `dist`.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
-    /// Keys of the nodes that repair.
+    /// Keys of the nodes in the anti-entropy benchmark.
     #[arg(long, default_value_t = 1_000_000)]
     repair_keys: u64,
 }
@@ -128,7 +128,7 @@ pub struct Results {
     pub memory: Vec<Comparison>,
     /// One node that is loaded while clients read.
     pub loading: Option<loading::Loading>,
-    /// Three nodes that repair.
+    /// Three nodes that repair their differences.
     pub repair: Option<Repair>,
     /// One node with one, two and three shards.
     pub shards: Vec<Sharded>,

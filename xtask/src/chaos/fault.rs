@@ -1,4 +1,4 @@
-//! What goes wrong. Each fault begins, lasts and ends.
+//! Injected faults. Each fault begins, lasts and ends.
 
 use std::sync::atomic::Ordering;
 

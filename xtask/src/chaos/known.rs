@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 /// What is kept of things that must not come back, for each key.
 const DEAD_MAX: usize = 256;
 
-/// See the module. Every write of a key has a number, one higher than the one before.
+/// Every write of a key has a number, one higher than the one before.
 #[derive(Debug, Default, Clone)]
 pub struct Known {
     /// The highest number that was sent.

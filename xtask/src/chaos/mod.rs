@@ -42,10 +42,10 @@ use self::writer::{Totals, Writer};
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// How long faults begin, in minutes.
+    /// For how long new faults are injected, in minutes.
     #[arg(long, default_value_t = 60)]
     minutes: u64,
-    /// Draws faults and keys; the time by default. With an odd one the nodes stand in two data centres.
+    /// Draws faults and keys; the time by default. With an odd one the nodes are in two data centres.
     #[arg(long, default_value_t = now_ms(), hide_default_value = true)]
     seed: u64,
     /// Clients, each with keys of its own.
@@ -60,7 +60,7 @@ pub struct Options {
     /// Partitions of the ring. With fewer, a change takes less processor time.
     #[arg(long, default_value_t = 256)]
     partitions: u32,
-    /// A fault lasts up to so many seconds.
+    /// A fault lasts up to this many seconds.
     #[arg(long, default_value_t = 25, alias = "trouble-seconds")]
     fault_seconds: u64,
     /// Only these faults.
@@ -70,21 +70,21 @@ pub struct Options {
     #[arg(long, value_delimiter = ',')]
     changes: Vec<Change>,
     /// No faults: measure what it costs to go from 3 nodes to 6 and back.
-    #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes"])]
+    #[arg(long, conflicts_with_all = ["minutes", "fault_seconds", "faults", "changes"])]
     calm: bool,
     /// No faults: the autoscaler goes from 3 nodes to 9 under a wave of `torc bench`, and then to 4.
-    #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes", "calm"])]
+    #[arg(long, conflicts_with_all = ["minutes", "fault_seconds", "faults", "changes", "calm"])]
     wave: bool,
     #[command(flatten)]
     shape: wave::Shape,
     /// Kills, pauses, cuts, a full disk and an abort, each in every stage of a move.
-    #[arg(long, conflicts_with_all = ["minutes", "troubles", "changes", "calm", "wave"])]
+    #[arg(long, conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave"])]
     stages: bool,
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long)]
     torc: Option<PathBuf>,
     /// No faults but restarts: replace --torc by this one, node by node.
-    #[arg(long, value_name = "TORC", requires = "torc", conflicts_with_all = ["minutes", "troubles", "changes", "calm", "wave", "stages"])]
+    #[arg(long, value_name = "TORC", requires = "torc", conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
     upgrade_to: Option<PathBuf>,
     /// Where chaos.json, chaos.svg and the history strong.jsonl go.
     #[arg(long, default_value = "target/chaos")]

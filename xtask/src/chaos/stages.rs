@@ -17,15 +17,15 @@ use super::{Draw, Options, change, patiently};
 use crate::client::Client;
 
 const STAGES: [&str; 4] = ["copying", "joining", "leaving", "clearing"];
-const ROLES: [&str; 4] = ["giver", "taker", "leader", "bystander"];
+const ROLES: [&str; 4] = ["source", "target", "leader", "bystander"];
 const SOURCE: usize = 0;
 const TARGET: usize = 1;
 const LEADER: usize = 2;
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// A stage may last only milliseconds. After a miss the messages of source and target are late by so many, which makes it last.
+/// A stage may last only milliseconds. After a miss the messages of source and target are delayed by this many, which makes it last.
 const DELAY_MS: u32 = 400;
 const TRIES_MAX: u32 = 20;
-/// The witness has so long to hear of a step that was decided just before the fault.
+/// The witness has this long to hear of a step that was decided just before the fault.
 const NEWS_TIME: Duration = Duration::from_millis(15);
 /// Bytes a second: a node's usual pace, and one at which the copying lasts.
 const PACE: u64 = 32 << 20;
@@ -43,7 +43,7 @@ enum Case {
 }
 
 /// The move that a case follows.
-struct Scene<'a> {
+struct Scenario<'a> {
     cluster: &'a Cluster,
     /// Four different nodes, in the order of [`ROLES`].
     cast: [&'a Node; 4],
@@ -103,23 +103,23 @@ impl Case {
         draw: &mut Draw,
     ) -> anyhow::Result<Mark> {
         for misses in 0..TRIES_MAX {
-            let (scene, moves_left) = (Scene::set(cluster, paths, draw)?, cluster.view()?.moves());
-            let late: Vec<&Node> = scene
+            let (scenario, moves_left) = (Scenario::set(cluster, paths, draw)?, cluster.view()?.moves());
+            let late: Vec<&Node> = scenario
                 .iter()
                 .filter(|_| misses > 0)
-                .flat_map(|scene| [scene.cast[SOURCE], scene.cast[TARGET]])
+                .flat_map(|scenario| [scenario.cast[SOURCE], scenario.cast[TARGET]])
                 .collect();
             late.iter()
                 .try_for_each(|node| node.faults(|| json!({"delay_ms": [DELAY_MS, DELAY_MS]})))?;
             let pace = if stage == "copying" { PACE_SLOW } else { PACE };
             set_transfers(cluster, &json!({"paused": false, "bytes_per_second": pace}))?;
             let (mut what, mut is_hit) = (format!("{} while {stage}", self.words()), false);
-            let scene = scene.filter(|scene| scene.reaches(stage));
+            let scenario = scenario.filter(|scenario| scenario.reaches(stage));
             let began_s = cluster.seconds();
-            if let Some(scene) = scene {
-                what += &format!("; {} are {:?}", ROLES.join(", "), scene.cast.map(|node| &node.name));
+            if let Some(scenario) = scenario {
+                what += &format!("; {} are {:?}", ROLES.join(", "), scenario.cast.map(|node| &node.name));
                 cluster.note(what.clone());
-                is_hit = self.strike(&scene, stage, lasts, draw)?;
+                is_hit = self.strike(&scenario, stage, lasts, draw)?;
             }
             late.iter().try_for_each(|node| node.faults(|| json!({})))?;
             let ended_s = cluster.seconds();
@@ -140,21 +140,21 @@ impl Case {
     }
 
     /// Returns when the fault is over; true if it has met the stage.
-    fn strike(self, scene: &Scene, stage: &str, lasts: Duration, draw: &mut Draw) -> anyhow::Result<bool> {
+    fn strike(self, scenario: &Scenario, stage: &str, lasts: Duration, draw: &mut Draw) -> anyhow::Result<bool> {
         let (fault, node, other) = match self {
             Self::Kill(role) => (Fault::Kill, role, role),
             Self::Pause(role) => (Fault::Pause, role, role),
             Self::Cut(one, other) => (Fault::CutTwo, one, other),
             Self::DiskFull => (Fault::DiskFull, TARGET, TARGET),
-            Self::Abort => return scene.abort(stage),
-            Self::KillAll => return scene.kill_all(stage),
+            Self::Abort => return scenario.abort(stage),
+            Self::KillAll => return scenario.kill_all(stage),
         };
-        let (cluster, node, other) = (scene.cluster, scene.cast[node], scene.cast[other]);
+        let (cluster, node, other) = (scenario.cluster, scenario.cast[node], scenario.cast[other]);
         let is_hit = Cell::new(false);
         let meanwhile = &|| {
             std::thread::sleep(NEWS_TIME);
             let is_in_force = self != Self::DiskFull || is_full(node);
-            is_hit.set(is_in_force && scene.look().is_ok_and(|seen| scene.shows(&seen, stage)));
+            is_hit.set(is_in_force && scenario.look().is_ok_and(|seen| scenario.shows(&seen, stage)));
             if is_hit.get() {
                 std::thread::sleep(lasts);
             }
@@ -172,7 +172,7 @@ impl Case {
     }
 }
 
-impl<'a> Scene<'a> {
+impl<'a> Scenario<'a> {
     /// Changes a capacity while transfers are paused. Finds a move in which the leader neither gives nor takes.
     fn set(cluster: &'a Cluster, paths: &'a [String], draw: &mut Draw) -> anyhow::Result<Option<Self>> {
         set_transfers(cluster, &json!({"paused": true}))?;

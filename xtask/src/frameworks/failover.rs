@@ -139,7 +139,7 @@ impl Trial<'_> {
         self.begin_event();
         self.torc(0, &["dev", "--add", "--dir", &self.folder.display().to_string()])?;
         self.torc(0, &["cluster", "wait"])?;
-        // The newcomer may be the primary by now. It was never given to the clients, and can't be the one that they lose.
+        // The new node may be the primary by now. It was never given to the clients, and can't be the one that they lose.
         let leaver = self.primary().unwrap_or(0);
         let stayer = (leaver + 1) % 3;
         self.torc(stayer, &["cluster", "leave", &format!("n{}", leaver + 1), "--yes"])?;

@@ -102,7 +102,7 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
         }
         if matches!(name, "torc-core" | "torc-txn" | "torc-redis") && NEVER_IN_CORE.contains(&dependency) {
             let what = format!("the core depends on `{dependency}`");
-            let fix = "time, chance and the world reach the core as inputs; move this to the shell";
+            let fix = "time, randomness and the world reach the core as inputs; move this to the shell";
             violations.push(Violation::error(source, line, RULE, what, fix));
         }
         let features = details.get("features").and_then(|features| features.as_array());
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_core_gets_no_runtime_and_no_chance() {
+    fn the_core_gets_no_runtime_and_no_randomness() {
         let found = found(
             "torc-core",
             "[dev-dependencies]\ntokio.workspace = true\n[dependencies]\nrand = \"0.9\"\n",

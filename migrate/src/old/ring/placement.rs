@@ -32,7 +32,7 @@ struct Draft<'a> {
     loads: Vec<u32>,
     replicas: Vec<Vec<usize>>,
     tallies: Vec<Tally>,
-    /// For each node, the partitions that it is replica to.
+    /// For each node, the partitions of which it is a replica.
     held: Vec<Vec<usize>>,
 }
 
