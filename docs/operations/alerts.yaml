@@ -1,4 +1,4 @@
-# Alert rules for Prometheus (rule_files in prometheus.yml). Every metric in it is one that Torc has: a test checks that.
+# Alert rules for Prometheus: list this file under rule_files in prometheus.yml.
 # `page`: somebody should look now. `ticket`: somebody should look today.
 groups:
   - name: torc
@@ -8,15 +8,15 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "Look at its log. The others serve meanwhile; a second loss may cost quorums."
+          summary: "{{ $labels.instance }} is down"
+          action: "Check its log. The other nodes keep serving, but a second failure may cost quorums."
       - alert: TorcNotReady
         expr: torc_ready == 0
         for: 10m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} is up and can't be relied on"
-          action: "GET /readyz says what it waits for: a rebuild, its clock, its store, a majority."
+          summary: "{{ $labels.instance }} is up but not ready"
+          action: "GET /readyz says what it is waiting for: a rebuild, its clock, its store, a majority."
       - alert: TorcWritesFail
         expr: sum by (instance) (rate(torc_requests_total{outcome=~"failed|unknown"}[5m])) > 0.01 * sum by (instance) (rate(torc_requests_total[5m]))
         for: 5m
@@ -29,20 +29,20 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "one in a hundred requests of the kind {{ $labels.operation }} at {{ $labels.instance }} takes over 100 ms"
+          summary: "the p99 latency of {{ $labels.operation }} at {{ $labels.instance }} is over 100 ms"
           action: "Compare torc_store_slow_batches_total, torc_store_stalls_total and the queues of peers. A call is a request to a consistent bucket: look at its leader."
       - alert: TorcLogDropsLines
         expr: increase(torc_log_dropped_lines_total[15m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} drops lines of its log"
-          action: "Whatever reads its stderr, or the disk of its log file, does not keep up. The node serves on."
+          summary: "{{ $labels.instance }} is dropping log lines"
+          action: "Whatever reads its stderr, or the disk of its log file, does not keep up. Requests are not affected."
       - alert: TorcDiskReadsFail
         expr: increase(torc_store_read_errors_total[1h]) > 0 or increase(torc_store_damaged_segments_total[1h]) > 0 or torc_store_unreadable_files > 0
         labels: { severity: ticket }
         annotations:
-          summary: "the disk of {{ $labels.instance }} answers reads with I/O errors, or has damaged the log"
-          action: "The node mends what lasts from the other copies (docs/operations/recovery.md). Look at the kernel's log, and replace the disk if it goes on."
+          summary: "the disk of {{ $labels.instance }} returns I/O errors, or has corrupted the write-ahead log"
+          action: "The node repairs lasting damage from other replicas (docs/operations/recovery.md). Look at the kernel's log, and replace the disk if it recurs."
       - alert: TorcStoreOutOfService
         expr: torc_store_out_of_service == 1
         labels: { severity: page }
@@ -54,27 +54,27 @@ groups:
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "the disk of {{ $labels.instance }} is too full for writes within a day"
-          action: "Under torc_store_free_bytes_min clients' values are refused; deletes and repair still pass. Nothing needs a restart."
+          summary: "the disk of {{ $labels.instance }} will be too full for writes within a day"
+          action: "Free space or add nodes. Below torc_store_free_bytes_min new values are refused, while deletes and repair continue. No restart is needed."
       - alert: TorcDamage
         expr: increase(torc_damaged_records_total[1h]) > 0 or increase(torc_discarded_files_total[1h]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "data on the disk of {{ $labels.instance }} were damaged"
-          action: "They are mended from the other nodes. Disks that do this once do it again: check it, plan to replace it."
+          summary: "{{ $labels.instance }} found corrupt data on its disk"
+          action: "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it."
       - alert: TorcDamageStays
         expr: torc_damaged_records_unmended > 0
         for: 30m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value }} damaged records of {{ $labels.instance }} can't be mended"
-          action: "Another home of them is away, damaged too, or there is none. Bring the other nodes back."
+          summary: "{{ $value }} corrupt records of {{ $labels.instance }} can't be repaired"
+          action: "Another replica is down or also corrupt, or there is none. Bring the other nodes back."
       - alert: TorcScrubOverdue
         expr: torc_uptime_seconds > 3 * 86400 and time() - torc_scrub_ended_timestamp_seconds > 7 * 86400
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "nothing has verified the disk of {{ $labels.instance }} for a week"
+          summary: "no scrub has finished at {{ $labels.instance }} for a week"
           action: "torc admin scrub shows whether it is paused; torc admin scrub --rate 16MiB makes it faster."
       - alert: TorcBackgroundWorkPaused
         expr: torc_background_paused == 1
@@ -102,33 +102,33 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} stands still at times, or reaches few of the others"
-          action: "Look for pauses of the machine: steal time, swap, a disk that hangs. Else look at its network."
+          summary: "{{ $labels.instance }} pauses at times, or reaches few of the others"
+          action: "Look for pauses of the machine: steal time, swap, a disk that hangs. Otherwise look at its network."
       - alert: TorcClockOff
         expr: abs(torc_clock_skew_seconds) > 2
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "the clock of {{ $labels.instance }} is {{ $value }} s off the others'"
-          action: "Repair its time service. Beyond 10 s the node neither signs writes nor lets keys expire."
+          action: "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys."
       - alert: TorcContextsTooLong
         expr: increase(torc_contexts_over_limit_total[1h]) > 0
         labels: { severity: ticket }
         annotations:
           summary: "clients at {{ $labels.instance }} leave contexts above their bound"
-          action: "Clients write without the context that they read, or one key is written by very many nodes' lives."
+          action: "Clients write without the context that they read, or one key is written under very many actor epochs."
       - alert: TorcContextsPruned
         expr: increase(torc_context_entries_pruned_total[1h]) > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} dropped entries of contexts: values that were replaced may come back"
-          action: "The log and /v1/status name the key. Find what restarts so often; bring back homes that are away, so that contexts can be folded."
+          summary: "{{ $labels.instance }} pruned contexts: overwritten values may come back"
+          action: "The log and /v1/status name the key. Find what restarts so often; bring back replicas that are down, so that contexts can be folded."
       - alert: TorcReapingBlocked
         expr: torc_reaping_blocked_seconds > 86400
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "deleted data has not been forgotten for a day at {{ $labels.instance }}"
+          summary: "tombstone GC has been blocked for a day at {{ $labels.instance }}"
           action: "See reaping.blocked_by in /v1/status: bring that node back, or let it deliver its hints."
       - alert: TorcQueueStands
         expr: torc_admission_oldest_seconds > 0.05
@@ -142,15 +142,15 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "reads at {{ $labels.instance }} avoid {{ $labels.peer }}, which is slow and not dead"
+          summary: "reads at {{ $labels.instance }} avoid {{ $labels.peer }}, which is slow but alive"
           action: "Look at that node's disk (torc_store_sync_duration_seconds), its CPU and the network to it."
       - alert: TorcBusy
         expr: sum by (instance) (rate(torc_shed_total[5m])) > 0
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} turns clients away"
-          action: "It has more in flight than it may: add nodes, or find who asks so much (hot_keys in /v1/status)."
+          summary: "{{ $labels.instance }} is shedding load"
+          action: "It is overloaded: add nodes, or find the source of the load (hot_keys in /v1/status)."
       - alert: TorcGroupWithoutMajority
         expr: torc_group_majority == 0
         for: 5m
@@ -163,7 +163,7 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "The consistent bucket {{ $labels.bucket }} has no leader, and answers nothing"
+          summary: "The consistent bucket {{ $labels.bucket }} has no leader, and serves no requests"
           action: "Run torc cluster status: the bucket's line names the missing nodes, and says what to do."
       - alert: TorcBucketDegraded
         expr: max by (bucket) (torc_raft_voters_missing) > 0

@@ -1,17 +1,17 @@
-//! Every field of a configuration: its name, what it may be, its default and what it is for. The page
-//! `docs/reference/configuration.md` is held to this list by a test.
+//! Every configuration field, with its type, default and description. A test checks the tables of
+//! `docs/reference/configuration.md` against this list.
 
 use torc_core::base::limits::{
     PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
 use torc_core::cluster::handshake::BASE_PORT_MAX;
 
-/// What a field may hold.
+/// A field's type and range.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Kind {
     /// Any text.
     Text,
-    /// A whole number in this range.
+    /// An integer in this inclusive range.
     Number(i64, i64),
     /// A size in bytes, with or without a unit, in this range.
     Size(u64, u64),
@@ -42,7 +42,7 @@ pub struct Field {
         expect(dead_code, reason = "a test holds docs/reference/configuration.md against it")
     )]
     pub default: &'static str,
-    /// What it is for.
+    /// Its description in the manual, in Markdown.
     #[cfg_attr(
         not(test),
         expect(dead_code, reason = "a test holds docs/reference/configuration.md against it")
@@ -63,81 +63,81 @@ const PORT: Kind = Kind::Number(1, BASE_PORT_MAX as i64);
 const CAPACITY: Kind = Kind::Number(1, 1_000_000);
 const GIB: u64 = 1 << 30;
 
-/// All of them, in the order of the page.
+/// The fields that the file and the environment can both set, in the manual's order.
 pub const FIELDS: &[Field] = &[
     field(
         "cluster",
         Kind::Text,
         "torc",
-        "The cluster's name; nodes of different clusters refuse one another",
+        "The cluster's name; nodes of different clusters refuse each other",
     ),
     field(
         "name",
         Kind::Text,
         "n1",
-        "This node's name, for ever: it is its identity",
+        "This node's name, which is its identity and can't change",
     ),
     field(
         "dir",
         Kind::Text,
         "torc-data",
-        "The data directory, relative to where the node is started; a leading `~/` is the home directory",
+        "The data directory, relative to the working directory; a leading `~/` is the home directory",
     ),
     field("host", Kind::Text, "127.0.0.1", "The address to bind"),
     field(
         "advertise",
         Kind::Text,
         "",
-        "`HOST` or `HOST:BASE_PORT` under which the other nodes find this one, if that is not `host` and `base_port`",
+        "`HOST` or `HOST:BASE_PORT` at which other nodes reach this one, if not `host` and `base_port`",
     ),
     field(
         "client_advertise",
         Kind::Text,
         "",
-        "`HOST` or `HOST:BASE_PORT` that Sentinel and Cluster clients are told, if that is not `advertise`; they use BASE_PORT + 3 ([more](connect.md#nat-and-containers))",
+        "`HOST` or `HOST:BASE_PORT` given to Sentinel and Cluster clients, if not `advertise`; they use BASE_PORT + 3 ([more](../guide/connect.md))",
     ),
     field(
         "base_port",
         PORT,
         "7000",
-        "B: peers are served on B+1, HTTP on B+2, the Redis protocol on B+3",
+        "Peers connect to this port + 1, HTTP clients to + 2, Redis clients to + 3",
     ),
     field(
         "http_hosts",
         Kind::Hosts,
         "[]",
-        "Host names, beside `localhost`, under which a reverse proxy on the same machine reaches this node's HTTP port",
+        "Host names besides `localhost` that a reverse proxy on this machine forwards to the HTTP port",
     ),
     field(
         "join",
         Kind::Addresses,
         "[]",
-        "Peer ports (B+1) of any members, as `HOST:PORT`; without any, a node with an empty directory founds a cluster ([more](#founding-and-joining))",
+        "Peer addresses of any members, as `HOST:PORT`; if empty, a node without data founds a cluster ([more](#founding-and-joining))",
     ),
-    field("dc", Kind::Text, "dc1", "The data centre this node stands in"),
+    field("dc", Kind::Text, "dc1", "This node's data centre"),
     field(
         "rack",
         Kind::Text,
         "rack1",
-        "The rack this node stands in; copies are spread over racks",
+        "This node's rack; replicas are spread over racks",
     ),
     field(
         "capacity",
         CAPACITY,
         "1",
-        "This node's share of the data, relative to the others, when it joins; later `torc cluster set-capacity` changes it",
+        "This node's relative share of the data when it joins; change it later with `torc cluster set-capacity`",
     ),
     field(
         "shards",
         Kind::Number(1, 64),
         "1",
-        "Threads for clients and the core: with 1, one does both; with more, the first runs the core and the others serve clients",
+        "Threads for clients and the core: with 1, one thread does both; with more, the first runs the core and the others serve clients",
     ),
     field(
         "memory_max",
         Kind::Size(32 << 20, 1 << 50),
         "1GiB",
-        "Memory for records, blocks of tables and names together, 32MiB or more; the process takes up to 150 MiB beside it",
+        "The memory budget for cached records, table blocks and indexes, 32MiB or more; the process takes up to 150 MiB on top",
     ),
     field(
         "sync_interval_ms",
@@ -149,13 +149,13 @@ pub const FIELDS: &[Field] = &[
         "free_space_min",
         Kind::Size(0, 1 << 50),
         "256MiB",
-        "Kept free for deletes and repair, beside what flushes and merges may need: clients' values are refused before the disk has less ([full disks](overload.md#full-disks))",
+        "Disk space kept for deletes and repair, on top of the reserve for flushes and compactions ([full disks](../operations/overload.md#full-disks))",
     ),
     field(
         "partitions",
         Kind::Number(PARTITIONS_MIN as i64, PARTITIONS_MAX as i64),
         "256",
-        "Slices of the ring, fixed when the cluster is founded",
+        "Partitions of the ring, fixed when the cluster is founded",
     ),
     field(
         "storage",
@@ -167,31 +167,31 @@ pub const FIELDS: &[Field] = &[
         "redis",
         Kind::Choice(&["available", "consistent"]),
         "available",
-        "With `consistent`, a cluster that this node founds has a consistent database 0, and takes values of 8 MiB in all databases ([more](redis.md#databases))",
+        "With `consistent`, a cluster founded by this node has a consistent database 0, and allows 8 MiB values in all databases ([more](redis.md#databases))",
     ),
     field(
         "redis_cluster",
         Kind::Flag,
         "false",
-        "Answer `CLUSTER`, for clients of Redis Cluster; the same at every node ([more](connect.md#cluster))",
+        "Answer `CLUSTER` for Redis Cluster clients; the same on every node ([more](../guide/connect.md))",
     ),
     field(
         "sentinel_names",
         Kind::Names,
         "[]",
-        "The names under which the node answers as a Sentinel; without any, `mymaster` and the cluster's name",
+        "The master names for which the node answers as a Sentinel; if empty, `mymaster` and the cluster's name",
     ),
     field(
         "secret",
         Kind::Text,
         "",
-        "Seals contexts and cursors, so that clients can't make their own: 16 characters or more, the same at every node ([why](#the-secret))",
+        "Seals contexts and cursors against forgery: 16 characters or more, the same on every node ([more](#the-secret))",
     ),
     field(
         "secret_other",
         Kind::Text,
         "",
-        "A second secret that is accepted too, while you change `secret`",
+        "A second secret that is also accepted, for rotating `secret`",
     ),
     field(
         "log",
@@ -209,133 +209,133 @@ pub const FIELDS: &[Field] = &[
         "slow_ms",
         Kind::Number(0, 60_000),
         "1000",
-        "Requests that take longer than this many milliseconds are logged, with client, bucket and key; so are large Redis commands that run in parts (`KEYS`, `DBSIZE`); 0 logs none",
+        "Log requests slower than this, with client, bucket and key, including Redis commands that run in parts (`KEYS`, `DBSIZE`); 0 logs none",
     ),
     field(
         "allow_faults",
         Kind::Flag,
         "false",
-        "Serve `POST /v1/faults`: for tests only",
+        "Serve `POST /v1/faults`; for tests only",
     ),
     field(
         "insecure",
         Kind::Flag,
         "false",
-        "Allow binding to an address that others can reach, without authentication or TLS",
+        "Allow binding to an address that others can reach, although there is no authentication or TLS",
     ),
     field(
         "clock.offset_ms",
         Kind::Number(-86_400_000, 86_400_000),
         "0",
-        "Pretend that this node's clock is off by so many milliseconds; needs `allow_faults`",
+        "Skew this node's clock by this many milliseconds; needs `allow_faults`",
     ),
     field(
         "limits.connections_max",
         Kind::Number(1, 1_000_000),
         "10000",
-        "Client connections at a time; fewer if the process may not open as many files",
+        "Concurrent client connections; fewer if the open-file limit or `memory_max` is too low",
     ),
     field(
         "limits.output_bytes_max",
         Kind::Size(0, 64 * GIB),
         "0",
-        "A Redis connection is closed once more than this of its answers waits unsent; 0: only `in_flight_bytes_max` bounds them",
+        "Close a Redis connection with more unsent replies than this; with 0, only `in_flight_bytes_max` applies",
     ),
     field(
         "limits.in_flight_bytes_max",
         Kind::Size(1 << 20, 1 << 50),
         "256MiB",
-        "Bytes that all client connections hold beyond 16 KiB each: requests that are not answered, long answers on their way from the replicas, and answers that are not read; a request without room is answered busy",
+        "Memory that client connections share beyond 16 KiB each, for pending requests, long replies from replicas and unread responses; a request that does not fit gets `busy`",
     ),
     field(
         "limits.idle_seconds_max",
         Kind::Number(0, 31_536_000),
         "3600",
-        "A client connection that says nothing for so long is closed; 0: never",
+        "Close a client connection that is idle for this long; 0 means never",
     ),
     field(
         "limits.transfer_seconds_max",
         Kind::Number(1, 31_536_000),
         "60",
-        "A client connection is closed if a request takes so long to arrive, or if it reads nothing of its answers for so long; while memory is short, a tenth of that",
+        "Close a client connection that takes this long to send a request, or reads no responses for this long; a tenth of it while memory is short",
     ),
     field(
         "limits.running_max",
         Kind::Number(1, 65_536),
         "4096",
-        "Client requests that run at a time; more wait their turn",
+        "Client requests that run concurrently; further ones queue",
     ),
     field(
         "limits.waiting_ms_max",
         Kind::Number(1, 60_000),
         "500",
-        "The longest that a client request waits its turn, in milliseconds; then it is answered busy",
+        "How long a client request may queue before it gets `busy`",
     ),
     field(
         "limits.peer_queue_bytes_max",
         Kind::Size(1 << 20, 64 * GIB),
         "64MiB",
-        "Unsent messages to one peer; clients' requests wait or are refused before that, and beyond it the connection is made anew",
+        "Unsent messages to one peer; client requests are delayed or refused before this, and beyond it the connection is reset",
     ),
     field(
         "scaling.mode",
         Kind::Choice(&["off", "propose", "apply"]),
         "off",
-        "`propose` says how many nodes there should be; `apply` sees to it",
+        "`propose` only reports how many nodes there should be; `apply` also acts on it",
     ),
     field(
         "scaling.min",
         Kind::Number(1, 1_000),
         "3",
-        "Fewest nodes; a bucket with more copies keeps more",
+        "The minimum number of nodes; a bucket with more replicas raises it",
     ),
     field(
         "scaling.max",
         Kind::Number(1, 1_000),
         "9",
-        "Most nodes that are asked for",
+        "The maximum number of nodes to order",
     ),
     field(
         "scaling.busy_percent_max",
         Kind::Number(1, 100),
         "70",
-        "Nodes come when all are busier than this on average",
+        "Grow when the nodes are busier than this on average",
     ),
     field(
         "scaling.disk_percent_max",
         Kind::Number(1, 100),
         "75",
-        "Nodes come when two disks are fuller than this",
+        "Grow when two disks are fuller than this",
     ),
     field(
         "scaling.grow_after_seconds",
         Kind::Number(1, 86_400),
         "180",
-        "How long that must last",
+        "How long either condition must last",
     ),
     field(
         "scaling.rest_seconds",
         Kind::Number(1, 86_400),
         "600",
-        "Nothing is decided until all nodes have been there, and nothing has moved, for so long",
+        "The cooldown: decide nothing until all nodes have been up, and nothing has moved, for this long",
     ),
     field(
         "scaling.shrink_after_seconds",
         Kind::Number(1, 86_400),
         "1800",
-        "Nodes go when fewer would have been enough for so long",
+        "Shrink when fewer nodes would have been enough for this long",
     ),
     field(
         "scaling.command",
         Kind::Text,
         "",
-        "An executor: a line for `sh` that sees to it that `$SCALE_NODES` nodes run",
+        "An executor: an `sh` command line that makes `$SCALE_NODES` nodes run",
     ),
     field(
         "scaling.webhook",
         Kind::Text,
         "",
-        "An executor: an http URL that gets each order by POST",
+        "An executor: an http URL that receives each order by POST",
     ),
     field(
         "scaling.kubernetes",
@@ -345,14 +345,14 @@ pub const FIELDS: &[Field] = &[
     ),
 ];
 
-/// The fields of the entries of `[[members]]` and `[[buckets]]`, which stand in the file only.
+/// The fields of `[[members]]` and `[[buckets]]` entries, which only the file can set.
 pub const LISTED_FIELDS: &[Field] = &[
     field("members.name", Kind::Text, "", "The node's name"),
     field(
         "members.host",
         Kind::Text,
         "127.0.0.1",
-        "The address that it binds, and where the others find it",
+        "The address that it binds and advertises",
     ),
     field("members.base_port", PORT, "7000", "Its base port"),
     field("members.dc", Kind::Text, "dc1", "Its data centre"),
@@ -363,33 +363,43 @@ pub const LISTED_FIELDS: &[Field] = &[
         "buckets.id",
         Kind::Number(16, u32::MAX as i64),
         "",
-        "The bucket's number if the cluster is founded with it; without one, 16 for the first entry, 17 for the second, and so on",
+        "The bucket's number, if the cluster is founded with it; by default 16 for the first entry, 17 for the second, and so on",
     ),
     field(
         "buckets.mode",
         Kind::Choice(&["available", "consistent"]),
         "available",
-        "Or `consistent`; such a bucket takes only `n`, `ttl_seconds` and `value_bytes_max` of the fields below, and ignores the others",
+        "Or `consistent`, which uses only `n`, `ttl_seconds` and `value_bytes_max` of the fields below",
     ),
-    field("buckets.n", Kind::Number(1, REPLICAS_MAX as i64), "3", "Copies"),
+    field(
+        "buckets.n",
+        Kind::Number(1, REPLICAS_MAX as i64),
+        "3",
+        "The number of replicas",
+    ),
     field(
         "buckets.r",
         Kind::Quorum,
         "quorum",
-        "Answers that a read waits for: a number, or the name of a [quorum](quorums.md)",
+        "Replies that a read waits for: a number, or the name of a [quorum](http.md#parameters)",
     ),
-    field("buckets.w", Kind::Quorum, "quorum", "Answers that a write waits for"),
+    field(
+        "buckets.w",
+        Kind::Quorum,
+        "quorum",
+        "Acknowledgements that a write waits for",
+    ),
     field(
         "buckets.conflict",
         Kind::Choice(&["siblings", "lww"]),
         "siblings",
-        "Concurrent writes are all kept, or with `lww` the last one wins",
+        "Keep all concurrent writes, or with `lww` let the last one win",
     ),
     field(
         "buckets.durability",
         Kind::Choice(&["synced", "buffered"]),
         "synced",
-        "A write counts once it is synced to disk, or with `buffered` once it is applied",
+        "A replica acknowledges a write once it is synced to disk, or with `buffered` once it is applied",
     ),
     field(
         "buckets.storage",
@@ -401,19 +411,19 @@ pub const LISTED_FIELDS: &[Field] = &[
         "buckets.ttl_seconds",
         Kind::Number(1, TTL_SECONDS_MAX as i64),
         "",
-        "Time to live of writes that name none",
+        "The TTL of writes that specify none",
     ),
     field(
         "buckets.value_bytes_max",
         Kind::Number(1, VALUE_BYTES_MAX_MAX as i64),
         "1048576",
-        "Longest value",
+        "The maximum size of a value",
     ),
     field(
         "buckets.siblings_max",
         Kind::Number(1, SIBLINGS_MAX_MAX as i64),
         "100",
-        "Most siblings that a client's put may leave",
+        "The maximum number of siblings that a client's put may leave",
     ),
 ];
 
