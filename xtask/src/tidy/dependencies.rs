@@ -36,7 +36,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 /// A crate, and one more that only its tests may depend on.
 const ALLOWED_IN_TESTS: &[(&str, &str)] = &[("torc-core", "torc-redis")];
 
-/// Crates that would bring a clock, a socket, a thread or chance into the core.
+/// Crates that would bring a clock, a socket, a thread or randomness into the core.
 const NEVER_IN_CORE: &[&str] = &[
     "tokio",
     "mio",

@@ -45,7 +45,7 @@ impl GroupId {
     }
 }
 
-/// A bucket's part in a partition.
+/// One partition of one bucket.
 pub type Place = (PartitionId, BucketId);
 
 /// A client's request as the shell numbered it; meaningful on this node alone.

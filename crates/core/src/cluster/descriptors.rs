@@ -30,7 +30,7 @@ impl Cluster {
         self.descriptors.keys().copied()
     }
 
-    /// The place whose replicas are the group's voters; `None` unless it holds a consistent bucket.
+    /// The partition whose replicas are the group's voters; `None` unless it holds a consistent bucket.
     #[must_use]
     pub fn place_of_group(&self, group: GroupId) -> Option<PartId> {
         let (bucket, placement) = self

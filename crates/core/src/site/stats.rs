@@ -9,7 +9,7 @@ pub struct Stats {
     pub busy: u64,
     /// Jobs that this node has answered from its own records as a follower.
     pub stale_reads: u64,
-    /// Reads given up because there was no room for long answers.
+    /// Reads given up because their long answers did not fit the memory budget.
     pub without_room: u64,
     /// Writes of other replicas and repairs that were refused, because too much waited for the store.
     pub merges_refused: u64,

@@ -24,7 +24,6 @@ pub enum Parameter {
     Strict,
     /// `stale`: a follower of a consistent bucket may answer.
     Stale,
-    /// `consistency`.
     Consistency,
     /// `ttl`, in seconds.
     Ttl,
@@ -140,9 +139,7 @@ pub struct Query {
     pub r: Option<QuorumSize>,
     pub w: Option<QuorumSize>,
     pub strict: Option<bool>,
-    /// `stale`.
     pub stale: bool,
-    /// `consistency`.
     pub consistency: Option<Consistency>,
     /// `ttl`.
     pub ttl_seconds: Option<u64>,

@@ -45,7 +45,7 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             "Stale reads of consistent buckets that this node has answered as a follower",
             stats.stale_reads,
         ),
-        ("torc_forwards", "Commands sent to a replica", stats.forwards),
+        ("torc_forwards", "Commands forwarded to a replica", stats.forwards),
         (
             "torc_merges_refused",
             "Writes of other replicas and repairs that were refused because too much waited for the disk",
