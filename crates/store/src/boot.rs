@@ -6,11 +6,11 @@ use std::path::Path;
 use torc_core::model::storage::{BootState, StoreError};
 
 use crate::error::OpenError;
-use crate::groups::Groups;
-use crate::log::Writer;
 use crate::meta::{self, Facts};
+use crate::raft_logs::Groups;
 use crate::scan::Scan;
 use crate::shared::Shared;
+use crate::wal::Writer;
 
 /// Reads the node's metadata, counts this boot and removes the clean-shutdown marker.
 pub(crate) fn boot(

@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::Access;
 
 use crate::error::OpenError;
-use crate::log::Salt;
 use crate::options::StoreOptions;
+use crate::wal::Salt;
 
 /// The format that is written. It also rises when the cluster group's rules change, since a start replays that group's log.
 pub const FORMAT: u32 = 7;

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use torc_core::model::storage::StoreReply;
 
 use crate::garbage::Collector;
-use crate::groups::FLUSHED;
-use crate::log::Spot;
 use crate::meta;
+use crate::raft_logs::FLUSHED;
 use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
+use crate::wal::Spot;
 use crate::watch::space_for_merges;
 
 /// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold up commits.

@@ -13,7 +13,7 @@ use torc_core::model::storage::{
     BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
 };
 
-use crate::log::Batch;
+use crate::wal::Batch;
 
 /// The version that is written.
 const VERSION: u8 = 1;

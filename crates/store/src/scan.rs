@@ -9,7 +9,7 @@ use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
 use torc_core::model::storage::{Range, ScanPage, StoreError};
 
-use crate::names::Name;
+use crate::memtable::Name;
 use crate::shared::{Shared, lock};
 
 /// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the page ends early.

@@ -17,10 +17,10 @@ use torc_core::model::storage::{Corruption, Scrubbed, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::disk::DiskReader;
-use crate::log::{Log, Position};
 use crate::meta::{self, Facts};
 use crate::shared::lock;
 use crate::tables::{TableFile, Tables, damaged, is_lost};
+use crate::wal::{Log, Position};
 
 const FILES: u8 = 1;
 const RECORDS: u8 = 2;

@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::log::{Log, Queue};
 use crate::options::Faults;
 use crate::pace::ReadPace;
 use crate::readers::Readers;
@@ -13,6 +12,7 @@ use crate::stats::StoreStats;
 use crate::store::Completions;
 use crate::tables::Tables;
 use crate::unflushed::Unflushed;
+use crate::wal::{Log, Queue};
 
 /// Lock order: whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
 pub(crate) struct Shared {
@@ -83,7 +83,7 @@ pub(crate) mod tests {
     use torc_core::model::storage::{StoreHealth, StoreReply};
 
     use super::*;
-    use crate::log::{Writer, recover};
+    use crate::wal::{Writer, recover};
 
     pub const SALT: u64 = 0x5a17_5a17_5a17_5a17;
 

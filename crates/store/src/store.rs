@@ -19,18 +19,18 @@ use crate::cache::RecordCache;
 use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
-use crate::groups::{FLUSHED, Groups};
 use crate::loads::{self, Loads, Others};
-use crate::log::{self, Writer};
 use crate::memory::MemoryRecords;
 use crate::meta;
 use crate::options::{Budget, Faults, StoreOptions};
 use crate::prober::probe;
+use crate::raft_logs::{FLUSHED, Groups};
 use crate::scan::Scan;
 use crate::shared::{Shared, lock};
 use crate::stats::StoreStats;
 use crate::tables::Tables;
 use crate::unflushed::Part;
+use crate::wal::{self, Writer};
 use crate::watch::watch;
 
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread hops.
@@ -84,7 +84,7 @@ impl Store {
         let dir = &options.dir;
         let directory = Directory::claim(&options)?;
         let budget = Budget::split(options.memory_bytes_max);
-        let found = log::recover(&log_dir(dir), directory.salt)?;
+        let found = wal::recover(&log_dir(dir), directory.salt)?;
         let tables_dir = tables_dir(dir);
         let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
         if !directory.is_new && (found.segments.is_empty() || !has_tables) {

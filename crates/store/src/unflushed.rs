@@ -10,8 +10,8 @@ use bytes::Bytes;
 use itertools::Itertools;
 use torc_core::model::storage::StoreError;
 
-use crate::log::{Segment, Spot};
-use crate::names::{Name, Names};
+use crate::memtable::{Name, Names};
+use crate::wal::{Segment, Spot};
 
 /// The names of one segment.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ mod clearing;
 mod group;
 mod index;
 mod journal;
+mod leadership_transfer;
 mod loader;
 mod member;
 mod overlay;
@@ -22,7 +23,6 @@ pub mod records;
 mod service;
 mod snapshot_transfer;
 mod stale_reads;
-mod succession;
 mod view;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,5 +1,6 @@
 //! Failure detection by gossip. Every period a node raises its own heartbeat, exchanges member states with a few random peers, and judges each member by how long its heartbeat has not risen. Suspects are probed directly and through other nodes; one that two nodes fail to reach is declared dead, and gossip spreads that. It steers routing only: nothing irreversible follows from it, and it never decides who owns what.
 
+pub mod failure_detector;
 pub mod health;
 pub mod liveness;
 pub mod member;
@@ -10,7 +11,6 @@ mod sending;
 pub mod table;
 #[cfg(test)]
 mod tests;
-pub mod watch;
 
 use std::collections::VecDeque;
 
@@ -20,6 +20,7 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::Time;
+use crate::gossip::failure_detector::{FAILED_PROBES_MIN, Reason, Watch};
 use crate::gossip::health::LocalHealth;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, MemberState, Witnesses};
@@ -27,7 +28,6 @@ use crate::gossip::message::GossipMessage;
 use crate::gossip::phi::Phi;
 use crate::gossip::probes::{ProbeReason, Probes};
 use crate::gossip::table::{DIGEST_MEMBERS_MAX, EntryChange, Table};
-use crate::gossip::watch::{FAILED_PROBES_MIN, Reason, Watch};
 
 /// How often a node raises its heartbeat, in milliseconds.
 pub const PERIOD_MS: u64 = 1_000;

@@ -2,10 +2,10 @@
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
+use crate::gossip::failure_detector::Reason;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Incarnation, Load, MemberState, Witnesses};
 use crate::gossip::message::GossipMessage;
-use crate::gossip::watch::Reason;
 use crate::gossip::{Gossip, Output, PERIOD_MS};
 
 const OWN: NodeId = NodeId(1);

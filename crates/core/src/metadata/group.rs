@@ -10,7 +10,7 @@ use crate::base::time::Time;
 use crate::cluster::rescue::era_of;
 use crate::cluster::{Cluster, Command, NoRescue, Snapshot};
 use crate::gossip::liveness::Liveness;
-use crate::metadata::gathering::Gathering;
+use crate::metadata::batching::Gathering;
 use crate::metadata::log::MetadataLog;
 use crate::model::storage::{BootState, GroupLog, LogChange, StoreOp};
 use crate::protocol::message::Message;

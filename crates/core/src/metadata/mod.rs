@@ -1,6 +1,6 @@
 //! The cluster group: the Raft group whose log decides members, buckets and placements. Its state machine is `cluster`.
 
-mod gathering;
+mod batching;
 pub mod group;
 mod log;
 

@@ -1,13 +1,13 @@
 //! The node: the top-level state machine that connects all protocols. Each input goes to the operation, replica or protocol that it concerns, and whatever these ask of one another is done before the step ends.
 
-mod admitted;
-mod at_once;
+mod admission;
 mod backpressure;
 mod clients;
-mod copies;
+mod fast_reads;
 mod liveness;
 mod messages;
 mod moves;
+mod recovery;
 mod request;
 mod ring;
 mod tombstone_gc;
@@ -38,9 +38,9 @@ use crate::metadata::group::Group;
 use crate::model::command::Command;
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::storage::{AtHand, BootState, ReplicaState, StoreReply};
-use crate::node::admitted::WaitingRequest;
+use crate::node::admission::WaitingRequest;
 use crate::node::clients::Clients;
-use crate::node::copies::Giving;
+use crate::node::recovery::Giving;
 use crate::protocol::effect::{Effect, Input, Outbox};
 use crate::protocol::message::{self, Message, Refusal, WriteReply};
 use crate::recovery::boot::Boots;

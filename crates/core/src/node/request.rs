@@ -11,7 +11,7 @@ use crate::base::time::{Now, Time};
 use crate::model::command::{self, Command, Request};
 use crate::model::storage::{AtHand, StoreReply};
 use crate::node::Node;
-use crate::node::at_once::alone_at;
+use crate::node::fast_reads::alone_at;
 use crate::protocol::effect::Outbox;
 use crate::site::local::{Origin, RunsAt};
 

@@ -9,14 +9,13 @@ use smallvec::SmallVec;
 use crate::base::id::{NodeId, OpId, RequestId, Token};
 use crate::cluster;
 use crate::cluster::ring::Ring;
+use crate::gossip::failure_detector::Reason;
 use crate::gossip::liveness::Liveness;
-use crate::gossip::watch::Reason;
 use crate::model::command::Request;
 use crate::model::outcome::Outcome;
 use crate::model::storage::{StoreHealth, StoreOp, StoreReply};
 use crate::protocol::message::Envelope;
-use crate::protocol::presence;
-use crate::protocol::presence::Topology;
+use crate::protocol::presence::{self, Topology};
 use crate::protocol::work::{PaceChange, Work};
 
 /// What happens to a node.
@@ -96,10 +95,7 @@ pub enum Effect {
         op: StoreOp,
     },
     /// Answer a client.
-    Reply {
-        request: RequestId,
-        outcome: Outcome,
-    },
+    Reply { request: RequestId, outcome: Outcome },
     /// This node acts on a new ring from now on.
     Ring(Arc<Ring>),
     /// The connection to this peer may be broken although it looks healthy: reconnect. `Input::Peer` says when that is done.

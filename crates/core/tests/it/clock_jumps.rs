@@ -8,8 +8,8 @@ use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
 use torc_core::protocol::work::Work;
 
+use crate::basics::values;
 use crate::cluster::{Cluster, DEFAULT, REDIS, RUN, delete, put, target};
-use crate::stories::values;
 
 const HOUR_MS: i64 = 3_600_000;
 

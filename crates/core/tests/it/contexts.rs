@@ -164,7 +164,7 @@ fn a_put_that_prunes_replaces_what_it_replaces_everywhere() {
     cluster.run_for_ms(60_000);
     for name in cluster.names.clone() {
         let found = cluster.get(name, DEFAULT, "k");
-        assert_eq!(crate::stories::values(&found), ["last"]);
+        assert_eq!(crate::basics::values(&found), ["last"]);
     }
     assert!(held(&cluster).iter().all(|record| record.siblings.len() == 1));
 }

@@ -10,8 +10,8 @@ use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 
 use crate::asked_runs::keys_alike;
+use crate::basics::values;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put};
-use crate::stories::values;
 
 const TWO: Options = Options {
     read: None,

@@ -6,8 +6,8 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 
+use crate::basics::values;
 use crate::cluster::{Cluster, DEFAULT, delete, get, put};
-use crate::stories::values;
 
 fn fill(cluster: &mut Cluster) {
     for node in cluster.names.clone() {

@@ -7,8 +7,8 @@ use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Tt
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
+use crate::basics::values;
 use crate::cluster::{Cluster, DEFAULT, target};
-use crate::stories::values;
 
 fn set(value: &'static str, request: Option<&str>, options: Options) -> Command {
     Command::Put(Put {

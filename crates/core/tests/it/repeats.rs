@@ -10,8 +10,8 @@ use torc_core::protocol::message::Message;
 use torc_core::protocol::work::Work;
 
 use crate::asked_runs::keys_alike;
+use crate::basics::values;
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, put};
-use crate::stories::values;
 
 fn order(key: &str, id: &str) -> Command {
     let Command::Put(mut put) = put(DEFAULT, key, "bread", None, Options::default()) else {

@@ -226,7 +226,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
 
 /// Logs once that the node is ready, which is later than when it begins to serve.
 async fn log_when_ready(shell: Rc<Shell>) {
-    while crate::shell::admin::documents::readiness(&shell).is_err() {
+    while crate::shell::admin::status::readiness(&shell).is_err() {
         tokio::time::sleep(READY_LOOK_EVERY).await;
     }
     tracing::info!("the node is ready");

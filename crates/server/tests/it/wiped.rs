@@ -53,7 +53,11 @@ fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_h
 
     (0..2).for_each(|node| cluster[node].faults("{}"));
     cluster[2].await_ready();
-    assert_ne!(actor_epoch(&cluster), before, "it stamps under the actor of the disk that is gone");
+    assert_ne!(
+        actor_epoch(&cluster),
+        before,
+        "it stamps under the actor of the disk that is gone"
+    );
     // Nobody else is heard: what it answers now it has itself.
     cluster[2].faults(r#"{"cut":["n1","n2"]}"#);
     let mut http = cluster[2].http();

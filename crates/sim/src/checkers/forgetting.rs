@@ -85,7 +85,10 @@ fn check_folded(
     for actor in gone {
         let node = world.hosts[world.index_of(actor.node)].node.as_ref();
         if node.map(Node::actor_epoch) == Some(actor.actor_epoch) {
-            let words = format!("host {host} has forgotten {actor:?} of {:?}, which is still in use", key.name);
+            let words = format!(
+                "host {host} has forgotten {actor:?} of {:?}, which is still in use",
+                key.name
+            );
             return Violation::new("forgetting", words);
         }
     }

@@ -74,10 +74,7 @@ fn check(dir: &Dir, runs: &[u8]) {
     assert_eq!(tested.boot.marker, None);
     for (run, &rounds) in (1..).zip(runs) {
         for (key, value) in (0..rounds).flat_map(|round| writes(run, round)) {
-            assert!(
-                tested.get(&key) == Ok(record(&value)),
-                "run {run} of {runs:?}"
-            );
+            assert!(tested.get(&key) == Ok(record(&value)), "run {run} of {runs:?}");
         }
     }
 }

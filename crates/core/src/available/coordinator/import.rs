@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
+use crate::available::coordinator::replicate::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{

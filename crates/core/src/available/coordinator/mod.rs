@@ -14,20 +14,20 @@ pub mod earlier;
 pub mod forward;
 pub mod found;
 pub mod get;
-pub mod held_back;
+pub mod hedging;
+pub mod idempotence;
 pub mod import;
 pub mod inspect;
 pub mod keys;
 pub mod list;
 pub mod long_answers;
 pub mod merged;
-pub mod other_ring;
 pub mod put;
 pub mod put_alone;
 pub mod read_round;
-pub mod repair;
-pub mod repeat;
-pub mod spread;
+pub mod repair_damage;
+pub mod replicate;
+pub mod ring_mismatch;
 pub mod update;
 pub mod validate;
 pub mod view;
@@ -78,7 +78,7 @@ pub enum Operation {
     /// The import of an exported record.
     Import(Box<import::Importing>),
     /// The repair of a damaged record of this node.
-    Repair(Box<repair::Repair>),
+    Repair(Box<repair_damage::Repair>),
 }
 
 impl Operation {

@@ -8,9 +8,9 @@
 
 use std::sync::Arc;
 
+use crate::available::coordinator::idempotence::body_hash;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::repeat::body_hash;
-use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
+use crate::available::coordinator::replicate::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::hand_over;

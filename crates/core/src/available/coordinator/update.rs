@@ -10,7 +10,7 @@ use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::earlier::Earlier;
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
-use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
+use crate::available::coordinator::replicate::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::{Meta, Progress};

@@ -16,7 +16,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{Time, Wall};
 use crate::model::causality::ActorEpochs;
-use crate::model::causality::bounds::is_over;
+use crate::model::causality::pruning::is_over;
 use crate::model::key::RecordKey;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;

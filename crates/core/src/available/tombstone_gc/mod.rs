@@ -1,8 +1,8 @@
 //! Tombstone GC: a deleted or expired record is removed once every replica holds exactly that record and nothing older is outstanding anywhere. The same proof lets a live record drop the context entries of ended actor epochs (folding). Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`.
 
-mod copies;
 mod dead;
 mod lead;
+mod local_data;
 pub mod quarantine;
 mod replica;
 mod walk;
@@ -19,8 +19,8 @@ use crate::protocol::work::Work;
 use crate::site::Site;
 use crate::site::background::Runs;
 
-pub use copies::Copies;
 pub use lead::Block;
+pub use local_data::Copies;
 
 use lead::{Lead, Questions};
 use replica::{Ending, ReplicaSide, say};

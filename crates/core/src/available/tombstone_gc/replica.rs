@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::available::tombstone_gc::copies::Copies;
+use crate::available::tombstone_gc::local_data::Copies;
 use crate::base::id::{Epoch, NodeId, OpId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::available::tombstone_gc::copies::Copies;
 use crate::available::tombstone_gc::dead::is_dead;
+use crate::available::tombstone_gc::local_data::Copies;
 use crate::available::tombstone_gc::replica::{ENTRIES_MAX, Ending};
 use crate::base::id::{ActorId, NodeId, Place, Token};
 use crate::base::mutants::{Mutant, active};

@@ -2,13 +2,13 @@
 
 #[cfg(test)]
 pub(crate) mod arbitrary;
-pub mod bounds;
 pub mod codec;
 pub mod context;
 pub mod dot;
 pub mod growth;
 pub mod lww;
 pub mod marks;
+pub mod pruning;
 pub mod record;
 pub mod siblings;
 #[cfg(test)]
@@ -16,12 +16,12 @@ mod tests;
 pub mod token;
 pub mod value;
 
-pub use bounds::{ActorEpochs, ContextLimits};
 pub use context::Context;
 pub use dot::Dot;
 pub use growth::Growth;
 pub use lww::{Expiry, LwwRecord, Timestamp};
 pub use marks::{Earlier, RequestMark, RequestMarks};
+pub use pruning::{ActorEpochs, ContextLimits};
 pub use record::Record;
 pub use siblings::{SiblingsRecord, Version};
 pub use token::{ClientContext, TokenError};

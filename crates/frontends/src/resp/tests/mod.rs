@@ -3,6 +3,7 @@
 mod discovery;
 mod hash_scans;
 mod jobs;
+mod memory_budget;
 mod messages;
 mod node;
 mod order;
@@ -10,5 +11,4 @@ mod parts;
 mod protocol;
 mod readonly;
 mod redis;
-mod room;
 mod torc;

@@ -1,13 +1,13 @@
 //! Cluster administration: operators' orders, the planner on the leader, and the information that both need.
 
 mod decisions;
-pub mod documents;
 pub mod faults;
 mod listed_buckets;
 mod orders;
 mod rescue;
 pub mod salvage;
 pub mod scaling;
+pub mod status;
 mod usage;
 
 use std::rc::Rc;

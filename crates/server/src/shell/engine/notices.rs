@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use torc_core::base::id::{ClientRequestId, NodeId, RequestId};
 use torc_core::cluster::ring::Ring;
+use torc_core::gossip::failure_detector::Reason;
 use torc_core::gossip::liveness::Liveness;
-use torc_core::gossip::watch::Reason;
 use torc_core::model::bucket::Catalog;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{DiskSpace, StoreHealth};

@@ -75,7 +75,11 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
             "Tables and write-ahead log on disk",
             stats.disk_bytes as f64,
         ),
-        ("torc_store_log_bytes", "The write-ahead log on disk", stats.log_bytes as f64),
+        (
+            "torc_store_log_bytes",
+            "The write-ahead log on disk",
+            stats.log_bytes as f64,
+        ),
         (
             "torc_store_journal_bytes",
             "Another name of torc_store_log_bytes",

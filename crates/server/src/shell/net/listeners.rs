@@ -1,4 +1,4 @@
-//! The client listeners: decides when a node accepts clients. A leaving node closes its client ports just before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the removal does not come, the ports open again.
+//! The client listeners: the accept loop, and when a node accepts clients. A leaving node closes its client ports just before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the removal does not come, the ports open again.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 use torc_core::cluster::Member;
 
 use crate::config::{HTTP_PORT, RESP_PORT};
-use crate::shell::admin::documents;
+use crate::shell::admin::status;
 use crate::shell::common::Stage;
 use crate::shell::net::shards::{Protocol, Shards};
 use crate::shell::{Shell, bind};
@@ -17,6 +17,8 @@ use crate::shell::{Shell, bind};
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
+/// How long accepting pauses after the system ran out of descriptors: an immediate retry would fail too.
+const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is ready, but no longer than this.
 const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
@@ -25,13 +27,13 @@ const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
 /// Accepts clients, except while this node is about to be removed.
 pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut http: TcpListener, mut redis: TcpListener) {
     let until = Instant::now() + FIRST_WAIT_MAX;
-    while documents::readiness(&shell).is_err() && Instant::now() < until {
+    while status::readiness(&shell).is_err() && Instant::now() < until {
         sleep(FIRST_LOOK_EVERY).await;
     }
     loop {
         tokio::select! {
-            () = Rc::clone(&shards).accept(http, Protocol::Http) => {}
-            () = Rc::clone(&shards).accept(redis, Protocol::Resp) => {}
+            () = accept(&shards, http, Protocol::Http) => {}
+            () = accept(&shards, redis, Protocol::Resp) => {}
             () = becomes_dismissible(&shell) => {}
         }
         tracing::info!("this node has handed over all that it held: it takes no more clients");
@@ -43,6 +45,33 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut http: TcpL
         shell.common.enter(Stage::Serving);
         tracing::info!("this node is still a member: it takes clients again");
     }
+}
+
+/// The accept loop of one port.
+async fn accept(shards: &Shards, listener: TcpListener, protocol: Protocol) {
+    let mut has_failed = false;
+    loop {
+        let (stream, address) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) if is_of_one_client(&error) => continue,
+            Err(error) => {
+                if !has_failed {
+                    tracing::warn!(%error, "cannot accept clients for now");
+                }
+                has_failed = true;
+                tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
+                continue;
+            }
+        };
+        has_failed = false;
+        shards.take(stream, address, protocol);
+    }
+}
+
+/// True if accepting failed because that client had gone: the next one is not concerned.
+fn is_of_one_client(error: &std::io::Error) -> bool {
+    use std::io::ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
+    matches!(error.kind(), ConnectionAborted | ConnectionReset | Interrupted)
 }
 
 async fn becomes_dismissible(shell: &Shell) {

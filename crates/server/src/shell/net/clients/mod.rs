@@ -3,8 +3,8 @@
 mod client;
 mod files;
 mod memory_budget;
-mod patience;
 mod stream;
+mod timeouts;
 mod turns;
 
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ use torc_frontends::resp::Channels;
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
 pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share};
-pub use patience::{Patience, ROUND};
 pub use stream::Watched;
+pub use timeouts::{Patience, ROUND};
 pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
 
 use crate::config::LimitsConfig;

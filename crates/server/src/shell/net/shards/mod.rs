@@ -1,6 +1,6 @@
 //! Shards: threads that each have their own runtime and serve a share of the clients. The first runs the core, the peer links and background work, and serves clients only if it is the only one. The others decode requests, hand them to the first, and encode the replies (`docs/decisions/0012-shards-serve-clients.md`).
 
-mod line;
+mod channel;
 mod shard;
 
 use std::cell::RefCell;
@@ -8,10 +8,9 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
 
 use anyhow::Context;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc;
 use torc_core::base::random::Random;
@@ -20,14 +19,11 @@ use crate::shell::Shell;
 use crate::shell::common::{Common, Stage};
 use crate::shell::net::clients::Admitted;
 use crate::shell::net::{http, resp};
-use line::{Line, Near};
+use channel::{Line, Near};
 use shard::Way;
 
-pub use line::Returns;
+pub use channel::Returns;
 pub use shard::Shard;
-
-/// How long accepting pauses after the system ran out of descriptors: an immediate retry would fail too.
-const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 pub enum Protocol {
@@ -77,7 +73,7 @@ impl Shards {
             let line = Arc::<Line>::default();
             let returns = Rc::<Returns>::default();
             tokio::task::spawn_local(Rc::clone(&returns).hand_over(Arc::clone(&line)));
-            tokio::task::spawn_local(line::serve(Rc::clone(shell), Arc::clone(&line), returns));
+            tokio::task::spawn_local(channel::serve(Rc::clone(shell), Arc::clone(&line), returns));
             let (arrivals, arrived) = mpsc::unbounded_channel();
             let (started, has_started) = std::sync::mpsc::channel();
             let work = {
@@ -103,32 +99,16 @@ impl Shards {
         Ok(Self { first, others, threads })
     }
 
-    /// Accepts clients and hands each to its shard, for ever.
-    pub async fn accept(self: Rc<Self>, listener: TcpListener, protocol: Protocol) {
-        let mut has_failed = false;
-        loop {
-            let (stream, address) = match listener.accept().await {
-                Ok(accepted) => accepted,
-                Err(error) if is_of_one_client(&error) => continue,
-                Err(error) => {
-                    if !has_failed {
-                        tracing::warn!(%error, "cannot accept clients for now");
-                    }
-                    has_failed = true;
-                    tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
-                    continue;
-                }
-            };
-            has_failed = false;
-            let Some(client) = self.first.common.clients.admit() else {
-                tokio::task::spawn_local(turn_away(stream, protocol));
-                continue;
-            };
-            if client.shard == 0 {
-                serve(&self.first, stream, address, client, protocol);
-            } else if let Err(error) = self.hand_over(stream, address, client, protocol) {
-                tracing::warn!(%error, %address, "a client's connection could not be handed to its shard");
-            }
+    /// Admits a new connection and hands it to its shard, or turns it away.
+    pub fn take(&self, stream: TcpStream, address: SocketAddr, protocol: Protocol) {
+        let Some(client) = self.first.common.clients.admit() else {
+            tokio::task::spawn_local(turn_away(stream, protocol));
+            return;
+        };
+        if client.shard == 0 {
+            serve(&self.first, stream, address, client, protocol);
+        } else if let Err(error) = self.hand_over(stream, address, client, protocol) {
+            tracing::warn!(%error, %address, "a client's connection could not be handed to its shard");
         }
     }
 
@@ -215,12 +195,6 @@ fn serve(shard: &Rc<Shard>, stream: TcpStream, address: SocketAddr, admitted: Ad
         shard.remove(admitted.id);
         drop(admitted);
     });
-}
-
-/// True if accepting failed because that client had gone: the next one is not concerned.
-fn is_of_one_client(error: &std::io::Error) -> bool {
-    use std::io::ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
-    matches!(error.kind(), ConnectionAborted | ConnectionReset | Interrupted)
 }
 
 async fn turn_away(stream: TcpStream, protocol: Protocol) {

@@ -21,13 +21,13 @@ use torc_frontends::resp::ServerFacts;
 
 use crate::config::RESP_PORT;
 use crate::shell::Shell;
-use crate::shell::admin::documents;
+use crate::shell::admin::status;
 use crate::shell::common::Common;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::metrics::process;
 use crate::shell::net::clients::{Client, ROUND, Turns};
 use crate::shell::net::resp;
-use crate::shell::net::shards::line::Near;
+use crate::shell::net::shards::channel::Near;
 
 /// How a shard reaches the core.
 pub enum Way {
@@ -162,7 +162,7 @@ impl Shard {
     /// Answers an admin or status request.
     pub async fn document(&self, request: NodeRequest, method: &Method) -> HttpReply {
         match &self.way {
-            Way::Here(shell) => documents::answer(shell, request, method).await,
+            Way::Here(shell) => status::answer(shell, request, method).await,
             Way::Across(near) => {
                 let gone = || Problem::new(Code::Unavailable, "the node is stopping").reply();
                 near.document(request, method.clone()).await.unwrap_or_else(gone)

@@ -1,12 +1,12 @@
 //! Membership: how this node joins a cluster, finds the others, and learns that it was removed. `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
 
+mod accept;
 mod bootstrap;
 mod call;
 mod departure;
 mod dial;
 mod remembered;
 mod startup;
-mod welcome;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +68,7 @@ impl Membership {
         });
         spawn_local(Rc::clone(&membership).follow_ring());
         spawn_local(Rc::clone(&membership).describe());
-        spawn_local(welcome::accept(Rc::clone(&membership), listener));
+        spawn_local(accept::accept(Rc::clone(&membership), listener));
         spawn_local(dial::seek(Rc::clone(&membership)));
         spawn_local(remembered::keep(Rc::clone(shell)));
         membership

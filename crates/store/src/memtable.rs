@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use crate::cache::allocated_bytes;
-use crate::log::Spot;
+use crate::wal::Spot;
 
 /// Names up to this length are kept in place, as in `RecordKey`.
 const IN_PLACE_BYTES: usize = 40;
@@ -88,7 +88,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::log::Position;
+    use crate::wal::Position;
 
     /// Short ones, and such as begin alike for longer than a search compares at first.
     fn name() -> impl Strategy<Value = Vec<u8>> {

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::Meta;
 use crate::available::coordinator::busy_replicas::BusyReplicas;
-use crate::available::coordinator::other_ring::OtherRing;
+use crate::available::coordinator::ring_mismatch::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::model::causality::{Record, Timestamp};

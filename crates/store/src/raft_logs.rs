@@ -10,11 +10,11 @@ use torc_core::consistent::applied_in;
 use torc_core::model::storage::{GroupLog, LogChange, StoreError, StoreReply, one_batch};
 use torc_core::raft::Entry;
 
-use crate::log::{Batch, SEGMENT_BYTES, Segment, Spot};
+use crate::memtable::Name;
 use crate::meta::without_sum;
-use crate::names::Name;
 use crate::shared::Shared;
 use crate::unflushed::Found;
+use crate::wal::{Batch, SEGMENT_BYTES, Segment, Spot};
 
 /// What the names of their parts begin with.
 ///

@@ -6,15 +6,17 @@
 //!
 //! Slow replicas are asked only if others lag. A ring change, or memory found for long replies, restarts the round.
 
+mod read_repair;
+
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
 use crate::available::coordinator::Meta;
-use crate::available::coordinator::held_back::{HeldBack, hold_back};
+use crate::available::coordinator::hedging::{HeldBack, hold_back};
 use crate::available::coordinator::long_answers::LongAnswers;
-use crate::available::coordinator::merged::{Merged, ReadPlaces, Records, empty_record, holds, revived};
-use crate::available::coordinator::other_ring::{OtherRing, never_comes};
+use crate::available::coordinator::merged::{Merged, ReadPlaces, Records, holds};
+use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Partitions;
@@ -358,45 +360,6 @@ impl ReadRound {
         }
     }
 
-    /// Read repair: sends the replicas that answered what they lack, without waiting for acknowledgements.
-    pub fn repair(&self, site: &mut Site) {
-        let merged = self.merge(&self.answers);
-        let agree = self
-            .answers
-            .windows(2)
-            .all(|pair| pair[0].1.cleared == pair[1].1.cleared);
-        let clears = if agree { Records::new() } else { self.clears() };
-        for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node)) {
-            let repairable = answer.damaged.iter().filter(|key| self.may_repair(key, site));
-            // No other replica has anything: an empty record ends the damage, or the key could never be read at all replicas.
-            let empty: Records = repairable
-                .filter(|key| merged.record(key).is_none())
-                .filter_map(|key| Some((key.clone(), empty_record(key, site)?)))
-                .collect();
-            let lacking: Records = merged
-                .records
-                .iter()
-                .filter(|record| !self.holds(answer, record))
-                .filter(|record| !answer.damaged.contains(&record.0) || self.may_repair(&record.0, site))
-                .cloned()
-                .chain(empty)
-                .chain(clears.iter().filter(|clear| !self.holds(answer, clear)).cloned())
-                .collect();
-            let lacking = if active(Mutant::ExpiredResurrected) {
-                lacking
-                    .into_iter()
-                    .map(|record| revived(record, site.now.wall))
-                    .collect()
-            } else {
-                lacking
-            };
-            if !lacking.is_empty() {
-                site.stats.read_repairs += 1;
-                site.ask_merge(&[*node], None, lacking, Space::NotNeeded);
-            }
-        }
-    }
-
     fn holds(&self, answer: &ReadAnswer, record: &(RecordKey, Arc<Record>)) -> bool {
         holds(answer, record, self.partitions)
     }
@@ -404,20 +367,6 @@ impl ReadRound {
     fn clears(&self) -> Records {
         let places = self.places.as_ref();
         places.map_or_else(Records::new, |places| places.clears(&self.answers))
-    }
-
-    /// A damaged record is repaired only from all other replicas together: until then what its replica had acknowledged is unknown.
-    /// Replicas whose record is damaged too have nothing to add, but one replica at least must know the record.
-    fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
-        let speaks_of = |answer: &ReadAnswer| {
-            let end = answer.complete_up_to.as_ref();
-            !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])
-        };
-        let of_replicas = self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node));
-        let mut answers = of_replicas.map(|(_, answer)| answer);
-        answers.clone().count() >= site.routing.living(&self.replicas)
-            && answers.clone().all(speaks_of)
-            && answers.any(|answer| !answer.damaged.contains(key))
     }
 
     /// True if the reply may be given: further answers serve only read repair.

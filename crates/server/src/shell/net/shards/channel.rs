@@ -15,7 +15,7 @@ use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
 use torc_frontends::http::{HttpReply, NodeRequest};
 
-use crate::shell::admin::documents;
+use crate::shell::admin::status;
 use crate::shell::common::Common;
 use crate::shell::engine::waiters::{Slots, Waiter, may_block};
 use crate::shell::queues::{Handover, Turn};
@@ -213,7 +213,7 @@ fn weight(channel: &[u8], message: &[u8]) -> usize {
 async fn answer(shell: Rc<Shell>, request: NodeRequest, method: Method, mut sender: oneshot::Sender<HttpReply>) {
     tokio::select! {
         biased;
-        reply = documents::answer(&shell, request, &method) => drop(sender.send(reply)),
+        reply = status::answer(&shell, request, &method) => drop(sender.send(reply)),
         () = sender.closed() => {}
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Node;
-use crate::available::coordinator::repair::Repair;
+use crate::available::coordinator::repair_damage::Repair;
 use crate::available::coordinator::{Meta, Operation};
 use crate::base::id::{NodeId, OpId, Place};
 use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};

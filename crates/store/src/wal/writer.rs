@@ -12,9 +12,9 @@ use torc_core::model::storage::{StoreError, StoreReply};
 use super::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
 use super::{SEGMENT_BYTES, Segment};
 use crate::error::is_for_want_of_space;
-use crate::groups::is_of_group;
-use crate::names::Names;
+use crate::memtable::Names;
 use crate::options::FsyncFault;
+use crate::raft_logs::is_of_group;
 use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
 
@@ -309,8 +309,8 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
-    use crate::log::Spot;
     use crate::shared::tests::new_log;
+    use crate::wal::Spot;
 
     /// A start that waited for space would not hear the signal to stop.
     #[test]

@@ -15,8 +15,8 @@ use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, rea
 use super::{Log, Segment, Spot};
 use crate::directory::open;
 use crate::error::OpenError;
-use crate::groups::{Groups, is_of_group};
-use crate::names::{Name, Names};
+use crate::memtable::{Name, Names};
+use crate::raft_logs::{Groups, is_of_group};
 use crate::unflushed::Part;
 
 pub(crate) struct Recovered {
