@@ -33,7 +33,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         (Some("rate"), ..) => rate_command(),
-        (Some("scenes"), _, Some(seeds)) => scenarios_command(seeds),
+        (Some("scenarios"), _, Some(seeds)) => scenarios_command(seeds),
         (Some("cost"), ..) => cost_command(),
         (Some("placement"), ..) => placement_command(),
         (Some("gossip"), ..) => gossip_command(number("--nodes"), number("--seconds")),

@@ -58,7 +58,7 @@ impl Bug {
         commands::ACTIVE.set(in_commands);
         match self {
             // Only its scenario writes more than a disk takes.
-            Self::Available(mutant) | Self::Consistent(mutant @ Mutant::TakesWithoutRoom) => judge(mutant, seed),
+            Self::Available(mutant) | Self::Consistent(mutant @ Mutant::IgnoresBackpressure) => judge(mutant, seed),
             Self::Consistent(mutant) => {
                 let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
                 // Both must find the bug, and both must be clean without it.

@@ -27,7 +27,7 @@ fn ranked(name: &[u8]) -> (u128, Name) {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Names {
+pub(crate) struct Memtable {
     places: BTreeMap<(u128, Name), Spot>,
     /// What they take in memory, about.
     pub bytes: usize,
@@ -38,7 +38,7 @@ pub(crate) struct Names {
     halvings: u32,
 }
 
-impl Names {
+impl Memtable {
     /// Notes what was written last.
     pub fn insert(&mut self, name: &[u8], place: Spot) {
         self.removals += usize::from(place.is_removal());
@@ -99,7 +99,7 @@ mod tests {
     proptest! {
         #[test]
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
-            let (mut names, mut model) = (Names::default(), BTreeMap::new());
+            let (mut names, mut model) = (Memtable::default(), BTreeMap::new());
             for (length, name) in written.iter().enumerate() {
                 let place = Spot { at: Position::first_of(1), bytes: length as u32 };
                 names.insert(name, place);

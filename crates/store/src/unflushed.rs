@@ -10,14 +10,14 @@ use bytes::Bytes;
 use itertools::Itertools;
 use torc_core::model::storage::StoreError;
 
-use crate::memtable::{Name, Names};
+use crate::memtable::{Memtable, Name};
 use crate::wal::{Segment, Spot};
 
 /// The names of one segment.
 #[derive(Debug)]
 pub(crate) struct Part {
     pub segment: Arc<Segment>,
-    pub names: Names,
+    pub names: Memtable,
 }
 
 /// A stored form in the log, or that a name was removed.
@@ -61,7 +61,7 @@ impl Unflushed {
     }
 
     /// The names of the segment that is being written.
-    pub fn newest(&mut self) -> &mut Names {
+    pub fn newest(&mut self) -> &mut Memtable {
         let part = self.parts.back_mut().and_then(Arc::get_mut);
         &mut part.expect("the flusher gets only complete parts").names
     }

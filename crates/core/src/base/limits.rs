@@ -82,9 +82,9 @@ pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;
 /// Bytes of a typical record, for estimating the size of replies to reads of many.
 pub const RECORD_BYTES_EXPECTED: usize = 256;
 /// How long a read waits for memory budget for long replies, in milliseconds: as long as a request waits for admission.
-pub const ROOM_WAIT_MS_MAX: u64 = 500;
+pub const BUDGET_WAIT_MS_MAX: u64 = 500;
 /// How often it checks whether some budget has been released, in milliseconds.
-pub const ROOM_WAIT_MS: u64 = 20;
+pub const BUDGET_WAIT_MS: u64 = 20;
 /// Most payload bytes of the reply to one command that returns a whole key or bucket (HGETALL, KEYS).
 pub const GATHER_BYTES_MAX: usize = 64 << 20;
 /// A node whose clock is further than this off the median of its peers neither stamps nor expires, in milliseconds.

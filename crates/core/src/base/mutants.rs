@@ -275,7 +275,7 @@ pub enum Mutant {
     /// A leader runs jobs although it lacks records.
     ServesWhileLacking,
     /// A member takes entries, and a leader runs writes, however much waits for its disk.
-    TakesWithoutRoom,
+    IgnoresBackpressure,
     /// A job takes a record that can't be read for absent.
     UnreadIsNil,
     /// A former replica cleans up before the leader has dismissed it.
@@ -444,7 +444,7 @@ impl Mutant {
         Self::LatePageTaken,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
-        Self::TakesWithoutRoom,
+        Self::IgnoresBackpressure,
         Self::UnreadIsNil,
         Self::LeavesUndismissed,
         Self::ClearingForgotten,

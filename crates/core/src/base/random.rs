@@ -29,7 +29,7 @@ impl Random {
     }
 
     /// True with probability `parts` in `of`.
-    pub fn rng(&mut self, parts: u64, of: u64) -> bool {
+    pub fn chance(&mut self, parts: u64, of: u64) -> bool {
         self.below(of) < parts
     }
 }

@@ -99,7 +99,7 @@ enums! {
     Phase { 1 Settled { } 2 Requested { awaited awaited } 3 Planned { } 4 Blocked { 0 obstacle } 5 Aborted { } }
     Obstacle {
         1 TooFewNodes { wanted wanted left left }
-        2 Full { node node bytes bytes room room }
+        2 Full { node node bytes bytes free free }
         3 Away { node node }
     }
     Stage { 1 Joining { } 2 Leaving { } }

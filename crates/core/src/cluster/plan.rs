@@ -13,7 +13,7 @@ pub struct Conditions {
     /// Nodes that don't answer. They keep what they have, and are to get nothing.
     pub away: BTreeSet<NodeId>,
     /// Free disk space of each node, in bytes. A node that is not listed is not checked.
-    pub room: BTreeMap<NodeId, u64>,
+    pub free: BTreeMap<NodeId, u64>,
     /// The bytes of one partition, on average.
     pub partition_bytes: BTreeMap<PlacementId, u64>,
 }
@@ -46,7 +46,7 @@ pub enum Obstacle {
         /// The bytes that it is to receive, less those that it hands over.
         bytes: u64,
         /// Its free disk space.
-        room: u64,
+        free: u64,
     },
     /// All that is left to do needs a node that does not answer.
     Away { node: NodeId },
@@ -118,10 +118,10 @@ impl Plan {
         }
         for (node, (taken, given)) in bytes {
             let bytes = taken.saturating_sub(given);
-            let room = conditions.room.get(&node).copied().unwrap_or(u64::MAX);
+            let free = conditions.free.get(&node).copied().unwrap_or(u64::MAX);
             // A plan that brings a node nothing more is not to blame for its disk.
-            if bytes > room && self.moves.iter().any(|next| next.target == Some(node)) {
-                return Err(Obstacle::Full { node, bytes, room });
+            if bytes > free && self.moves.iter().any(|next| next.target == Some(node)) {
+                return Err(Obstacle::Full { node, bytes, free });
             }
         }
         Ok(())

@@ -26,7 +26,7 @@ pub enum Duty {
     /// It is a target, and is unreachable.
     Take,
     /// It is a target, and its disk is full.
-    MakeRoom,
+    FreeSpace,
     /// It stays a replica, and is away. A change needs those that stay unless one living node hands over to another.
     Stay,
     /// It is to clean up, and is unreachable.
@@ -125,7 +125,7 @@ impl Cluster {
         let duties = [
             (copies.filter(is_away), Duty::Take),
             (source.filter(is_away), Duty::Give),
-            (copies.filter(|node| survey.full.contains(node)), Duty::MakeRoom),
+            (copies.filter(|node| survey.full.contains(node)), Duty::FreeSpace),
             (stays, Duty::Stay),
         ];
         duties.into_iter().find_map(|(node, duty)| Some((node?, duty)))

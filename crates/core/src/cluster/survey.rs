@@ -79,7 +79,7 @@ impl Survey {
         let bytes = self.partition_bytes(cluster);
         Conditions {
             away: self.away.clone(),
-            room: self.usage.iter().map(|(id, usage)| (*id, usage.room_bytes)).collect(),
+            free: self.usage.iter().map(|(id, usage)| (*id, usage.free_bytes)).collect(),
             partition_bytes: cluster.placements().map(|(id, _)| (id, bytes)).collect(),
         }
     }

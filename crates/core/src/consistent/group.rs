@@ -422,7 +422,7 @@ impl BucketGroup {
     /// Hands over to this node for the sake of balance.
     pub fn pass_to(&mut self, node: NodeId, site: &mut Site) {
         if let Some(member) = &mut self.member {
-            member.succession.pass_to(node, &mut member.journal, site);
+            member.handover.pass_to(node, &mut member.journal, site);
         }
     }
 

@@ -19,7 +19,7 @@ const NEARLY_SLOW_MS: u64 = 250;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Succession {
+pub struct LeadershipTransfer {
     timing: Timing,
     /// The members that say that they would make good leaders, and since when.
     fit: BTreeMap<NodeId, Time>,
@@ -29,7 +29,7 @@ pub struct Succession {
     pub is_leaving: bool,
 }
 
-impl Succession {
+impl LeadershipTransfer {
     /// A member says whether it is fit.
     pub fn on_group_message(&mut self, from: NodeId, is_fit: bool, now: Time) {
         if is_fit {
@@ -55,35 +55,35 @@ impl Succession {
             let is_no_help = is_merely_slow && self.timing.disk_ms(*member_id) >= Some(NEARLY_SLOW_MS);
             (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*member_id)
         };
-        let heirs = journal.raft.heirs(site.now.time);
-        let mut heirs: Vec<MemberId> = heirs
+        let successors = journal.raft.successors(site.now.time);
+        let mut successors: Vec<MemberId> = successors
             .filter(|member_id| self.fit.contains_key(&member_id.node) && is_better(member_id))
             .collect();
-        if heirs.iter().any(|member_id| self.timing.keeps_pace(*member_id)) {
-            heirs.retain(|member_id| self.timing.keeps_pace(*member_id));
+        if successors.iter().any(|member_id| self.timing.keeps_pace(*member_id)) {
+            successors.retain(|member_id| self.timing.keeps_pace(*member_id));
         }
-        if !heirs.is_empty() {
+        if !successors.is_empty() {
             // The groups of a node don't all go to the same one.
-            let heir = heirs[journal.group.0 as usize % heirs.len()];
-            journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+            let successor = successors[journal.group.0 as usize % successors.len()];
+            journal.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         } else if self.timing.is_in_doubt() {
             journal.note_time(site);
         }
     }
 
     /// The member id of a node that could take over now without harm.
-    pub fn steady_heir(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
+    pub fn steady_successor(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
         let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;
         let has_failed = self.passed.0 == journal.raft.term() && now < self.passed.1;
-        let heir = journal.raft.heirs(now).find(|member_id| member_id.node == node)?;
-        (is_steady && !has_failed && self.timing.keeps_pace(heir)).then_some(heir)
+        let successor = journal.raft.successors(now).find(|member_id| member_id.node == node)?;
+        (is_steady && !has_failed && self.timing.keeps_pace(successor)).then_some(successor)
     }
 
     /// Hands over to this node for the sake of balance.
     pub fn pass_to(&mut self, node: NodeId, journal: &mut Journal, site: &mut Site) {
-        if let Some(heir) = self.steady_heir(node, journal, site.now.time) {
+        if let Some(successor) = self.steady_successor(node, journal, site.now.time) {
             self.passed = (journal.raft.term(), site.now.time.plus_ms(AGAIN_MS));
-            journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+            journal.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         }
     }
 }

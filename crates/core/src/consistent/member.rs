@@ -13,7 +13,7 @@ use crate::cluster::role::{Role, role_of};
 use crate::consistent::budget::Held;
 use crate::consistent::calls::SILENT_MS;
 use crate::consistent::journal::Journal;
-use crate::consistent::leadership_transfer::Succession;
+use crate::consistent::leadership_transfer::LeadershipTransfer;
 use crate::consistent::loader::Loader;
 use crate::consistent::service::Service;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
@@ -28,7 +28,7 @@ use crate::site::Site;
 /// An election may take so long, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;
 /// It asks after a random time up to this, in milliseconds.
-const TRIAL_MS: u64 = 400;
+const PRE_VOTE_MS: u64 = 400;
 
 /// See the module.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct GroupMember {
     pub journal: Journal,
     pub transfer: SnapshotTransfer,
     pub service: Option<Service>,
-    pub succession: Succession,
+    pub handover: LeadershipTransfer,
     pub stale_reader: StaleReader,
     loader: Loader,
     /// The member ids of other nodes, as they have named them.
@@ -55,7 +55,7 @@ impl GroupMember {
             election: (journal.raft.term(), Time(0)),
             journal,
             service: None,
-            succession: Succession::default(),
+            handover: LeadershipTransfer::default(),
             loader: Loader::default(),
             member_ids: BTreeMap::new(),
             is_behind: false,
@@ -67,7 +67,7 @@ impl GroupMember {
         if !self.journal.is_member() {
             return;
         }
-        self.succession.is_leaving = settings.is_leaving;
+        self.handover.is_leaving = settings.is_leaving;
         self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.space == DiskSpace::Enough;
         self.journal.keep_to_share(site);
         self.loader.go_on(&self.journal, site);
@@ -81,7 +81,7 @@ impl GroupMember {
         if let Some(service) = &mut self.service {
             service.run(&mut self.journal, site);
         }
-        self.succession.observe(&self.journal, site.now.time);
+        self.handover.observe(&self.journal, site.now.time);
     }
 
     /// What it holds in memory.
@@ -105,7 +105,7 @@ impl GroupMember {
             .service
             .as_ref()
             .is_some_and(|service| !service.is_in_long_job(now));
-        is_calm && self.succession.steady_heir(node, &self.journal, now).is_some()
+        is_calm && self.handover.steady_successor(node, &self.journal, now).is_some()
     }
 
     /// A member serves while it leads and lacks nothing. What an ended service has not answered is asked again.
@@ -164,10 +164,10 @@ impl GroupMember {
     pub fn look(&mut self, site: &mut Site) {
         let now = site.now.time;
         if self.journal.raft.leader().is_none() && now >= self.election.1 {
-            self.journal.raft.hurry(now.plus_ms(site.random.below(TRIAL_MS)));
+            self.journal.raft.hurry(now.plus_ms(site.random.below(PRE_VOTE_MS)));
         }
         if let Some(service) = &mut self.service {
-            service.is_untidy = true;
+            service.is_sweep_due = true;
             service
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
@@ -182,7 +182,7 @@ impl GroupMember {
             .voters()
             .iter()
             .any(|member_id| is_cut_off(member_id.node));
-        self.succession.look(&mut self.journal, site);
+        self.handover.look(&mut self.journal, site);
     }
 
     fn choose_members(&mut self, site: &mut Site) {
@@ -222,7 +222,7 @@ impl GroupMember {
         if !is_for_this || !journal.is_member() {
             return;
         }
-        self.succession.on_group_message(from, header.is_fit, site.now.time);
+        self.handover.on_group_message(from, header.is_fit, site.now.time);
         let (sender, term, mut commit) = (message.from, message.term, None);
         if let raft::Rpc::Append(append) = &message.rpc {
             self.is_behind &= append.is_start;

@@ -72,7 +72,7 @@ pub struct Service {
     /// The last heartbeat that a majority has answered.
     pub confirmed: u64,
     /// It is time to look for expired keys and the like.
-    pub is_untidy: bool,
+    pub is_sweep_due: bool,
     /// Entries proposed.
     pub proposals: u64,
     /// The nodes whose calls it has taken.
@@ -84,7 +84,7 @@ pub struct Service {
     overlay: Overlay,
     running: Option<Running>,
     steps_left: usize,
-    has_tidied: bool,
+    has_swept: bool,
     /// The last arrival whose first record was loaded ahead.
     looked_ahead: u64,
     gathering: Round,
@@ -99,7 +99,7 @@ impl Service {
             term: journal.raft.term(),
             queue: Queue::default(),
             confirmed: 0,
-            is_untidy: true,
+            is_sweep_due: true,
             proposals: 0,
             askers: BTreeSet::new(),
             bucket: journal.bucket(),
@@ -108,7 +108,7 @@ impl Service {
             overlay: Overlay::default(),
             running: None,
             steps_left: TURN_STEPS,
-            has_tidied: false,
+            has_swept: false,
             looked_ahead: 0,
             gathering: Round::default(),
             rounds: VecDeque::new(),
@@ -146,7 +146,7 @@ impl Service {
 
     fn may_write(&self, journal: &Journal) -> bool {
         let has_room = journal.share.for_writes().admits(self.backlog_bytes(journal));
-        (has_room && !journal.share.is_overlong(journal.raft.unloaded_bytes())) || active(Mutant::TakesWithoutRoom)
+        (has_room && !journal.share.is_overlong(journal.raft.unloaded_bytes())) || active(Mutant::IgnoresBackpressure)
     }
 
     /// True if its jobs wait because of what other groups hold.
@@ -214,12 +214,12 @@ impl Service {
         // Tidying gets one piece of each round, and all the time that clients leave.
         let task = if !self.may_write(journal) {
             Some(self.queue.pop_read(now)?)
-        } else if self.is_untidy && !self.has_tidied {
+        } else if self.is_sweep_due && !self.has_swept {
             None
         } else {
             self.queue.pop(now)
         };
-        if task.is_none() && !self.is_untidy {
+        if task.is_none() && !self.is_sweep_due {
             return None;
         }
         let moment = Moment {
@@ -298,7 +298,7 @@ impl Service {
         self.gathering.published.extend(done.published);
         self.queue.signal(done.signals);
         let Some(task) = task else {
-            (self.is_untidy, self.has_tidied) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
+            (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
             return;
         };
         let answer = match done.ending {
@@ -342,7 +342,7 @@ impl Service {
                 .heartbeat;
         }
         // Tidying goes before clients again once some of them have had their turn.
-        self.has_tidied &= round.answers.is_empty();
+        self.has_swept &= round.answers.is_empty();
         round.index = journal.raft.last().index;
         if active(Mutant::ReadUnconfirmed) {
             round.heartbeat = 0;

@@ -57,7 +57,7 @@ pub struct Usage {
     /// Bytes that it holds, on disk and in memory buckets.
     pub data_bytes: u64,
     /// Free space on its disk, in bytes.
-    pub room_bytes: u64,
+    pub free_bytes: u64,
     /// How fast it has lately received partitions that move.
     pub copied_bytes_per_second: u64,
     /// It can be relied on, and is not about to stop.

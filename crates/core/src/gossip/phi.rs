@@ -84,7 +84,7 @@ mod tests {
         for _ in 0..200 {
             regular.observe(950 + random.below(100));
             let mut periods = 1;
-            while random.rng(1, 2) {
+            while random.chance(1, 2) {
                 periods += 1;
             }
             irregular.observe(1_000 * periods);

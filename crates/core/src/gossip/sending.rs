@@ -25,7 +25,7 @@ impl Gossip {
         let mut targets = self.draw(fanout(self.table.len()), |gossip, index| {
             gossip.watches[index].liveness() != Liveness::Dead && gossip.connected[index]
         });
-        if self.random.rng(DEAD_TOLD_PERCENT, 100) {
+        if self.random.chance(DEAD_TOLD_PERCENT, 100) {
             targets.extend(self.draw(1, |gossip, index| {
                 gossip.watches[index].liveness() == Liveness::Dead && gossip.connected[index]
             }));

@@ -183,9 +183,9 @@ impl Group {
             !site.circuits.says_slow(member_id.node)
                 && (site.health.slow || self.metadata_log.timing().is_much_faster(*member_id))
         };
-        let heir = self.metadata_log.raft().heirs(site.now.time).find(is_faster);
-        if let Some(heir) = heir {
-            self.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+        let successor = self.metadata_log.raft().successors(site.now.time).find(is_faster);
+        if let Some(successor) = successor {
+            self.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         }
     }
 

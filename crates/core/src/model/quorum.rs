@@ -258,12 +258,12 @@ impl Tally {
     }
 
     /// Adds a fallback for a replica, on each side that the replica belongs to.
-    pub fn hire(&mut self, node: Replica, replica: Replica) {
+    pub fn assign_fallback(&mut self, node: Replica, replica: Replica) {
         if self.replicas().iter().any(|own| own.node == replica.node) {
             self.add_fallback(node, replica.dc);
         }
         if let Some(other) = &mut self.other_side {
-            other.hire(node, replica);
+            other.assign_fallback(node, replica);
         }
     }
 

@@ -23,18 +23,18 @@ impl Node {
     }
 
     /// Changes the memory budget for read replies, from the next step on.
-    pub fn set_room(&mut self, bytes_max: usize) {
+    pub fn set_read_budget(&mut self, bytes_max: usize) {
         self.site.memory_budget.set_bytes_max(bytes_max);
     }
 
     /// Says whether clients hold all the memory that they may. Then no read with long answers begins, even if it is the only one.
-    pub fn set_room_spent(&mut self, is_spent: bool) {
+    pub fn set_memory_spent(&mut self, is_spent: bool) {
         self.site.memory_budget.is_spent = is_spent;
     }
 
     /// The bytes of that budget that reads have reserved.
     #[must_use]
-    pub fn room_taken(&self) -> usize {
+    pub fn read_budget_taken(&self) -> usize {
         self.site.memory_budget.taken()
     }
 

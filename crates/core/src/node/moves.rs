@@ -12,7 +12,7 @@ use crate::cluster::ring::Ring;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Command, Part, Step};
 use crate::model::storage::{DiskSpace, ReplicaState};
-use crate::recovery::moves::{BEAT_MS, inherits, next_step};
+use crate::recovery::moves::{PROPOSAL_INTERVAL_MS, inherits, next_step};
 use crate::recovery::rebuild::Aim;
 use crate::site::background::YIELD_FACTOR;
 
@@ -62,8 +62,8 @@ impl Node {
     }
 
     /// For the simulator: more steps of moves then fit into a run.
-    pub fn skip_beat(&mut self) {
-        self.moves.skips_beat = true;
+    pub fn skip_batching(&mut self) {
+        self.moves.skips_batching = true;
     }
 
     fn role(&self, place: Place) -> Role {
@@ -157,7 +157,7 @@ impl Node {
 
     /// Finishes the cleanup of places that are clear, and proposes all steps that are ready.
     pub(super) fn go_on_moving(&mut self) {
-        if self.site.now.time < self.moves.due && self.moves.keeps_beat(&self.site) {
+        if self.site.now.time < self.moves.due && self.moves.batches_proposals(&self.site) {
             return self.moves.look_soon(&self.site);
         }
         self.moves.due = Time::NEVER;
@@ -208,7 +208,7 @@ impl Node {
         steps.retain(|&(place, epoch, _)| {
             let is_for_peer = first(place).is_some_and(|first| site.peers.is_up(first));
             // The primary replica may have begun one proposal interval later.
-            let then = Time(now.0.saturating_sub(BEAT_MS * 1_000));
+            let then = Time(now.0.saturating_sub(PROPOSAL_INTERVAL_MS * 1_000));
             !is_for_peer || site.handovers.waits_until(place, epoch, then).is_none()
         });
         let delays =

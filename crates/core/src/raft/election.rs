@@ -17,7 +17,7 @@ impl Raft {
         // A member that is being removed may have the only log that can lead, until its removal is committed.
         let committed = self.log.voters_at(self.commit);
         if self.log.voters().contains(&self.member_id) || committed.contains(&self.member_id) {
-            self.role = Role::Trying {
+            self.role = Role::PreCandidate {
                 yes: vec![self.member_id],
             };
             self.ask(Election::PreVote, out);
@@ -37,7 +37,7 @@ impl Raft {
             vote: Some(self.member_id),
         };
         let yes = Vec::new();
-        self.role = Role::Standing { yes, election };
+        self.role = Role::Candidate { yes, election };
         self.rest(now);
     }
 
@@ -60,11 +60,11 @@ impl Raft {
         let is_better = (last, from) > (self.log.last(), self.member_id);
         let is_pre_vote = election == Election::PreVote;
         match self.role {
-            Role::Trying { .. } if is_pre_vote && is_better => self.give_up(),
-            Role::Standing { .. } if !is_pre_vote && !is_better => self.try_soon(now),
+            Role::PreCandidate { .. } if is_pre_vote && is_better => self.give_up(),
+            Role::Candidate { .. } if !is_pre_vote && !is_better => self.try_soon(now),
             // The candidate can't get this vote, and this member may be the only one that can lead.
-            Role::Following(_) | Role::Trying { .. } if last < self.log.last() => self.try_soon(now),
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => {}
+            Role::Following(_) | Role::PreCandidate { .. } if last < self.log.last() => self.try_soon(now),
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => {}
         }
         // What is committed is in the log of a majority. So one of any majority refuses a leader that lacks it.
         if last < self.log.last() && !active(Mutant::ShortLogWins) {
@@ -84,7 +84,7 @@ impl Raft {
 
     /// This term's vote is durable, so it may be sent now.
     pub(super) fn on_ballot_saved(&mut self, now: Time, out: &mut Vec<Effect>) {
-        if let Role::Standing { yes, election } = &mut self.role {
+        if let Role::Candidate { yes, election } = &mut self.role {
             yes.push(self.member_id);
             let election = *election;
             self.ask(election, out);
@@ -98,9 +98,9 @@ impl Raft {
     pub(super) fn on_yes(&mut self, now: Time, from: MemberId, election: Election, out: &mut Vec<Effect>) {
         let is_pre_vote = election == Election::PreVote;
         let yes = match &mut self.role {
-            Role::Trying { yes } if is_pre_vote => yes,
-            Role::Standing { yes, .. } if !is_pre_vote => yes,
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => return,
+            Role::PreCandidate { yes } if is_pre_vote => yes,
+            Role::Candidate { yes, .. } if !is_pre_vote => yes,
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => return,
         };
         if self.log.voters().contains(&from) && !yes.contains(&from) {
             yes.push(from);
@@ -112,9 +112,9 @@ impl Raft {
         let voters = self.log.voters();
         let is_won = |yes: &[MemberId]| agreed(voters, |voter| u64::from(yes.contains(&voter))) == 1;
         match &self.role {
-            Role::Trying { yes } if is_won(yes) => self.stand(now, Election::Real),
-            Role::Standing { yes, .. } if is_won(yes) => self.begin_leadership(now, out),
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => {}
+            Role::PreCandidate { yes } if is_won(yes) => self.stand(now, Election::Real),
+            Role::Candidate { yes, .. } if is_won(yes) => self.begin_leadership(now, out),
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => {}
         }
     }
 

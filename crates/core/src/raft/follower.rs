@@ -45,7 +45,7 @@ impl Raft {
         }
         let mut following = match std::mem::replace(&mut self.role, Role::Following(Following::default())) {
             Role::Following(following) => following,
-            Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => Following::default(),
+            Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => Following::default(),
         };
         self.loyal_until = now.plus_ms(PATIENCE_MS);
         self.rest(now);
@@ -200,7 +200,7 @@ impl Raft {
             // Nobody counts on this log.
             Role::Following(following) if following.leader.is_none() && !is_voter => u64::MAX,
             Role::Following(following) => following.keep_after,
-            Role::Trying { .. } | Role::Standing { .. } => 0,
+            Role::PreCandidate { .. } | Role::Candidate { .. } => 0,
             Role::Leading(_) => self.keep_after(),
         };
         kept.min(self.copying.unwrap_or(u64::MAX))

@@ -25,13 +25,13 @@ pub struct Leadership {
     announced_bytes: u64,
     pub peers: Vec<Peer>,
     /// The target of a leadership transfer.
-    pub heir: Option<Heir>,
+    pub successor: Option<Successor>,
 }
 
 /// The target of a leadership transfer, and when the attempt is given up.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Heir {
+pub struct Successor {
     pub member_id: MemberId,
     pub until: Time,
 }
@@ -101,7 +101,7 @@ impl Raft {
             levels: [first; 2],
             announced_bytes: 0,
             peers: Vec::new(),
-            heir: None,
+            successor: None,
         });
         self.deadline = next_heartbeat(now);
         self.meet();
@@ -169,7 +169,7 @@ impl Raft {
     #[must_use]
     pub fn may_propose(&self) -> bool {
         let waiting = self.log.bytes_between(self.commit, self.log.last().index);
-        self.leadership().is_ok_and(|leadership| leadership.heir.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
+        self.leadership().is_ok_and(|leadership| leadership.successor.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
     }
 
     /// ReadIndex: asks a majority whether this member still leads, once for all reads that have come by now.
@@ -184,7 +184,9 @@ impl Raft {
     fn leadership(&self) -> Result<&Leadership, Refusal> {
         match &self.role {
             Role::Leading(leadership) => Ok(leadership),
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } => Err(Refusal::NotLeader(self.leader())),
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {
+                Err(Refusal::NotLeader(self.leader()))
+            }
         }
     }
 
@@ -203,7 +205,7 @@ impl Raft {
             return;
         }
         leadership.levels = [leadership.levels[1], self.commit];
-        leadership.heir.take_if(|heir| heir.until <= now);
+        leadership.successor.take_if(|successor| successor.until <= now);
         self.deadline = next_heartbeat(now);
         self.heartbeat(out);
         self.abdicate(now, out);
@@ -299,12 +301,12 @@ impl Raft {
                 let copies = leadership.peers.iter().filter_map(|peer| peer.copying);
                 copies.chain(self.copying).fold(self.commit, u64::min)
             }
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => 0,
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => 0,
         }
     }
 
     /// Backpressure: a member reports whether it is full, and gets no entries while it is.
-    pub fn on_room(&mut self, member_id: MemberId, is_full: bool) {
+    pub fn on_backpressure(&mut self, member_id: MemberId, is_full: bool) {
         if let Role::Leading(leadership) = &mut self.role
             && let Some(peer) = leadership.peer_mut(member_id)
         {

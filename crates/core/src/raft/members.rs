@@ -3,7 +3,7 @@
 use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::leader::{Heir, Leadership};
+use crate::raft::leader::{Leadership, Successor};
 use crate::raft::message::{Content, Effect, MemberId, Rpc};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
 
@@ -20,7 +20,7 @@ impl Raft {
     pub(super) fn pursue(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
         // A transfer target that has been sent TimeoutNow would lack the entry, and lose its election.
-        if leadership.heir.is_some() {
+        if leadership.successor.is_some() {
             return;
         }
         let (voters, wanted) = (self.log.voters(), &self.goal.voters);
@@ -94,7 +94,7 @@ impl Raft {
             && let Role::Leading(leadership) = &mut self.role
         {
             let until = now.plus_ms(PATIENCE_MS);
-            leadership.heir = Some(Heir { member_id: to, until });
+            leadership.successor = Some(Successor { member_id: to, until });
             self.press(out);
         }
     }
@@ -106,9 +106,9 @@ impl Raft {
         if may_stay {
             return;
         }
-        let heir = self.heirs(now).next();
-        if let Some(heir) = heir {
-            self.hand_over(now, heir, out);
+        let successor = self.successors(now).next();
+        if let Some(successor) = successor {
+            self.hand_over(now, successor, out);
         }
     }
 
@@ -117,13 +117,13 @@ impl Raft {
     }
 
     /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written meanwhile.
-    pub fn heirs(&self, now: Time) -> impl Iterator<Item = MemberId> {
+    pub fn successors(&self, now: Time) -> impl Iterator<Item = MemberId> {
         let can_lead = move |member_id: &MemberId| {
             let Role::Leading(leadership) = &self.role else {
                 return false;
             };
             let is_heard = *member_id != self.member_id && leadership.hears(&[*member_id], PATIENCE_MS / 2, now);
-            leadership.heir.is_none()
+            leadership.successor.is_none()
                 && is_heard
                 && self.is_wanted(*member_id)
                 && self.is_caught_up(leadership, *member_id)
@@ -134,12 +134,12 @@ impl Raft {
     /// Sends TimeoutNow to the transfer target, if it has the whole log.
     pub(super) fn press(&mut self, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
-        if let Some(heir) = &leadership.heir
+        if let Some(successor) = &leadership.successor
             && leadership
-                .peer(heir.member_id)
+                .peer(successor.member_id)
                 .is_some_and(|peer| peer.matched == self.log.last().index)
         {
-            self.send(heir.member_id, Rpc::TimeoutNow, out);
+            self.send(successor.member_id, Rpc::TimeoutNow, out);
         }
     }
 

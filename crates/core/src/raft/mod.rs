@@ -111,11 +111,11 @@ pub struct Raft {
 enum Role {
     Following(Following),
     /// Pre-candidate, with the pre-votes granted so far.
-    Trying {
+    PreCandidate {
         yes: Vec<MemberId>,
     },
     /// Candidate, with the votes granted so far.
-    Standing {
+    Candidate {
         yes: Vec<MemberId>,
         election: Election,
     },
@@ -227,7 +227,7 @@ impl Raft {
         match &self.role {
             Role::Following(_) if self.log.durable() != before => self.acknowledge(out),
             Role::Leading(_) => self.on_progress(now, out),
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } => {}
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
         }
         self.finish(out);
     }
@@ -239,7 +239,7 @@ impl Raft {
         }
         match self.role {
             Role::Leading(_) => self.on_heartbeat_time(now, out),
-            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } => self.try_to_lead(now, out),
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => self.try_to_lead(now, out),
         }
         self.finish(out);
     }
@@ -297,7 +297,7 @@ impl Raft {
 
     /// A member that knows no leader starts a pre-vote by then.
     pub fn hurry(&mut self, by: Time) {
-        if self.leader().is_none() && !matches!(self.role, Role::Standing { .. }) {
+        if self.leader().is_none() && !matches!(self.role, Role::Candidate { .. }) {
             self.deadline = self.deadline.min(by);
         }
     }
@@ -307,7 +307,7 @@ impl Raft {
     pub fn leader(&self) -> Option<MemberId> {
         match &self.role {
             Role::Following(following) => following.leader,
-            Role::Trying { .. } | Role::Standing { .. } => None,
+            Role::PreCandidate { .. } | Role::Candidate { .. } => None,
             Role::Leading(_) => Some(self.member_id),
         }
     }
@@ -365,7 +365,7 @@ impl Raft {
             if is_new_ballot {
                 self.asked.ballot = self.ballot;
                 self.asked.ballot_save = Some(number);
-                if active(Mutant::AsksBeforeOwnVote) && matches!(self.role, Role::Standing { .. }) {
+                if active(Mutant::AsksBeforeOwnVote) && matches!(self.role, Role::Candidate { .. }) {
                     self.on_ballot_saved(self.deadline, out);
                 }
             }

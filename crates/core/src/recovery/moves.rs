@@ -17,7 +17,7 @@ use crate::site::Site;
 /// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
 const LOOK_AFTER_MS: u64 = 100;
 /// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew only costs the batching.
-pub const BEAT_MS: u64 = 500;
+pub const PROPOSAL_INTERVAL_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
@@ -81,7 +81,7 @@ pub struct Moves {
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
     /// Steps never wait for the proposal interval.
-    pub skips_beat: bool,
+    pub skips_batching: bool,
     /// The first step of the last proposal, and when that was made.
     proposed: Option<((cluster::PartId, u64, Step), Time)>,
 }
@@ -123,8 +123,8 @@ impl Moves {
 
     /// A step may be ready.
     pub fn look_soon(&mut self, site: &Site) {
-        let ms = if self.keeps_beat(site) {
-            BEAT_MS - site.now.wall.0 % BEAT_MS
+        let ms = if self.batches_proposals(site) {
+            PROPOSAL_INTERVAL_MS - site.now.wall.0 % PROPOSAL_INTERVAL_MS
         } else {
             LOOK_AFTER_MS
         };
@@ -133,8 +133,8 @@ impl Moves {
 
     /// True if steps wait for the next proposal interval.
     #[must_use]
-    pub fn keeps_beat(&self, site: &Site) -> bool {
-        site.traffic.has_clients && !self.skips_beat
+    pub fn batches_proposals(&self, site: &Site) -> bool {
+        site.traffic.has_clients && !self.skips_batching
     }
 }
 

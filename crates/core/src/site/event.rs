@@ -24,7 +24,7 @@ pub enum Event {
     /// The key's lock is held now.
     LockGranted,
     /// The outcome of an update that the lock's holder coalesced with its own. `None`: nothing was done, the local record is unreadable.
-    Carried(Option<Outcome>),
+    Coalesced(Option<Outcome>),
     /// A part of a batch is done.
     Child(usize, Outcome),
     /// A timer that the operation set to check for outstanding answers.

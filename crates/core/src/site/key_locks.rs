@@ -22,7 +22,7 @@ pub struct WaitingUpdate {
 struct Queued {
     waiting: WaitingUpdate,
     /// The holder has coalesced this update with its own, and will deliver its outcome.
-    is_aboard: bool,
+    is_coalesced: bool,
 }
 
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl KeyLocks {
         if let Some(queue) = self.queues.get_mut(group) {
             queue.places.push_back(Queued {
                 waiting: waiting(),
-                is_aboard: false,
+                is_coalesced: false,
             });
             return false;
         }
@@ -61,20 +61,20 @@ impl KeyLocks {
     /// The waiters that are not coalesced, in arrival order.
     pub fn waiting(&self, group: &Bytes) -> impl Iterator<Item = &WaitingUpdate> {
         let places = self.queues.get(group).into_iter().flat_map(|queue| &queue.places);
-        places.filter(|place| !place.is_aboard).map(|place| &place.waiting)
+        places.filter(|place| !place.is_coalesced).map(|place| &place.waiting)
     }
 
     /// Coalesces a waiter with the holder; false if it no longer waits.
-    pub fn board(&mut self, group: &Bytes, op: OpId) -> bool {
+    pub fn coalesce(&mut self, group: &Bytes, op: OpId) -> bool {
         let place = self.queues.get_mut(group).and_then(|queue| queue.place_of(op));
-        place.is_some_and(|place| !std::mem::replace(&mut place.is_aboard, true))
+        place.is_some_and(|place| !std::mem::replace(&mut place.is_coalesced, true))
     }
 
     /// Undoes the coalescing, which had no effect: each update waits again in its old position.
-    pub fn set_down(&mut self, group: &Bytes) {
+    pub fn requeue(&mut self, group: &Bytes) {
         let queue = self.queues.get_mut(group);
         let places = queue.into_iter().flat_map(|queue| &mut queue.places);
-        places.for_each(|place| place.is_aboard = false);
+        places.for_each(|place| place.is_coalesced = false);
     }
 
     /// True if nothing was done yet for an operation that is in the queue: it waits, or has just been given the lock.
@@ -91,7 +91,7 @@ impl KeyLocks {
             queue.places.retain(|place| place.waiting.op != op);
             return None;
         }
-        queue.places.retain(|place| !place.is_aboard);
+        queue.places.retain(|place| !place.is_coalesced);
         let next = queue.places.pop_front().map(|place| place.waiting.op);
         match next {
             Some(next) => queue.holder = next,
@@ -153,10 +153,10 @@ mod tests {
         assert!(locks.waiting(&key).map(|waiting| waiting.op.0).eq(2..=5));
         assert_eq!(locks.release(&key, OpId(2)), None);
         assert!(
-            locks.board(&key, OpId(4)) && !locks.board(&key, OpId(4)),
+            locks.coalesce(&key, OpId(4)) && !locks.coalesce(&key, OpId(4)),
             "it goes along once"
         );
-        assert!(!locks.board(&key, OpId(1)) && !locks.board(&key, OpId(2)));
+        assert!(!locks.coalesce(&key, OpId(1)) && !locks.coalesce(&key, OpId(2)));
         assert!(!locks.is_untouched(&key, OpId(4)) && locks.is_untouched(&key, OpId(1)));
         assert_eq!(locks.release(&key, OpId(1)), Some(OpId(3)));
         assert_eq!(locks.release(&key, OpId(4)), None, "it has been told");
@@ -168,9 +168,9 @@ mod tests {
     #[test]
     fn those_that_are_set_down_wait_in_their_places_unless_they_have_gone() {
         let (mut locks, key) = queue(2..=4);
-        assert!(locks.board(&key, OpId(2)) && locks.board(&key, OpId(3)));
+        assert!(locks.coalesce(&key, OpId(2)) && locks.coalesce(&key, OpId(3)));
         assert_eq!(locks.release(&key, OpId(2)), None, "its time was up");
-        locks.set_down(&key);
+        locks.requeue(&key);
         assert!(locks.waiting(&key).map(|waiting| waiting.op.0).eq(3..=4));
         assert_eq!(locks.release(&key, OpId(1)), Some(OpId(3)));
     }

@@ -424,7 +424,7 @@ impl Site {
         self.ask_store(StoreOp::PutMeta(Meta::Collected(partition, bucket, generation)))
     }
 
-    /// Queues for a key's lock; true if it is held at once, else `Event::LockGranted` or `Event::Carried` comes.
+    /// Queues for a key's lock; true if it is held at once, else `Event::LockGranted` or `Event::Coalesced` comes.
     pub fn lock(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
         self.locks.acquire(group, op, waiting)
     }

@@ -10,7 +10,7 @@ pub struct Stats {
     /// Jobs that this node has answered from its own records as a follower.
     pub stale_reads: u64,
     /// Reads given up because their long answers did not fit the memory budget.
-    pub without_room: u64,
+    pub over_budget: u64,
     /// Writes of other replicas and repairs that were refused, because too much waited for the store.
     pub merges_refused: u64,
     /// Commits asked of the store.

@@ -45,7 +45,7 @@ fn of_many_reads_of_long_values_so_many_run_at_a_time_as_fit_the_budget() {
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
     cluster.is_slow = true;
     let room = 10 * LONG;
-    cluster.nodes.get_mut(&node).expect("a node").set_room(room);
+    cluster.nodes.get_mut(&node).expect("a node").set_read_budget(room);
     let ids: Vec<RequestId> = (0..300)
         .map(|_| cluster.begin(node, get(REDIS, "k", Options::default())))
         .collect();
@@ -53,12 +53,12 @@ fn of_many_reads_of_long_values_so_many_run_at_a_time_as_fit_the_budget() {
     for _ in 0..50 {
         cluster.run_for_ms(20);
         most = most.max(bytes_on_their_way(&cluster, node));
-        assert!(cluster.nodes[&node].room_taken() <= room);
+        assert!(cluster.nodes[&node].read_budget_taken() <= room);
     }
     assert!((LONG..=room).contains(&most), "{most}");
     let (found, refused) = outcomes(&mut cluster, &ids);
     assert!(found > 10 && refused > 10, "{found} found, {refused} refused");
-    assert_eq!(cluster.nodes[&node].room_taken(), 0);
+    assert_eq!(cluster.nodes[&node].read_budget_taken(), 0);
     assert_eq!(cluster.nodes[&node].in_flight(), 0);
 }
 
@@ -69,7 +69,7 @@ fn those_that_wait_for_memory_follow_one_another_at_once() {
     let node = cluster.names[0];
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
     cluster.is_slow = true;
-    cluster.nodes.get_mut(&node).expect("a node").set_room(10 * LONG);
+    cluster.nodes.get_mut(&node).expect("a node").set_read_budget(10 * LONG);
     let ids: Vec<RequestId> = (0..100)
         .map(|_| cluster.begin(node, get(REDIS, "k", Options::default())))
         .collect();
@@ -87,7 +87,11 @@ fn of_many_batches_that_need_memory_the_first_are_done_first() {
         cluster.put(node, REDIS, key, &"x".repeat(LONG), None);
     }
     cluster.is_slow = true;
-    cluster.nodes.get_mut(&node).expect("a node").set_room(100 * LONG);
+    cluster
+        .nodes
+        .get_mut(&node)
+        .expect("a node")
+        .set_read_budget(100 * LONG);
     let begin = |_| {
         let commands = keys.iter().map(|key| get(REDIS, key, Options::default()));
         let commands = commands.collect();
@@ -110,7 +114,7 @@ fn one_read_alone_is_answered_however_small_the_budget_is() {
     let mut cluster = Cluster::new(3);
     for node in cluster.names.clone() {
         cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
-        cluster.nodes.get_mut(&node).expect("a node").set_room(0);
+        cluster.nodes.get_mut(&node).expect("a node").set_read_budget(0);
         assert_eq!(cluster.get(node, REDIS, "k").siblings.len(), 1);
     }
 }
@@ -140,7 +144,7 @@ fn what_a_batch_finds_has_a_limit_and_beyond_it_nothing_is_read() {
     assert_eq!(found.count(), GATHER_BYTES_MAX >> 20);
     let is_too_large = |outcome: &Outcome| matches!(outcome, Outcome::Failed(failure) if matches!(failure.cause, Cause::ResultTooLarge { .. }));
     assert!(is_too_large(&outcomes[199]), "{:?}", outcomes[199]);
-    assert_eq!(cluster.nodes[&node].room_taken(), 0);
+    assert_eq!(cluster.nodes[&node].read_budget_taken(), 0);
 }
 
 /// HLEN and HSCAN of large hashes must not be refused while other clients hold much of the budget.
@@ -164,11 +168,11 @@ fn a_hash_is_read_in_short_parts_while_there_is_no_memory_for_long_ones() {
     assert!(long_parts.iter().any(|&fields| fields > 100), "{long_parts:?}");
     // One read holds the whole budget, for as long as others don't answer it.
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
-    cluster.nodes.get_mut(&node).expect("a node").set_room(0);
+    cluster.nodes.get_mut(&node).expect("a node").set_read_budget(0);
     cluster.silent = cluster.names[1..].to_vec();
     let holder = cluster.begin(node, get(REDIS, "k", Options::default()));
     cluster.deliver();
-    assert!(cluster.nodes[&node].room_taken() > 0);
+    assert!(cluster.nodes[&node].read_budget_taken() > 0);
     cluster.silent.clear();
     let short_parts = parts(&mut cluster, node);
     let most = SHORT_ANSWER_BYTES_MAX / 1_000 + 1;

@@ -186,13 +186,13 @@ fn a_target_copies_nothing_while_it_is_paused_or_its_disk_is_full() {
     cluster.put(a, DEFAULT, "k", "v", None);
     cluster.control(takes, Work::Transfers, PAUSE);
     cluster.decide(goal(&[takes, a, b]));
-    for room in [DiskSpace::Scarce, DiskSpace::Enough] {
+    for free in [DiskSpace::Scarce, DiskSpace::Enough] {
         cluster.run_for_ms(2_000);
         assert_eq!((stage(&cluster), held(&cluster, takes)), (None, 0));
         cluster.step(
             takes,
             Input::StoreHealth(StoreHealth {
-                space: room,
+                space: free,
                 ..StoreHealth::default()
             }),
         );

@@ -135,14 +135,14 @@ fn no_update_fails_while_the_primary_changes() {
     cluster.is_slow = true;
     for (number, wanted) in goals.iter().cycle().take(18).enumerate() {
         // Without pacing, a change that takes a second has waited for a handover that did not come.
-        let keeps_beat = number < 4;
-        if !keeps_beat {
-            cluster.nodes.values_mut().for_each(|node| node.skip_beat());
+        let batches_proposals = number < 4;
+        if !batches_proposals {
+            cluster.nodes.values_mut().for_each(|node| node.skip_batching());
         }
         let wanted: Vec<NodeId> = wanted.iter().copied().map(NodeId).collect();
         let command = goal(&wanted)(cluster.ring().epoch().number);
         cluster.step(NodeId(1), Input::Propose(Box::new(command)));
-        let give_up = cluster.now.time.plus_ms(if keeps_beat { 8_000 } else { 950 });
+        let give_up = cluster.now.time.plus_ms(if batches_proposals { 8_000 } else { 950 });
         while replicas(&cluster) != wanted || !cluster.ring().cluster().is_at_rest() {
             assert!(cluster.now.time < give_up, "somebody has waited in vain for {wanted:?}");
             appends.push(cluster.begin(cluster.names[appends.len() % 4], append("a")));

@@ -5,7 +5,7 @@ use http::header::{ALLOW, HeaderValue, RETRY_AFTER};
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SIBLINGS_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure};
 
-use crate::NO_ROOM;
+use crate::NO_MEMORY;
 use crate::http::json;
 use crate::http::reply::HttpReply;
 
@@ -328,7 +328,7 @@ impl From<Failure> for Problem {
             },
             Cause::NoSpace => Self {
                 retry_after_ms: Some(NO_MEMORY_RETRY_AFTER_MS),
-                ..Self::new(Code::Busy, NO_ROOM)
+                ..Self::new(Code::Busy, NO_MEMORY)
             },
             Cause::NotEnoughReplicas { needed, answered, n } => {
                 Self::of_quorum(Code::NotEnoughReplicas, needed, answered, n, certainty)

@@ -66,7 +66,7 @@ pub struct Connection {
     turn: Vec<(usize, usize)>,
     held_bytes_max: usize,
     /// Replies refused for lack of memory, for the caller to count.
-    without_room: u64,
+    over_budget: u64,
     is_closing: bool,
     speaks_http: bool,
     /// The catalog from which `bulk_bytes_max` was computed.
@@ -102,7 +102,7 @@ impl Connection {
             scratch: BytesMut::new(),
             turn: Vec::new(),
             held_bytes_max: usize::MAX,
-            without_room: 0,
+            over_budget: 0,
             is_closing: false,
             speaks_http: false,
             catalog: None,
@@ -344,11 +344,11 @@ impl Connection {
             session: &mut self.session,
             host: &mut *host,
             room,
-            without_room: &mut self.without_room,
+            over_budget: &mut self.over_budget,
         };
         match answer.on(outcome, &mut turn) {
             Next::Done => {
-                self.find_room(is_front, before, false);
+                self.reserve_reply(is_front, before, false);
                 self.keep_scratch();
             }
             Next::Ask(command, answer) => {
@@ -402,7 +402,7 @@ impl Connection {
             session: &mut self.session,
             host: &mut *host,
             room,
-            without_room: &mut self.without_room,
+            over_budget: &mut self.over_budget,
         };
         if let Next::Ask(command, answer) = answer.on(outcome, &mut turn) {
             let before_part = std::mem::replace(&mut held, answer.held_bytes());
@@ -424,7 +424,7 @@ impl Connection {
             let out = if index == 0 { &self.output } else { &self.scratch };
             self.reply_size.note(out.len() - before);
         }
-        self.find_room(index == 0, before, has_changed);
+        self.reserve_reply(index == 0, before, has_changed);
         let order = self.slots.complete(index);
         if index > 0 {
             self.slots.keep(index, self.scratch.split().freeze());

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_redis::JobLimits;
 
-use crate::NO_ROOM;
+use crate::NO_MEMORY;
 
 /// An error line.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -96,7 +96,7 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::Busy { retry_after_ms } => {
             format!("too many requests are in flight; try again after {retry_after_ms} ms").into()
         }
-        Cause::NoSpace => NO_ROOM.into(),
+        Cause::NoSpace => NO_MEMORY.into(),
         Cause::NotEnoughReplicas { needed, answered: 0, n } => format!(
             "{needed} of {n} replicas are needed, and no answer came: they or their leader are down, cut off or busy"
         )

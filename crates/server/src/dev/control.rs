@@ -15,7 +15,7 @@ use super::process::last_words;
 use super::{DevArgs, plan, ready};
 
 /// Short, because the supervisor watches no node during an exchange.
-const TALK_TIME_MAX: Duration = Duration::from_secs(2);
+const TURN_TIME_MAX: Duration = Duration::from_secs(2);
 const CHANGE_REQUEST_BYTES_MAX: u64 = 64;
 
 /// How many nodes there are to be; `None`: one more.
@@ -50,14 +50,14 @@ pub async fn answer(
     );
     let mut change_request = Vec::new();
     timeout(
-        TALK_TIME_MAX,
+        TURN_TIME_MAX,
         (&mut stream)
             .take(CHANGE_REQUEST_BYTES_MAX)
             .read_to_end(&mut change_request),
     )
     .await??;
     let started: Started = fulfil(serde_json::from_slice(&change_request)?).map_err(|error| format!("{error:#}"));
-    Ok(timeout(TALK_TIME_MAX, stream.write_all(&serde_json::to_vec(&started)?)).await??)
+    Ok(timeout(TURN_TIME_MAX, stream.write_all(&serde_json::to_vec(&started)?)).await??)
 }
 
 /// `torc dev --add`: has nodes started, and waits until they serve.

@@ -48,7 +48,7 @@ impl Supervisor {
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
-            Ok(Some(change_requests)) => self.watch(&change_requests, &mut interrupt, &mut terminate).await,
+            Ok(Some(requests)) => self.watch(&requests, &mut interrupt, &mut terminate).await,
             Ok(None) => Ok(()),
             Err(error) => {
                 self.crashed = true;
@@ -69,7 +69,7 @@ impl Supervisor {
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
     async fn start(&mut self, databases: &[Database], as_json: bool) -> anyhow::Result<UnixListener> {
-        let change_requests = control::listen(self.plan.base_port)?;
+        let requests = control::listen(self.plan.base_port)?;
         for node in self.plan.nodes.clone() {
             self.processes.push(Process::start(node)?);
         }
@@ -105,7 +105,7 @@ impl Supervisor {
             }
         }
         println!("ready");
-        Ok(change_requests)
+        Ok(requests)
     }
 
     /// Starts nodes until there are `count`, and gives them without waiting until they serve. It stops none: a node ends by
@@ -147,7 +147,7 @@ impl Supervisor {
 
     async fn watch(
         &mut self,
-        change_requests: &UnixListener,
+        requests: &UnixListener,
         interrupt: &mut SignalStream,
         terminate: &mut SignalStream,
     ) -> anyhow::Result<()> {
@@ -170,7 +170,7 @@ impl Supervisor {
                 () = stopped(interrupt, terminate) => return Ok(()),
                 () = restart => None,
                 () = look => None,
-                Ok((stream, _)) = change_requests.accept() => {
+                Ok((stream, _)) = requests.accept() => {
                     self.on_change_request(stream).await;
                     None
                 }

@@ -122,11 +122,11 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
 /// True if the node leads a consistent bucket whose other voters can go on without it.
 fn has_a_group_to_hand_over(node: &Node) -> bool {
     node.groups().iter().any(|group| {
-        let heirs = group
+        let successors = group
             .voters
             .iter()
             .filter(|voter| **voter != node.id() && node.is_reachable(**voter));
-        group.leader == Some(node.id()) && heirs.count() * 2 > group.voters.len()
+        group.leader == Some(node.id()) && successors.count() * 2 > group.voters.len()
     })
 }
 

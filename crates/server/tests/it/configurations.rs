@@ -94,7 +94,7 @@ fn a_client_that_lets_more_than_output_bytes_max_pile_up_is_closed() {
 }
 
 #[test]
-fn a_tilde_is_the_replica_directory_unless_the_data_lie_in_a_folder_of_that_name() {
+fn a_tilde_is_the_home_directory_unless_the_data_lie_in_a_folder_of_that_name() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
         ..Settings::default()

@@ -137,7 +137,7 @@ impl Clients {
 
     fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
         self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.heartbeat_us);
+        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
         world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
     }
 

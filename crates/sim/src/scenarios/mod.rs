@@ -66,7 +66,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),
     (Mutant::HintsUnbounded, slow_disks::the_fallback_is_slow),
     (Mutant::BusyReplicaLost, slow_disks::a_burst_meets_sound_disks),
-    (Mutant::TakesWithoutRoom, slow_disks::a_follower_is_slow),
+    (Mutant::IgnoresBackpressure, slow_disks::a_follower_is_slow),
     (Mutant::DatabaseIdReused, redis_port::a_database_is_used_and_dropped),
     (Mutant::LostChangeSkipped, redis_port::presence_changes_on_a_bad_network),
     (

@@ -26,7 +26,7 @@ const DATA_CENTRES_STREAM: u64 = 18;
 const LEAVERS_STREAM: u64 = 49;
 const REST_STREAM: u64 = 22;
 /// In some runs most records are too long to be sent unasked.
-const ROOM_STREAM: u64 = 1_616;
+const BUDGET_STREAM: u64 = 1_616;
 
 /// The kinds of faults that a seed may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -107,7 +107,7 @@ pub struct LoadPlan {
     /// Longest pause between two operations, in microseconds.
     pub think_us_max: u64,
     /// Clients begin at multiples of this many microseconds: often at one instant.
-    pub heartbeat_us: u64,
+    pub tick_us: u64,
     /// Puts with a request id, in percent.
     pub request_ids: u64,
     /// Operations that ask for `strict`, in percent.
@@ -245,7 +245,7 @@ impl Setup {
                 clients: rng.between(2, 6) as usize,
                 keys: rng.between(1, 5) as usize,
                 think_us_max: rng.pick(&[20_000, 200_000, 1_000_000]),
-                heartbeat_us: rng.pick(&[1, 1_000, 20_000, 50_000]),
+                tick_us: rng.pick(&[1, 1_000, 20_000, 50_000]),
                 // What a request may be repeated for is kept for ten minutes.
                 request_ids: rng.pick(&[0, 20, 60]) * u64::from(tombstone_gc.is_none()),
                 strict: rng.pick(&[0, 40, 100]),
@@ -257,7 +257,7 @@ impl Setup {
             has_leavers,
             backlog_bytes_max: BACKLOG_BYTES_MAX,
             running_max: overload.pick(&[RUNNING_MAX_DEFAULT, RUNNING_MAX_DEFAULT, 4, 2, 1]),
-            short_answer_bytes: Rng::new(seed, ROOM_STREAM).pick(&[SHORT_ANSWER_BYTES_MAX, 0]),
+            short_answer_bytes: Rng::new(seed, BUDGET_STREAM).pick(&[SHORT_ANSWER_BYTES_MAX, 0]),
             fault_gap_us: if victim.is_some() {
                 rng.pick(&[
                     (20_000, 200_000),

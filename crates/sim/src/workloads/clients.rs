@@ -297,7 +297,7 @@ impl Clients {
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us_max = world.setup.load.think_us_max;
         let think_us = self.rng.log_between(0, think_us_max);
-        let at = (world.now_us + think_us + 1).next_multiple_of(world.setup.load.heartbeat_us);
+        let at = (world.now_us + think_us + 1).next_multiple_of(world.setup.load.tick_us);
         self.wait(client, at, world);
     }
 

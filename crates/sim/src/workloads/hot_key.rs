@@ -283,7 +283,7 @@ impl HotKeyWorkload {
             strict: true,
             ..Options::default()
         };
-        let (target, want) = (self.target(), Want::AllFields(Position::with_room()));
+        let (target, want) = (self.target(), Want::AllFields(Position::with_budget()));
         self.look = world.request(host, Command::View(ViewKey { target, want, options }));
         match self.look {
             Some(_) => self.wait(u64::from(TIMEOUTS_MS[1]) * 1_000 + PATIENCE_US, world),

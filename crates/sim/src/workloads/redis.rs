@@ -317,7 +317,7 @@ impl RedisClients {
         };
         let mut after = self.clients[client].model.clone();
         let (command, expected) = if self.rng.percent(30) {
-            let want = Want::AllFields(Position::with_room());
+            let want = Want::AllFields(Position::with_budget());
             let view = Expected::View(after.view(&want));
             (Command::View(ViewKey { target, want, options }), view)
         } else {

@@ -73,7 +73,7 @@ impl World {
             node.skip_handovers();
         }
         if self.setup.seed % 7 != 5 {
-            node.skip_beat();
+            node.skip_batching();
         }
         node.set_backlog_bytes_max(self.setup.backlog_bytes_max);
         node.set_context_limits(self.setup.contexts);

@@ -15,7 +15,7 @@ use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, rea
 use super::{Log, Segment, Spot};
 use crate::directory::open;
 use crate::error::OpenError;
-use crate::memtable::{Name, Names};
+use crate::memtable::{Memtable, Name};
 use crate::raft_logs::{Groups, is_of_group};
 use crate::unflushed::Part;
 
@@ -113,7 +113,7 @@ fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
 /// What a segment holds up to the first place where no batch is.
 #[derive(Default)]
 struct Found {
-    names: Names,
+    names: Memtable,
     of_groups: Vec<(Name, Spot)>,
     /// Where the segment before it ended.
     begin: Position,

@@ -12,7 +12,7 @@ use torc_core::model::storage::{StoreError, StoreReply};
 use super::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
 use super::{SEGMENT_BYTES, Segment};
 use crate::error::is_for_want_of_space;
-use crate::memtable::Names;
+use crate::memtable::Memtable;
 use crate::options::FsyncFault;
 use crate::raft_logs::is_of_group;
 use crate::shared::{Shared, lock};
@@ -298,7 +298,7 @@ impl Writer {
 
 /// Begins the next segment, and its names.
 fn begin(shared: &Shared, end_before: Position) -> io::Result<Arc<Segment>> {
-    let (segment, names) = (shared.log.begin(end_before)?, Names::default());
+    let (segment, names) = (shared.log.begin(end_before)?, Memtable::default());
     lock(&shared.unflushed).begin(Part { segment, names });
     Ok(shared.log.newest())
 }

@@ -84,7 +84,7 @@ pub struct CoalescedUpdates {
     /// Included in the leader's read, but still in the lock's queue.
     chosen: Vec<WaitingUpdate>,
     /// Taken into the leader's commit; they are answered from here.
-    aboard: Vec<CoalescedUpdate>,
+    coalesced: Vec<CoalescedUpdate>,
     /// Coalescing failed, so the leader goes on alone.
     is_alone: bool,
 }
@@ -92,7 +92,7 @@ pub struct CoalescedUpdates {
 impl CoalescedUpdates {
     /// Chooses, from the front of the queue for `leader`'s key, the updates that may join it.
     pub fn choose(&mut self, leader: &UpdateKey, deadline: Time, site: &Site, group: &Bytes) {
-        if self.is_alone || !self.aboard.is_empty() {
+        if self.is_alone || !self.coalesced.is_empty() {
             return;
         }
         let mut weight = weight_of(&leader.update);
@@ -107,14 +107,19 @@ impl CoalescedUpdates {
     /// True if the read or the commit includes other updates.
     #[must_use]
     pub fn is_company(&self) -> bool {
-        !self.chosen.is_empty() || !self.aboard.is_empty()
+        !self.chosen.is_empty() || !self.coalesced.is_empty()
     }
 
     /// Extends `want` to what all the updates need.
     #[must_use]
     pub fn want(&self, mut want: Want) -> Want {
-        let aboard = self.aboard.iter().map(CoalescedUpdate::update);
-        for update in self.chosen.iter().map(|waiting| &waiting.command.update).chain(aboard) {
+        let coalesced = self.coalesced.iter().map(CoalescedUpdate::update);
+        for update in self
+            .chosen
+            .iter()
+            .map(|waiting| &waiting.command.update)
+            .chain(coalesced)
+        {
             keyspace::add_want(&mut want, update);
         }
         want
@@ -127,51 +132,51 @@ impl CoalescedUpdates {
     }
 
     /// Takes in the chosen updates that still wait; from now on they share the fate of this commit. Each may copy the string of `string_bytes` once more, so few join when it is long.
-    pub fn board(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
+    pub fn coalesce(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
         let coalesced_max = COPIED_BYTES_MAX / string_bytes.max(1);
         for waiting in std::mem::take(&mut self.chosen).into_iter().take(coalesced_max) {
-            if site.locks.board(group, waiting.op) {
+            if site.locks.coalesce(group, waiting.op) {
                 let share = CoalescedFate::default();
-                self.aboard.push(CoalescedUpdate { waiting, share });
+                self.coalesced.push(CoalescedUpdate { waiting, share });
                 site.stats.updates_carried += 1;
             }
         }
-        &mut self.aboard
+        &mut self.coalesced
     }
 
     /// True if an earlier attempt of one of them may have reached some replica.
     #[must_use]
     pub fn are_tried(&self) -> bool {
-        self.aboard.iter().any(|update| update.share.is_tried)
+        self.coalesced.iter().any(|update| update.share.is_tried)
     }
 
     pub fn try_again(&mut self) {
-        self.aboard.iter_mut().for_each(|update| update.share.try_again());
+        self.coalesced.iter_mut().for_each(|update| update.share.try_again());
     }
 
     /// Gives each update its outcome. One that was refused because of an earlier one's write fails if that write fails.
     pub fn tell(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) {
-        for mut update in std::mem::take(&mut self.aboard) {
+        for mut update in std::mem::take(&mut self.coalesced) {
             if let (Err(failure), Err(cause)) = (fate, &mut update.share.reply) {
                 *cause = failure.cause.clone();
             }
             let outcome = update.share.outcome(fate);
-            site.notify(update.waiting.op, Event::Carried(Some(outcome)));
+            site.notify(update.waiting.op, Event::Coalesced(Some(outcome)));
         }
     }
 
     /// This node can't stamp and has done nothing: each update looks for another replica.
-    pub fn set_down(&mut self, site: &mut Site) {
-        for update in std::mem::take(&mut self.aboard) {
-            site.notify(update.waiting.op, Event::Carried(None));
+    pub fn requeue(&mut self, site: &mut Site) {
+        for update in std::mem::take(&mut self.coalesced) {
+            site.notify(update.waiting.op, Event::Coalesced(None));
         }
     }
 
     /// Nothing was done: updates whose deadline has not passed wait in the queue again. True if there were any.
     pub fn put_back(&mut self, group: &Bytes, site: &mut Site) -> bool {
-        let had_any = self.leave_behind() || !self.aboard.is_empty();
-        self.aboard.clear();
-        site.locks.set_down(group);
+        let had_any = self.leave_behind() || !self.coalesced.is_empty();
+        self.coalesced.clear();
+        site.locks.requeue(group);
         had_any
     }
 

@@ -24,13 +24,13 @@ impl Earlier {
         &mut self,
         stamped: Option<(Timestamp, Timestamp)>,
         read: &[(RecordKey, Arc<Record>)],
-        spread: &[(RecordKey, Arc<Record>)],
+        replication: &[(RecordKey, Arc<Record>)],
     ) {
         let mut found = Gathered::default();
         read.iter().for_each(|(key, record)| found.absorb(key, record));
         self.found = self.taken_back(&found).into_owned();
         self.stamped.extend(stamped);
-        self.records = spread.to_vec();
+        self.records = replication.to_vec();
     }
 
     /// `gathered`, with this update's own writes replaced by what was there before them.

@@ -167,7 +167,7 @@ impl Forwarding {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::LockGranted
-            | Event::Carried(_)
+            | Event::Coalesced(_)
             | Event::Look
             | Event::Child(..) => Progress::Continue,
         }

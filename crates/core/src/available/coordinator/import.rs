@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::replicate::{Spread, SpreadState, StampedBy};
+use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{
@@ -39,7 +39,7 @@ pub struct Importing {
 enum Stage {
     /// What the replicas hold of the key.
     Reading(Box<ReadRound>),
-    Spreading(Spread),
+    Spreading(Replication),
 }
 
 impl Importing {
@@ -84,8 +84,8 @@ impl Importing {
                 let state = round.on(event, site);
                 self.on_read(state, site)
             }
-            Stage::Spreading(spread) => {
-                let state = spread.on(event, site);
+            Stage::Spreading(replication) => {
+                let state = replication.on(event, site);
                 self.on_spread(state, site)
             }
         }
@@ -122,28 +122,30 @@ impl Importing {
                 self.record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
             }
         }
-        let spread = spread(self.meta, &self.plan, self.size, &self.record, site);
-        self.stage = Stage::Spreading(spread);
+        let replication = replication(self.meta, &self.plan, self.size, &self.record, site);
+        self.stage = Stage::Spreading(replication);
         Progress::Continue
     }
 
-    fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {
-        if state == SpreadState::Outdated {
+    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
+        if state == ReplicationState::Outdated {
             return self.spread_again(site);
         }
-        let Stage::Spreading(spread) = &self.stage else {
+        let Stage::Spreading(replication) = &self.stage else {
             return Progress::Continue;
         };
         let outcome = match state {
-            SpreadState::Pending | SpreadState::Outbid(_) | SpreadState::Outdated => return Progress::Continue,
-            SpreadState::Reached => Outcome::Written(Written {
+            ReplicationState::Pending | ReplicationState::Outbid(_) | ReplicationState::Outdated => {
+                return Progress::Continue;
+            }
+            ReplicationState::Reached => Outcome::Written(Written {
                 context: match &*self.record {
                     Record::Siblings(record) => ClientContext::Dots(record.context().clone()),
                     Record::Lww(record) => ClientContext::Clock(record.highest()),
                 },
-                answered: spread.answered(),
+                answered: replication.answered(),
             }),
-            SpreadState::Failed(failure) => Outcome::Failed(failure),
+            ReplicationState::Failed(failure) => Outcome::Failed(failure),
         };
         self.finish(outcome, site)
     }
@@ -151,9 +153,9 @@ impl Importing {
     fn spread_again(&mut self, site: &mut Site) -> Progress {
         // Use a read's attempt number, so that this is not taken for a client's put.
         let attempt = site.next_attempt();
-        if let Stage::Spreading(spread) = &mut self.stage {
-            *spread = spread.again(attempt, site);
-            let state = spread.state();
+        if let Stage::Spreading(replication) = &mut self.stage {
+            *replication = replication.again(attempt, site);
+            let state = replication.state();
             return self.on_spread(state, site);
         }
         Progress::Continue
@@ -194,15 +196,21 @@ fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
 }
 
 /// Sends the record to every reachable replica, this node included.
-fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Record>, site: &mut Site) -> Spread {
+fn replication(
+    meta: Meta,
+    plan: &CheckedTarget,
+    size: QuorumSize,
+    record: &Arc<Record>,
+    site: &mut Site,
+) -> Replication {
     let space = Space::of_write(record.is_tombstone());
     let records = vec![(plan.key.clone(), Arc::clone(record))];
     let stamped_by = StampedBy::Replica { strict: true };
-    let mut spread = Spread::start(meta, ATTEMPT, &plan.replicas, size, stamped_by, space, records, site);
+    let mut replication = Replication::start(meta, ATTEMPT, &plan.replicas, size, stamped_by, space, records, site);
     // A replica that holds something newer keeps it, as in any merge.
-    spread.yield_to_winner();
-    spread.ask_own(site);
-    spread
+    replication.yield_to_winner();
+    replication.ask_own(site);
+    replication
 }
 
 /// The record is of the bucket's kind, its values are no longer than the bucket allows, and it was not written in the future.

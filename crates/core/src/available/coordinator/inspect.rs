@@ -62,7 +62,7 @@ impl Inspecting {
             | Event::Changed(_)
             | Event::Forwarded(..)
             | Event::LockGranted
-            | Event::Carried(_)
+            | Event::Coalesced(_)
             | Event::Look
             | Event::Child(..) => {}
         }

@@ -1,7 +1,7 @@
 //! Long read replies: before replicas may send more than the short limit, the read reserves memory for their replies.
 
 use crate::available::coordinator::Meta;
-use crate::base::limits::{ROOM_WAIT_MS, ROOM_WAIT_MS_MAX};
+use crate::base::limits::{BUDGET_WAIT_MS, BUDGET_WAIT_MS_MAX};
 use crate::base::time::Time;
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
@@ -42,12 +42,12 @@ impl LongAnswers {
             Origin::Child(batch, _) => batch,
             Origin::Client(_) | Origin::Forwarder(..) | Origin::Nobody => meta.id,
         };
-        let until = site.now.time.plus_ms(ROOM_WAIT_MS_MAX);
+        let until = site.now.time.plus_ms(BUDGET_WAIT_MS_MAX);
         *self = Self::Awaited(bytes, until, Time(0), site.memory_budget.wait((command, meta.id)));
     }
 
     /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica may then send.
-    pub fn find_room(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
+    pub fn reserve(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
         let Self::Awaited(bytes, until, look_at, turn) = self else {
             return None;
         };
@@ -56,19 +56,19 @@ impl LongAnswers {
         let found = share.is_some().then_some(bytes);
         if found.is_none() && site.now.time < until {
             if site.now.time >= *look_at {
-                *look_at = site.now.time.plus_ms(ROOM_WAIT_MS);
+                *look_at = site.now.time.plus_ms(BUDGET_WAIT_MS);
                 site.looks.insert(*look_at, meta.id);
             }
             return None;
         }
-        site.stats.without_room += u64::from(found.is_none());
+        site.stats.over_budget += u64::from(found.is_none());
         *self = share.map_or(Self::GivenUp(Cause::NoSpace), |share| Self::Welcome(Some(share)));
         found
     }
 
     /// True if memory is reserved for them.
     #[must_use]
-    pub fn have_room(&self) -> bool {
+    pub fn are_reserved(&self) -> bool {
         matches!(self, Self::Welcome(Some(_)))
     }
 

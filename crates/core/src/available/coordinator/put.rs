@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::available::coordinator::idempotence::body_hash;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::replicate::{Spread, SpreadState, StampedBy};
+use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::hand_over;
@@ -60,7 +60,7 @@ enum Stage {
     Stamping,
     /// For the ring: this node has heard of a change and does not act on it yet.
     Waiting,
-    Spreading(Spread),
+    Spreading(Replication),
 }
 
 impl Putting {
@@ -116,8 +116,8 @@ impl Putting {
             }
             (Stage::Waiting, Event::Look) => self.plan_anew(site),
             (Stage::Stamping | Stage::Waiting, _) => Progress::Continue,
-            (Stage::Spreading(spread), event) => {
-                let state = spread.on(event, site);
+            (Stage::Spreading(replication), event) => {
+                let state = replication.on(event, site);
                 self.on_spread(state, site)
             }
         }
@@ -330,7 +330,7 @@ impl Putting {
         };
         self.stamped = stamped;
         let record = self.as_sent(record);
-        let spread = Spread::start(
+        let replication = Replication::start(
             self.meta,
             self.attempt,
             &self.plan.replicas,
@@ -345,51 +345,51 @@ impl Putting {
             vec![(key, record)],
             site,
         );
-        let state = spread.state();
-        self.stage = Stage::Spreading(spread);
+        let state = replication.state();
+        self.stage = Stage::Spreading(replication);
         self.on_spread(state, site)
     }
 
-    fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {
-        let Stage::Spreading(spread) = &mut self.stage else {
+    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
+        let Stage::Spreading(replication) = &mut self.stage else {
             return Progress::Continue;
         };
         match state {
-            SpreadState::Pending => Progress::Continue,
-            SpreadState::Reached => {
-                let answered = spread.answered();
+            ReplicationState::Pending => Progress::Continue,
+            ReplicationState::Reached => {
+                let answered = replication.answered();
                 let written = Written {
                     context: self.context(),
                     answered,
                 };
                 self.finish(Outcome::Written(written), site)
             }
-            SpreadState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX && self.command.request.is_none() => {
+            ReplicationState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX && self.command.request.is_none() => {
                 self.floor = self.floor.max(timestamp.hlc);
                 site.stats.restamps += 1;
                 self.stamp(site)
             }
             // Others write faster than this put can pass them: it is one of several concurrent writes, and it lost.
-            SpreadState::Outbid(_) => {
-                let state = spread.yield_to_winner();
+            ReplicationState::Outbid(_) => {
+                let state = replication.yield_to_winner();
                 self.on_spread(state, site)
             }
-            SpreadState::Outdated if self.attempt <= RESTAMPS_MAX && self.fallback_for.is_none() => {
+            ReplicationState::Outdated if self.attempt <= RESTAMPS_MAX && self.fallback_for.is_none() => {
                 self.spread_again(site)
             }
-            SpreadState::Outdated => {
+            ReplicationState::Outdated => {
                 let (cause, certainty) = (ring_changed(), Certainty::Unknown);
                 self.finish(Outcome::Failed(Failure { cause, certainty }), site)
             }
-            SpreadState::Failed(failure) => self.finish(Outcome::Failed(failure), site),
+            ReplicationState::Failed(failure) => self.finish(Outcome::Failed(failure), site),
         }
     }
 
     fn spread_again(&mut self, site: &mut Site) -> Progress {
         self.attempt += 1;
-        if let Stage::Spreading(spread) = &mut self.stage {
-            *spread = spread.again(self.attempt, site);
-            let state = spread.state();
+        if let Stage::Spreading(replication) = &mut self.stage {
+            *replication = replication.again(self.attempt, site);
+            let state = replication.state();
             return self.on_spread(state, site);
         }
         Progress::Continue

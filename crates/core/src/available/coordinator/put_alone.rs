@@ -49,7 +49,7 @@ impl PutAlone {
             | Event::Refused(..)
             | Event::PeerDown(_)
             | Event::LockGranted
-            | Event::Carried(_)
+            | Event::Coalesced(_)
             | Event::Look
             | Event::Child(..) => return Progress::Continue,
         };

@@ -34,7 +34,7 @@ pub enum StampedBy {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub enum SpreadState {
+pub enum ReplicationState {
     /// More acknowledgements are needed.
     Pending,
     /// w replicas hold it.
@@ -48,7 +48,7 @@ pub enum SpreadState {
 }
 
 #[derive(Debug)]
-pub struct Spread {
+pub struct Replication {
     meta: Meta,
     attempt: Attempt,
     size: QuorumSize,
@@ -70,7 +70,7 @@ pub struct Spread {
     busy: BusyReplicas,
 }
 
-impl Spread {
+impl Replication {
     #[must_use]
     pub fn records(&self) -> &[(RecordKey, Arc<Record>)] {
         &self.records
@@ -110,7 +110,7 @@ impl Spread {
             let own = fallbacks.iter().position(|fallback| fallback.node == site.id);
             if let Some(own) = own.map(|own| fallbacks.remove(own)) {
                 let dc = site.routing.dc_of(replica);
-                tally.hire(own, Replica { node: replica, dc });
+                tally.assign_fallback(own, Replica { node: replica, dc });
                 hired.push((own.node, replica));
             }
             if let Some(at) = away.iter().position(|other| other.node == replica) {
@@ -123,7 +123,7 @@ impl Spread {
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
         }
-        let mut spread = Self {
+        let mut replication = Self {
             meta,
             attempt,
             size,
@@ -141,13 +141,13 @@ impl Spread {
             other_ring: OtherRing::default(),
             busy: BusyReplicas::default(),
         };
-        away.iter().for_each(|replica| spread.tally.fail(replica.node));
-        spread.replace(&away, site);
-        spread
+        away.iter().for_each(|replica| replication.tally.fail(replica.node));
+        replication.replace(&away, site);
+        replication
     }
 
     /// Handles an event and returns the new state.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> SpreadState {
+    pub fn on(&mut self, event: Event, site: &mut Site) -> ReplicationState {
         match event {
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => self.on_wrote(from, &result, site),
             // It refers to the operation's read or to an earlier write, not to this one.
@@ -164,17 +164,17 @@ impl Spread {
                 }
                 due.iter().for_each(|&node| self.send_again(node, site));
             }
-            Event::Deadline => return SpreadState::Failed(self.deadline()),
+            Event::Deadline => return ReplicationState::Failed(self.deadline()),
             Event::Wrote(..)
             | Event::Read(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
             | Event::LockGranted
-            | Event::Carried(_)
+            | Event::Coalesced(_)
             | Event::Child(..) => {}
         }
         if !self.other_ring.is_empty() && self.is_outdated(site) && self.tally.verdict() != Verdict::Reached {
-            return SpreadState::Outdated;
+            return ReplicationState::Outdated;
         }
         self.state()
     }
@@ -184,7 +184,7 @@ impl Spread {
     pub fn again(&self, attempt: u16, site: &mut Site) -> Self {
         let replicas = self.records.first().map(|(key, _)| site.routing.replicas_of(key));
         let replicas = replicas.unwrap_or_default();
-        let mut spread = Self::start(
+        let mut replication = Self::start(
             self.meta,
             attempt,
             &replicas,
@@ -194,12 +194,12 @@ impl Spread {
             self.records.clone(),
             site,
         );
-        spread.yields = self.yields;
+        replication.yields = self.yields;
         if active(Mutant::OldAckCounts) {
-            self.taken_by.iter().for_each(|node| spread.tally.count(*node));
+            self.taken_by.iter().for_each(|node| replication.tally.count(*node));
         }
-        spread.ask_own(site);
-        spread
+        replication.ask_own(site);
+        replication
     }
 
     /// With no local commit under way, this node merges the records like any other replica, if it is one.
@@ -215,25 +215,25 @@ impl Spread {
     }
 
     /// Accepts the greater timestamp: a replica that holds it counts like any other, since it holds something that has replaced this write.
-    pub fn yield_to_winner(&mut self) -> SpreadState {
+    pub fn yield_to_winner(&mut self) -> ReplicationState {
         self.yields = true;
         self.state()
     }
 
     #[must_use]
-    pub fn state(&self) -> SpreadState {
+    pub fn state(&self) -> ReplicationState {
         if let Some(timestamp) = self.outbid
             && !self.yields
         {
-            return SpreadState::Outbid(timestamp);
+            return ReplicationState::Outbid(timestamp);
         }
         if active(Mutant::QuorumOfOne) && self.tally.answered() > 0 {
-            return SpreadState::Reached;
+            return ReplicationState::Reached;
         }
         match self.tally.verdict() {
-            Verdict::Pending => SpreadState::Pending,
-            Verdict::Reached => SpreadState::Reached,
-            Verdict::Unreachable => SpreadState::Failed(self.not_enough()),
+            Verdict::Pending => ReplicationState::Pending,
+            Verdict::Reached => ReplicationState::Reached,
+            Verdict::Unreachable => ReplicationState::Failed(self.not_enough()),
         }
     }
 
@@ -289,7 +289,7 @@ impl Spread {
         let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
         let pairs = take_fallbacks(&mut self.fallbacks, &without);
         for &(next, replica) in &pairs {
-            self.tally.hire(next, replica);
+            self.tally.assign_fallback(next, replica);
             self.hired.push((next.node, replica.node));
             site.ask_to_keep(next.node, replica.node, self.attempt, self.records.clone(), self.space);
         }

@@ -10,7 +10,7 @@ use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::earlier::Earlier;
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
-use crate::available::coordinator::replicate::{Spread, SpreadState, StampedBy};
+use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::{Meta, Progress};
@@ -59,7 +59,7 @@ enum Stage {
     Held,
     Reading,
     Committing,
-    Spreading(Spread),
+    Spreading(Replication),
 }
 
 impl Updating {
@@ -93,7 +93,7 @@ impl Updating {
                 }
             }
             (Stage::Held, Event::Deadline) => self.fail(self.deadline(), Certainty::NotApplied, site),
-            (Stage::Locking, Event::Carried(outcome)) => self.on_carried(outcome, site),
+            (Stage::Locking, Event::Coalesced(outcome)) => self.on_carried(outcome, site),
             (Stage::Locking, Event::Deadline) => {
                 let certainty = if site.locks.is_untouched(&self.group, self.meta.id) {
                     Certainty::NotApplied
@@ -130,8 +130,8 @@ impl Updating {
             }
             (Stage::Committing, Event::Deadline) => self.fail(self.deadline(), Certainty::Unknown, site),
             (Stage::Committing, _) => Progress::Continue,
-            (Stage::Spreading(spread), event) => {
-                let state = spread.on(event, site);
+            (Stage::Spreading(replication), event) => {
+                let state = replication.on(event, site);
                 self.on_spread(state, site)
             }
         }
@@ -281,7 +281,7 @@ impl Updating {
             return Progress::Continue;
         };
         let string_bytes = gathering.gathered.string_bytes();
-        let coalesced = self.coalesced.board(&self.group, string_bytes, site);
+        let coalesced = self.coalesced.coalesce(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
         let floor = self.floor.max(gathering.gathered.highest());
         // Writes of an earlier attempt that were not outbid are at fewer than w replicas: those not overwritten now are sent along.
@@ -359,7 +359,7 @@ impl Updating {
                 Changed::Passed(_) | Changed::NotHere => return self.hand_over(site),
             }
         }
-        let spread = Spread::start(
+        let replication = Replication::start(
             self.meta,
             self.attempt,
             &self.plan.replicas,
@@ -371,8 +371,8 @@ impl Updating {
             records,
             site,
         );
-        let state = spread.state();
-        self.stage = Stage::Spreading(spread);
+        let state = replication.state();
+        self.stage = Stage::Spreading(replication);
         self.on_spread(state, site)
     }
 
@@ -381,7 +381,7 @@ impl Updating {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.coalesced.are_tried() {
             if hand_over(self.meta.origin, command, self.meta.deadline, site) {
-                self.coalesced.set_down(site);
+                self.coalesced.requeue(site);
                 site.unlock(&self.group, self.meta.id);
                 return Progress::Done;
             }
@@ -393,31 +393,33 @@ impl Updating {
         self.fail(cannot_stamp(site), Certainty::NotApplied, site)
     }
 
-    fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {
-        let Stage::Spreading(spread) = &mut self.stage else {
+    fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
+        let Stage::Spreading(replication) = &mut self.stage else {
             return Progress::Continue;
         };
-        let answered = spread.answered();
+        let answered = replication.answered();
         match state {
-            SpreadState::Pending => Progress::Continue,
-            SpreadState::Reached => self.answer(answered, site),
+            ReplicationState::Pending => Progress::Continue,
+            ReplicationState::Reached => self.answer(answered, site),
             // A write that the quorum read missed has a greater timestamp: recompute on top of it.
-            SpreadState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX => {
+            ReplicationState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX => {
                 self.floor = self.floor.max(timestamp.hlc);
                 site.stats.restamps += 1;
                 let read = self.gathered.as_ref().map_or(&[][..], |gathering| &gathering.records);
-                self.earlier.add(self.stamped, read, spread.records());
+                self.earlier.add(self.stamped, read, replication.records());
                 self.share.try_again();
                 self.coalesced.try_again();
                 self.read(site)
             }
-            SpreadState::Outbid(_) => {
-                let state = spread.yield_to_winner();
+            ReplicationState::Outbid(_) => {
+                let state = replication.yield_to_winner();
                 self.on_spread(state, site)
             }
-            SpreadState::Outdated if self.may_go_on(site) || active(Mutant::ReadOfOldRing) => self.spread_again(site),
-            SpreadState::Outdated => self.fail(ring_changed(), Certainty::Unknown, site),
-            SpreadState::Failed(failure) => self.fail(failure.cause, failure.certainty, site),
+            ReplicationState::Outdated if self.may_go_on(site) || active(Mutant::ReadOfOldRing) => {
+                self.spread_again(site)
+            }
+            ReplicationState::Outdated => self.fail(ring_changed(), Certainty::Unknown, site),
+            ReplicationState::Failed(failure) => self.fail(failure.cause, failure.certainty, site),
         }
     }
 
@@ -428,12 +430,12 @@ impl Updating {
     }
 
     fn spread_again(&mut self, site: &mut Site) -> Progress {
-        let Stage::Spreading(spread) = &mut self.stage else {
+        let Stage::Spreading(replication) = &mut self.stage else {
             return Progress::Continue;
         };
         self.attempt += 1;
-        *spread = spread.again(self.attempt, site);
-        let state = spread.state();
+        *replication = replication.again(self.attempt, site);
+        let state = replication.state();
         self.on_spread(state, site)
     }
 

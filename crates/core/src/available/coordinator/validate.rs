@@ -123,7 +123,7 @@ pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Si
     away.iter().for_each(|replica| tally.fail(replica.node));
     if !strict && !away.is_empty() {
         for (fallback, replica) in take_fallbacks(&mut site.fallbacks(&plan.key), &away) {
-            tally.hire(fallback, replica);
+            tally.assign_fallback(fallback, replica);
             reachable += 1;
         }
     }

@@ -19,7 +19,7 @@ struct World {
     leader: usize,
     now: Time,
     /// Free space on the disk of each node, which holds a megabyte.
-    room_bytes: u64,
+    free_bytes: u64,
     executor_fails: bool,
     orders: Vec<Order>,
 }
@@ -50,7 +50,7 @@ impl World {
             scalers: [(); 2].map(|()| scaler(mode, Time(0))),
             leader: 0,
             now: Time(0),
-            room_bytes: 1 << 30,
+            free_bytes: 1 << 30,
             executor_fails: false,
             orders: Vec::new(),
         }
@@ -77,7 +77,7 @@ impl World {
             let usage = Usage {
                 busy_percent,
                 data_bytes: 1 << 20,
-                room_bytes: self.room_bytes,
+                free_bytes: self.free_bytes,
                 is_ready: true,
                 ..Usage::default()
             };
@@ -215,7 +215,7 @@ fn a_leader_that_was_paused_gives_no_order_at_once() {
 #[test]
 fn no_node_leaves_if_the_others_lack_room() {
     let mut world = World::new(ScalingMode::Apply, &["a", "b", "c", "d"]);
-    world.room_bytes = 0;
+    world.free_bytes = 0;
     world.pass(100, 10);
     assert!(world.cluster.is_settled());
     assert_eq!(world.ordered(), [4]);
@@ -225,7 +225,7 @@ fn no_node_leaves_if_the_others_lack_room() {
 #[test]
 fn a_change_that_waits_for_disk_space_does_not_keep_the_cluster_from_growing() {
     let mut world = World::new(ScalingMode::Apply, &THREE);
-    world.room_bytes = 0;
+    world.free_bytes = 0;
     world.join(&Member::named("t-3"));
     world.pass(100, 10);
     assert_eq!(world.state(), State::Hot(NodeId(4)));

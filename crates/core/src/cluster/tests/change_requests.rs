@@ -160,16 +160,16 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
     join(&mut group, 4..=4, 1);
     let placement = places(&group.cluster)[0].placement;
     let mut conditions = Conditions {
-        room: BTreeMap::from([(NodeId(1), 0), (NodeId(4), 4_800)]),
+        free: BTreeMap::from([(NodeId(1), 0), (NodeId(4), 4_800)]),
         partition_bytes: BTreeMap::from([(placement, 100)]),
         ..Conditions::default()
     };
     assert!(Plan::new(&group.cluster, &conditions).is_ok());
-    conditions.room.insert(NodeId(4), 4_799);
+    conditions.free.insert(NodeId(4), 4_799);
     let full = Obstacle::Full {
         node: NodeId(4),
         bytes: 4_800,
-        room: 4_799,
+        free: 4_799,
     };
     assert_eq!(Plan::new(&group.cluster, &conditions), Err(full));
 }
@@ -188,13 +188,13 @@ fn moves_that_are_under_way_count_against_a_disk() {
     for node in [1, 2, 3].map(NodeId) {
         let bytes = u64::from(PARTITIONS) - loads(&group.cluster)[&node].0 as u64;
         let conditions = Conditions {
-            room: BTreeMap::from([(node, 0)]),
+            free: BTreeMap::from([(node, 0)]),
             partition_bytes: BTreeMap::from([(placement, 1)]),
             ..Conditions::default()
         };
         assert_eq!(
             Plan::new(&group.cluster, &conditions),
-            Err(Obstacle::Full { node, bytes, room: 0 })
+            Err(Obstacle::Full { node, bytes, free: 0 })
         );
     }
 }

@@ -79,7 +79,7 @@ fn any_bucket(random: &mut Random) -> BucketId {
 
 fn any_wanted(random: &mut Random) -> Wanted {
     let copies = 1 + random.below(4) as u8;
-    if random.rng(1, 3) {
+    if random.chance(1, 3) {
         Wanted::ByDc([("dc1".into(), copies), ("dc2".into(), 1)].into())
     } else {
         Wanted::Copies(copies)
@@ -98,7 +98,7 @@ fn any_member(random: &mut Random) -> Member {
 /// Something that a node or a person could ask for, sensible or not.
 fn any_command(random: &mut Random, group: &Group) -> Command {
     let cluster = &group.cluster;
-    let expected = cluster.epoch().saturating_sub(u64::from(random.rng(1, 8)));
+    let expected = cluster.epoch().saturating_sub(u64::from(random.chance(1, 8)));
     let places = places(cluster);
     let any_place = PartId {
         placement: crate::cluster::PlacementId(1),
@@ -110,7 +110,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
         .unwrap_or(any_place);
     match random.below(40) {
         0..3 => Command::Join(NodeId(cluster.last_node + 1), any_member(random)),
-        3 if random.rng(1, 3) => Command::Remove(any_node(random)),
+        3 if random.chance(1, 3) => Command::Remove(any_node(random)),
         4 => {
             let id = any_node(random);
             let known = cluster.members.get(&id).cloned();
@@ -129,7 +129,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
                 replicas,
             }
         }
-        6 if random.rng(1, 3) => Command::Drop(any_bucket(random)),
+        6 if random.chance(1, 3) => Command::Drop(any_bucket(random)),
         7 => cluster
             .to_resize(any_bucket(random), any_wanted(random))
             .unwrap_or(Command::Spare {
@@ -308,7 +308,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
                 assert!(group.cluster == once, "{again:?} has changed something twice");
             }
         }
-        if random.rng(1, 2) {
+        if random.chance(1, 2) {
             group.call_off().expect("it always may be");
         }
         settle(&mut group, &mut random);

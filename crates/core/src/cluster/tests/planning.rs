@@ -120,10 +120,10 @@ impl World {
         self.survey.dead.insert(NodeId(node));
     }
 
-    fn measure(&mut self, node: u32, data_bytes: u64, room_bytes: u64) {
+    fn measure(&mut self, node: u32, data_bytes: u64, free_bytes: u64) {
         let usage = Usage {
             data_bytes,
-            room_bytes,
+            free_bytes,
             is_ready: true,
             ..Usage::default()
         };
@@ -468,7 +468,7 @@ fn a_join_that_would_fill_a_disk_is_blocked_until_there_is_room() {
     let full = Obstacle::Full {
         node: NodeId(4),
         bytes: 1_200,
-        room: 1_199,
+        free: 1_199,
     };
     assert_eq!(world.group.cluster.phase(), Phase::Blocked(full));
     assert_eq!(world.change_request(|_| ()), Err(Objection::Obstacle(full)));

@@ -30,7 +30,7 @@ impl Journal {
         let last = self.raft.last();
         let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
         let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);
-        (is_overlong || !self.share.for_entries().admits(held.unstored)) && !active(Mutant::TakesWithoutRoom)
+        (is_overlong || !self.share.for_entries().admits(held.unstored)) && !active(Mutant::IgnoresBackpressure)
     }
 
     /// True if a follower has turned entries down because of what other groups hold.

@@ -265,11 +265,11 @@ impl Journal {
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
         if let raft::Rpc::Append(append) = &mut message.rpc
             && self.share.for_entries().is_full(self.held().unstored)
-            && !active(Mutant::TakesWithoutRoom)
+            && !active(Mutant::IgnoresBackpressure)
         {
             append.drop_entries();
         }
-        self.raft.on_room(from, header.is_full);
+        self.raft.on_backpressure(from, header.is_full);
         self.raft.on(site.now.time, message, &mut effects);
         if self.raft.leader() == Some(from) && self.raft.term() == term {
             // The time may always go back. It goes forward only with a leader that knows all ttls in this log.

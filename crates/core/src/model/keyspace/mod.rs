@@ -58,7 +58,7 @@ pub struct Position {
 impl Position {
     /// The beginning, for a caller that has memory for a part of any length.
     #[must_use]
-    pub fn with_room() -> Self {
+    pub fn with_budget() -> Self {
         Self {
             parts: 16,
             ..Self::default()

@@ -143,7 +143,7 @@ fn push_states(states: &[MemberState]) -> Bytes {
         out.push(full | slow | state.load.usage.map_or(0, |_| MEASURED));
         if let Some(usage) = state.load.usage {
             out.extend([usage.busy_percent, usage.disk_percent, u8::from(usage.is_ready)]);
-            for number in [usage.data_bytes, usage.room_bytes, usage.copied_bytes_per_second] {
+            for number in [usage.data_bytes, usage.free_bytes, usage.copied_bytes_per_second] {
                 push_varint(&mut out, number);
             }
         }
@@ -213,7 +213,7 @@ fn usage(cursor: &mut Cursor<'_>) -> Result<Usage, Malformed> {
         disk_percent,
         is_ready: ready == 1,
         data_bytes: cursor.varint()?,
-        room_bytes: cursor.varint()?,
+        free_bytes: cursor.varint()?,
         copied_bytes_per_second: cursor.varint()?,
     })
 }

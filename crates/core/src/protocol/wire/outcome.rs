@@ -29,7 +29,7 @@ const REDIS: u32 = 15;
 const SIBLINGS: u32 = 16;
 const RESULT_TOO_LARGE: u32 = 17;
 const UNAVAILABLE: u32 = 18;
-const NO_ROOM: u32 = 19;
+const NO_MEMORY: u32 = 19;
 
 /// The prost form of a forwarded command's outcome.
 pub(super) fn pack(reply: &ForwardReply) -> Result<v1::ForwardReply, EncodeError> {
@@ -124,7 +124,7 @@ fn pack_failure(failure: &Failure) -> v1::Failed {
         Cause::Redis(text) => with_text(&mut failed, text, REDIS),
         Cause::Unavailable(text) => with_text(&mut failed, text, UNAVAILABLE),
         Cause::NoSuchBucket => NO_SUCH_BUCKET,
-        Cause::NoSpace => NO_ROOM,
+        Cause::NoSpace => NO_MEMORY,
         Cause::DiskFull => DISK_FULL,
         Cause::RequestIdReused => REQUEST_ID_REUSED,
         Cause::WrongType => WRONG_TYPE,
@@ -159,7 +159,7 @@ fn unpack_failure(failed: &v1::Failed) -> Result<Failure, WireError> {
         REDIS => Cause::Redis(text()),
         UNAVAILABLE => Cause::Unavailable(text()),
         NO_SUCH_BUCKET => Cause::NoSuchBucket,
-        NO_ROOM => Cause::NoSpace,
+        NO_MEMORY => Cause::NoSpace,
         DISK_FULL => Cause::DiskFull,
         REQUEST_ID_REUSED => Cause::RequestIdReused,
         WRONG_TYPE => Cause::WrongType,

@@ -129,7 +129,7 @@ fn gossip_has_these_bytes_for_ever() {
                 busy_percent: 70,
                 disk_percent: 9,
                 data_bytes: 1 << 20,
-                room_bytes: 3,
+                free_bytes: 3,
                 copied_bytes_per_second: 4,
                 is_ready: true,
             }),

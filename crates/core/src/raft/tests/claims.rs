@@ -45,7 +45,7 @@ fn any_rpc(random: &mut Random) -> Rpc {
         1 => Rpc::Vote { election },
         2..7 => Rpc::Append(Append {
             previous: last,
-            is_start: random.rng(1, 4),
+            is_start: random.chance(1, 4),
             entries: (0..random.below(4)).map(|_| any_entry(random)).collect(),
             commit: any_number(random),
             heartbeat: any_number(random),
@@ -54,7 +54,7 @@ fn any_rpc(random: &mut Random) -> Rpc {
         7 => Rpc::Ack(Ack {
             upto: any_number(random),
             heartbeat: any_number(random),
-            copying: random.rng(1, 4).then(|| any_number(random)),
+            copying: random.chance(1, 4).then(|| any_number(random)),
         }),
         8 => Rpc::Refuse {
             at: any_number(random),
@@ -81,7 +81,7 @@ fn go_on(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
             raft.change(now, Goal { voters, learners }, out);
         }
         5 => raft.hand_over(now, any_member_id(random), out),
-        6 if random.rng(1, 8) => {
+        6 if random.chance(1, 8) => {
             let at = any_position(random);
             let voters = vec![member_id(0)];
             raft.copy(Start { at, voters }, out);
@@ -107,7 +107,7 @@ fn no_message_ends_a_node() {
         for _ in 0..100 {
             let message = Message {
                 from: any_member_id(&mut random),
-                to: if random.rng(1, 20) {
+                to: if random.chance(1, 20) {
                     any_member_id(&mut random)
                 } else {
                     raft.member_id
@@ -222,7 +222,7 @@ fn votes_are_kept_once_and_only_of_voters() {
         };
         world.deliver(message);
     }
-    assert!(matches!(&world.hosts[0].raft.role, Role::Standing { yes, .. } if yes.len() == 2));
+    assert!(matches!(&world.hosts[0].raft.role, Role::Candidate { yes, .. } if yes.len() == 2));
 }
 
 #[test]

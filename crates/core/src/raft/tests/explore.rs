@@ -185,7 +185,7 @@ impl State {
         }
         match (&message.rpc, &raft.role) {
             (Rpc::RequestVote { .. }, _) => raft.ballot.vote.is_none(),
-            (Rpc::Vote { .. }, Role::Standing { yes, .. }) => !yes.contains(&message.from),
+            (Rpc::Vote { .. }, Role::Candidate { yes, .. }) => !yes.contains(&message.from),
             (Rpc::Ack(ack), Role::Leading(leadership)) => {
                 let is_news = |peer: &Peer| ack.upto > peer.matched || ack.heartbeat > peer.heartbeat || peer.is_probed;
                 leadership.peer(message.from).is_some_and(is_news)
@@ -197,7 +197,7 @@ impl State {
                 // After a crash it would be news again.
                 self.left.crashes > 0 || is_new_leader || upto > following.matched || append.commit > raft.commit
             }
-            (Rpc::Append(_), Role::Standing { .. }) => true,
+            (Rpc::Append(_), Role::Candidate { .. }) => true,
             _ => false,
         }
     }

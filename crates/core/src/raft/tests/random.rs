@@ -75,7 +75,7 @@ impl Weather {
             if !self.is_up(node) {
                 continue;
             }
-            while !self.world.hosts[node].saves.is_empty() && self.random.rng(1, self.disk_ticks[node]) {
+            while !self.world.hosts[node].saves.is_empty() && self.random.chance(1, self.disk_ticks[node]) {
                 self.world.save(node);
             }
             if self.world.hosts[node].raft.deadline() <= self.world.now {
@@ -112,13 +112,13 @@ impl Weather {
     /// Sends new messages, and delivers those that have arrived.
     fn carry(&mut self) {
         for message in std::mem::take(&mut self.world.sent) {
-            let copies = if self.random.rng(self.loss_percent, 100) {
+            let copies = if self.random.chance(self.loss_percent, 100) {
                 [0, 2][self.random.below(2) as usize]
             } else {
                 1
             };
             for _ in 0..copies {
-                let late_ms = if self.random.rng(self.loss_percent, 200) {
+                let late_ms = if self.random.chance(self.loss_percent, 200) {
                     3_000
                 } else {
                     20
@@ -176,7 +176,7 @@ impl Weather {
                 host.disk.copying = None;
                 host.raft.on_copied();
             }
-        } else if self.random.rng(1, 20) {
+        } else if self.random.chance(1, 20) {
             let host = self.world.host(node);
             host.disk.applied = commit.min(host.raft.log.durable());
             let upto = host.disk.applied.saturating_sub(self.random.below(40));
@@ -198,7 +198,7 @@ impl Weather {
             }
             14..20 => self.is_cut[node][other] = true,
             20..24 => {
-                let side: Vec<bool> = self.is_cut.iter().map(|_| self.random.rng(1, 2)).collect();
+                let side: Vec<bool> = self.is_cut.iter().map(|_| self.random.chance(1, 2)).collect();
                 for (from, links) in self.is_cut.iter_mut().enumerate() {
                     links
                         .iter_mut()
@@ -236,7 +236,7 @@ impl Weather {
         let copying = self.world.hosts[node].disk.copying;
         self.copies[node] = copying.map(|_| (self.world.now, self.world.truth.len() as u64));
         for other in 0..self.world.hosts.len() {
-            if self.random.rng(1, 2) {
+            if self.random.chance(1, 2) {
                 let now = self.world.now;
                 self.world.host(other).raft.on_broken(now, member_id(node).node);
             }

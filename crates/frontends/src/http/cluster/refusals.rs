@@ -110,10 +110,10 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
                     .into(),
             )
         }
-        Obstacle::Full { node, bytes, room } => {
-            let (name, bytes, room) = (name_of(cluster, node), bytes.div_ceil(1 << 20), room >> 20);
+        Obstacle::Full { node, bytes, free } => {
+            let (name, bytes, free) = (name_of(cluster, node), bytes.div_ceil(1 << 20), free >> 20);
             (
-                format!("{name} would have to take about {bytes} MiB, and its disk has room for {room} MiB"),
+                format!("{name} would have to take about {bytes} MiB, and its disk has room for {free} MiB"),
                 format!("free space on {name}, add nodes, or shift the shares with `torc cluster set-capacity`"),
             )
         }
@@ -130,7 +130,7 @@ pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Words {
         Duty::Take => ("is to take them, and is away", bring_back(name)),
         Duty::Stay => ("is one of their replicas, and is away", bring_back(name)),
         Duty::Clear => ("is to clear them out, and is away", bring_back(name)),
-        Duty::MakeRoom => (
+        Duty::FreeSpace => (
             "is to take them, and its disk is full",
             format!("free space on {name}, or: torc cluster abort"),
         ),

@@ -192,7 +192,7 @@ fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot
     for is_n3_ready in [true, false] {
         let usage = |id| Usage {
             is_ready: id != 3 || is_n3_ready,
-            room_bytes: u64::MAX,
+            free_bytes: u64::MAX,
             ..Usage::default()
         };
         let survey = Survey {
@@ -220,7 +220,7 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
     let usage = Usage {
         data_bytes: 16_000,
         is_ready: true,
-        room_bytes: u64::MAX,
+        free_bytes: u64::MAX,
         ..Usage::default()
     };
     let survey = Survey {

@@ -25,7 +25,7 @@ pub struct Run {
     /// When it was first submitted.
     pub since: Option<Wall>,
     /// The least memory that its replies need, as far as earlier attempts have shown.
-    pub room_min: usize,
+    pub reply_bytes_min: usize,
     /// What becomes of the replies.
     pub purpose: Purpose,
     /// A follower may run it.
@@ -54,7 +54,7 @@ impl Run {
             wait_ms: 0,
             came_at: None,
             since: None,
-            room_min: 0,
+            reply_bytes_min: 0,
             purpose,
             is_stale: false,
         }
@@ -82,7 +82,7 @@ impl Run {
 
     /// True if its next attempt may block. One that has reserved memory for a long reply does not: it would hold that memory for ever.
     pub fn may_wait(&self) -> bool {
-        self.wait_ms > 0 && self.room_min == 0
+        self.wait_ms > 0 && self.reply_bytes_min == 0
     }
 
     /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a whole pipeline

@@ -43,7 +43,7 @@ pub struct Turn<'a> {
     /// The longest reply that the memory budget allows.
     pub room: usize,
     /// Counts the replies refused for lack of memory.
-    pub without_room: &'a mut u64,
+    pub over_budget: &'a mut u64,
 }
 
 impl Turn<'_> {
@@ -54,7 +54,7 @@ impl Turn<'_> {
     fn check_length(&mut self, bytes: usize) -> Result<(), Cow<'static, str>> {
         items::fits(bytes)?;
         if bytes > self.room {
-            *self.without_room += 1;
+            *self.over_budget += 1;
             return Err(line_of(&Failure::refused(Cause::NoSpace)));
         }
         Ok(())

@@ -120,14 +120,14 @@ fn as_job(
     if builder.bytes() > limits.job_bytes {
         return Err(Refused::job_too_large("transaction", limits));
     }
-    let room_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
+    let reply_bytes_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
     let purpose = if own.iter().any(Option::is_some) {
         Purpose::Mixed(own)
     } else {
         Purpose::Pipeline(1)
     };
     Ok(Plan::Job(Run {
-        room_min,
+        reply_bytes_min,
         ..Run::new(bucket, builder.finish(), purpose)
     }))
 }

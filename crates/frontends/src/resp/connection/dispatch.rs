@@ -117,7 +117,7 @@ impl Connection {
             Ok(plan) => {
                 // Subscriptions have changed, and the client must learn it.
                 if !spec.has(NO_MULTI) {
-                    self.find_room(is_front, length, false);
+                    self.reserve_reply(is_front, length, false);
                 }
                 self.place(plan, bytes, host);
             }

@@ -61,12 +61,12 @@ impl Connection {
     }
 
     /// How many replies were refused for lack of memory since the last call.
-    pub fn take_without_room(&mut self) -> u64 {
-        std::mem::take(&mut self.without_room)
+    pub fn take_over_budget(&mut self) -> u64 {
+        std::mem::take(&mut self.over_budget)
     }
 
     /// Replaces the reply just written from `start` on with an error, if it is long and exceeds the memory budget.
-    pub(super) fn find_room(&mut self, is_front: bool, start: usize, has_changed: bool) {
+    pub(super) fn reserve_reply(&mut self, is_front: bool, start: usize, has_changed: bool) {
         let out = if is_front { &self.output } else { &self.scratch };
         if !self.has_room_for(out.len() - start) {
             self.refuse_reply(is_front, start, has_changed);
@@ -86,7 +86,7 @@ impl Connection {
 
     /// Writes why there is no reply where it would begin.
     pub(super) fn refuse_reply(&mut self, is_front: bool, start: usize, has_changed: bool) {
-        self.without_room += 1;
+        self.over_budget += 1;
         let out = if is_front { &mut self.output } else { &mut self.scratch };
         // What was taken for the reply is given back too.
         *out = BytesMut::from(&out[..start]);

@@ -28,7 +28,7 @@ const GATHERED_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
 /// The room that a job asks for after a smaller one was not enough. The last two hold any reply of a small and of a large job.
-const ROOMS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
+const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
 const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
 
 /// The next job. It stands behind all slots.
@@ -76,7 +76,7 @@ impl Connection {
             0
         } else {
             let usual = self.job_size.bytes().next_power_of_two();
-            usual.max(run.room_min).min(room_max(host.job_limits()))
+            usual.max(run.reply_bytes_min).min(reply_bytes_max(host.job_limits()))
         };
         run.job.limit_replies(wanted.min(left).max(SHORT_REPLY_BYTES));
         self.reserved_bytes = run.job.replies_bytes_max() - SHORT_REPLY_BYTES;
@@ -168,7 +168,7 @@ impl Connection {
         self.has_timed_out = matches!(&outcome, Outcome::Failed(failure) if is_timeout(&failure.cause));
         let replies = self.replies_of(outcome, &run);
         let rest = if replies.is_empty() {
-            self.on_too_little_room(run, host.job_limits(), protocol)
+            self.on_reply_too_long(run, host.job_limits(), protocol)
         } else {
             self.on_replies(run, &replies, protocol)
         };
@@ -184,22 +184,22 @@ impl Connection {
     }
 
     /// The reply to the first command did not fit, and nothing was done.
-    fn on_too_little_room(&mut self, run: Run, limits: JobLimits, protocol: Protocol) -> Option<Run> {
+    fn on_reply_too_long(&mut self, run: Run, limits: JobLimits, protocol: Protocol) -> Option<Run> {
         let (had, left) = (
             run.job.replies_bytes_max(),
             self.bytes_left().saturating_sub(run.held_bytes()),
         );
-        if had >= room_max(limits) {
+        if had >= reply_bytes_max(limits) {
             let words = format!(
                 "TOOLARGE the reply may have {} bytes, so nothing was written; ask for less at a time",
                 limits.replies_bytes
             );
             return self.on_replies(run, &[Reply::error(words)], protocol);
         }
-        if let Some(room_min) = ROOMS.into_iter().find(|room| *room > had && left / 2 >= had) {
-            return Some(Run { room_min, ..run });
+        if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|room| *room > had && left / 2 >= had) {
+            return Some(Run { reply_bytes_min, ..run });
         }
-        self.without_room += 1;
+        self.over_budget += 1;
         self.on_replies(
             run,
             &[Reply::error(of_failure(&Failure::refused(Cause::NoSpace)))],
@@ -230,9 +230,9 @@ impl Connection {
         let out = &mut self.output;
         match (run.purpose, &replies[0]) {
             // Another client has taken the long element, so the wait goes on.
-            (purpose, Reply::Nil | Reply::NilArray) if run.wait_ms > 0 && run.room_min > 0 => {
+            (purpose, Reply::Nil | Reply::NilArray) if run.wait_ms > 0 && run.reply_bytes_min > 0 => {
                 return Some(Run {
-                    room_min: 0,
+                    reply_bytes_min: 0,
                     purpose,
                     ..run
                 });
@@ -243,7 +243,7 @@ impl Connection {
                 }
                 let left = due - replies.len();
                 return (left > 0).then(|| Run {
-                    room_min: ROOMS[0],
+                    reply_bytes_min: REPLY_LIMITS[0],
                     is_stale: run.is_stale,
                     ..Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left))
                 });
@@ -286,8 +286,8 @@ impl Connection {
     }
 }
 
-fn room_max(limits: JobLimits) -> usize {
-    let fitting = ROOMS.into_iter().find(|room| *room >= limits.replies_bytes);
+fn reply_bytes_max(limits: JobLimits) -> usize {
+    let fitting = REPLY_LIMITS.into_iter().find(|room| *room >= limits.replies_bytes);
     fitting.unwrap_or(limits.replies_bytes)
 }
 

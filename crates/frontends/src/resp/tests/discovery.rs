@@ -49,7 +49,7 @@ fn words(client: &mut Client, command: &str) -> String {
 #[test]
 fn a_sentinel_names_the_primary_its_replicas_and_the_other_sentinels() {
     let mut client = client_of(discovery(Some(2), ADDRESSES));
-    client.story(
+    client.script(
         "SENTINEL get-master-addr-by-name mymaster => *2|$3|::2|$4|7013
          SENTINEL get-master-addr-by-name other => *-1
          SENTINEL replicas other => -ERR No such master with that name
@@ -105,7 +105,7 @@ fn slots_are_those_of_redis() {
 #[test]
 fn a_node_that_reaches_no_ready_one_sends_clients_on() {
     let mut client = client_of(discovery(None, ADDRESSES));
-    client.story(
+    client.script(
         "SENTINEL get-master-addr-by-name mymaster => *-1
          CLUSTER SLOTS => -CLUSTERDOWN The cluster is down
          TORC.READY => -NOTREADY it is cut off",

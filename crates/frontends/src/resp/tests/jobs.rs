@@ -9,7 +9,7 @@ use crate::resp::{Host, Ticket};
 
 fn client() -> Client {
     let mut client = Client::new();
-    client.story("SELECT 1 => +OK");
+    client.script("SELECT 1 => +OK");
     client
 }
 
@@ -70,7 +70,7 @@ fn commands_gather_while_one_job_is_under_way() {
 #[test]
 fn the_rest_of_a_job_waits_until_the_client_has_read() {
     let mut client = client();
-    client.story("SETRANGE k 599999 x => :600000");
+    client.script("SETRANGE k 599999 x => :600000");
     client.give(&b"GET k\r\nINCR n\r\n".repeat(8));
     let mut counts = String::new();
     while client.connection.in_flight() > 0 {
@@ -105,14 +105,14 @@ fn a_command_whose_reply_finds_no_memory_is_refused_and_has_done_nothing() {
     );
     client.settle();
     assert!(client.taken().starts_with(":1\r\n$300000\r\n"));
-    client.story("INCR n => :2\nLLEN q => :0");
+    client.script("INCR n => :2\nLLEN q => :0");
 }
 
 /// The leader would take such a job for a broken message, and close the link again and again.
 #[test]
 fn the_core_refuses_a_job_above_the_limit() {
     let mut client = client();
-    client.story("GET k => $-1");
+    client.script("GET k => $-1");
     let job = Job::of(&[b"ECHO", &vec![0; JobLimits::SMALL.job_bytes]]);
     let call = Call {
         job,
@@ -284,7 +284,7 @@ fn a_blocking_command_names_a_limited_number_of_keys() {
 #[test]
 fn large_waiters_leave_memory_for_usual_ones() {
     let mut client = client();
-    client.story("LLEN q => :0");
+    client.script("LLEN q => :0");
     let bucket = calls(&client)[0].bucket;
     let mut wait = |key: &str, count: usize| {
         let mut job = torc_redis::JobBuilder::pipeline();

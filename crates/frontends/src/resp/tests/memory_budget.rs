@@ -8,7 +8,7 @@ fn a_command_without_memory_is_refused_and_the_next_one_runs() {
     let set = command(&[b"SET", b"k", &[b'x'; 100_000]]);
     client.give(&set[..60_000]);
     assert!(client.connection.held_bytes() < 100, "the input is the caller's");
-    client.find_no_room();
+    client.exhaust_memory();
     assert!(client.taken().starts_with("-BUSY "), "told at once");
     client.give(&set[60_000..90_000]);
     client.give(&set[90_000..]);
@@ -25,7 +25,7 @@ fn a_transaction_without_memory_is_forgotten_and_its_exec_refused() {
     client.give(&command(&[b"SET", b"k", &[b'x'; 100_000]]));
     assert!(client.connection.queued_bytes() > 100_000);
     assert!(client.connection.held_bytes() > 100_000);
-    client.find_no_room();
+    client.exhaust_memory();
     client.taken();
     assert_eq!(client.connection.held_bytes(), 0);
     assert_eq!(client.ask("SET k v"), "+QUEUED\r\n");
@@ -37,7 +37,7 @@ fn a_transaction_without_memory_is_forgotten_and_its_exec_refused() {
 fn a_line_without_an_end_and_without_memory_ends_the_connection() {
     let mut client = Client::new();
     client.give(&[b'x'; 20_000]);
-    client.find_no_room();
+    client.exhaust_memory();
     assert!(client.taken().starts_with("-BUSY ") && client.connection.is_closing());
 }
 
@@ -115,7 +115,7 @@ fn a_long_reply_without_memory_becomes_an_error() {
         assert!(busy.starts_with("-BUSY ") && busy.len() < 200, "{busy}");
         assert_eq!(client.ask("GET short"), "$1\r\nv\r\n");
     }
-    assert_eq!(client.connection.take_without_room(), 2);
+    assert_eq!(client.connection.take_over_budget(), 2);
     assert!(client.ask("GETDEL long").starts_with("-UNKNOWN the command was run"));
     assert_eq!(client.ask("GET long"), "$-1\r\n");
 }
@@ -175,7 +175,7 @@ fn a_reply_that_repeats_a_value_is_as_limited_as_any() {
             }
         }
     }
-    assert_eq!(client.connection.take_without_room(), 6);
+    assert_eq!(client.connection.take_over_budget(), 6);
     assert!(
         client.ask("HRANDFIELD h -100").starts_with("*100\r\n"),
         "names alone are short"

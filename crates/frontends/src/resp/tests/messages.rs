@@ -25,20 +25,20 @@ fn heard(client: &mut Client) -> String {
 #[test]
 fn each_kind_of_subscription_hears_its_own_messages() {
     let (_, [mut listener, mut speaker]) = two_clients(usize::MAX);
-    listener.story(
+    listener.script(
         "SUBSCRIBE c => *3|$9|subscribe|$1|c|:1
          PSUBSCRIBE * => *3|$10|psubscribe|$1|*|:2
          SSUBSCRIBE c => *3|$10|ssubscribe|$1|c|:1
          PING => *2|$4|pong|$0|",
     );
     assert!(listener.ask("GET k").starts_with("-ERR Can't execute 'get'"));
-    speaker.story("PUBLISH c a => :2\nSPUBLISH c b => :1\nPUBSUB NUMSUB c => *2|$1|c|:1");
+    speaker.script("PUBLISH c a => :2\nSPUBLISH c b => :1\nPUBSUB NUMSUB c => *2|$1|c|:1");
     assert_eq!(
         heard(&mut listener),
         "*3|$7|message|$1|c|$1|a|*4|$8|pmessage|$1|*|$1|c|$1|a|*3|$8|smessage|$1|c|$1|b|"
     );
-    listener.story("RESET => +RESET\nGET k => $-1");
-    speaker.story("PUBLISH c a => :0\nPUBSUB CHANNELS => *0");
+    listener.script("RESET => +RESET\nGET k => $-1");
+    speaker.script("PUBLISH c a => :0\nPUBSUB CHANNELS => *0");
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_message_goes_out_after_the_writes_before_it() {
         speaker.give(format!("SELECT {database}\r\nSET k v\r\nPUBLISH c m\r\n").as_bytes());
         assert_eq!(heard(&mut listener), "");
         speaker.settle();
-        listener.story("UNSUBSCRIBE => *3|$7|message|$1|c|$1|m|*3|$11|unsubscribe|$1|c|:0");
+        listener.script("UNSUBSCRIBE => *3|$7|message|$1|c|$1|m|*3|$11|unsubscribe|$1|c|:0");
     }
 }
 
@@ -69,7 +69,7 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
     let (_, [mut first, mut second]) = two_clients(4_000);
     first.ask("SUBSCRIBE a");
     assert!(second.ask("SUBSCRIBE b c").starts_with("-BUSY "));
-    second.story("PUBSUB CHANNELS => *1|$1|a");
+    second.script("PUBSUB CHANNELS => *1|$1|a");
     drop(first);
     assert!(second.ask("SUBSCRIBE b c").ends_with(":2\r\n"));
 
@@ -198,6 +198,6 @@ fn a_connection_that_only_waits_for_its_last_replies_has_no_subscriptions() {
         listener.ask("HELLO 3\r\nSUBSCRIBE c");
         listener.give(format!("SET k v\r\n{end}\r\n").as_bytes());
         assert_eq!(heard(&mut listener), "");
-        speaker.story("PUBLISH c m => :0");
+        speaker.script("PUBLISH c m => :0");
     }
 }

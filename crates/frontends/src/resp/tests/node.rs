@@ -325,7 +325,7 @@ impl Client {
     }
 
     /// The node has no memory for the rest of the partial input.
-    pub fn find_no_room(&mut self) {
+    pub fn exhaust_memory(&mut self) {
         self.connection.refuse_begun(&self.input);
         self.give(b"");
     }
@@ -362,8 +362,8 @@ impl Client {
     }
 
     /// Each line is a command, ` => `, its answer with `|` for each line end (the last one left out).
-    pub fn story(&mut self, story: &str) {
-        for line in story.lines().map(str::trim).filter(|line| !line.is_empty()) {
+    pub fn script(&mut self, script: &str) {
+        for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let (command, expected) = line.split_once(" => ").expect("a command and its answer");
             let answer = self.ask(command.trim());
             let shown = answer.strip_suffix("\r\n").unwrap_or(&answer).replace("\r\n", "|");

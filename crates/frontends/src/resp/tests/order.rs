@@ -98,7 +98,7 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
     client.settle();
     let expected = "+OK|+OK|+QUEUED|+QUEUED|+QUEUED|+QUEUED|*4|+OK|+OK|$1|1|*2|$1|1|$1|2|+OK|$1|9|";
     assert_eq!(client.taken().replace("\r\n", "|"), expected);
-    client.story(
+    client.script(
         "MULTI => +OK
          MULTI => -ERR MULTI calls can not be nested
          NOSUCH => -ERR unknown command 'NOSUCH', with args beginning with:
@@ -295,5 +295,5 @@ fn a_pipeline_that_is_refused_inside_a_transaction_runs_none_of_it_and_keeps_no_
     let kinds: Vec<&str> = replies.lines().filter_map(|line| line.split(' ').next()).collect();
     assert_eq!(kinds, ["+OK", "+OK", "+QUEUED", "-TOOLARGE", "-TOOLARGE"]);
     assert!(client.connection.has_refused_all());
-    Client::of(client.world).story("KEYS * => *1|$6|before");
+    Client::of(client.world).script("KEYS * => *1|$6|before");
 }

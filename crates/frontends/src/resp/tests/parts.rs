@@ -102,7 +102,7 @@ fn the_bucket_and_quorums_are_those_of_when_the_command_came() {
     .concat();
     let answer = ask(&mut client, &pipeline);
     assert_eq!(answer, format!(":{COUNT}\r\n+OK\r\n+PONG\r\n"));
-    client.story(&format!("TORC.USE redis => +OK\nHLEN h => :{COUNT}"));
+    client.script(&format!("TORC.USE redis => +OK\nHLEN h => :{COUNT}"));
 }
 
 #[test]
@@ -117,9 +117,9 @@ fn what_can_not_be_written_whole_is_not_begun() {
     for last in [[&b"f"[..], long.as_bytes()], [&long.as_bytes()[..1_025], b"v"]] {
         let answer = ask(&mut client, &command(&[&words[..], &last].concat()));
         assert!(answer.starts_with("-TOOLARGE "), "{answer}");
-        client.story("EXISTS h => :0");
+        client.script("EXISTS h => :0");
     }
-    client.story("SET h s => +OK");
+    client.script("SET h s => +OK");
     let answer = ask(&mut client, &command(&words));
     assert!(answer.starts_with("-WRONGTYPE "), "{answer}");
 }
@@ -128,7 +128,7 @@ fn what_can_not_be_written_whole_is_not_begun() {
 fn all_fields_and_all_keys_are_read_in_parts() {
     let mut client = Client::new();
     ask(&mut client, &many(&["HSET", "h"], Some("v")));
-    client.story(&format!("HLEN h => :{COUNT}\nOBJECT ENCODING h => $9|hashtable"));
+    client.script(&format!("HLEN h => :{COUNT}\nOBJECT ENCODING h => $9|hashtable"));
     assert!(client.world.submitted.len() > 3 + 2, "HLEN took several reads");
     let both = client.ask("HGETALL h");
     assert!(both.starts_with(&format!("*{}\r\n", 2 * COUNT)), "{}", &both[..20]);
@@ -139,7 +139,7 @@ fn all_fields_and_all_keys_are_read_in_parts() {
         assert_eq!(answer.matches("$1\r\nv\r\n").count(), values);
     }
     ask(&mut client, &many(&["MSET"], Some("v")));
-    client.story(&format!("DBSIZE => :{}\nKEYS n1299 => *1|$5|n1299", COUNT + 1));
+    client.script(&format!("DBSIZE => :{}\nKEYS n1299 => *1|$5|n1299", COUNT + 1));
     let all = client.ask("KEYS *");
     assert!(all.starts_with(&format!("*{}\r\n", COUNT + 1)), "{}", &all[..20]);
     assert!(client.ask("INFO keyspace").contains(&format!("keys={}", COUNT + 1)));
@@ -191,5 +191,5 @@ fn fields_with_long_values_are_read_and_written_a_few_at_a_time() {
     let asked = client.world.submitted.iter().map(|(_, command)| names(command));
     let full_parts = asked.filter(|&names| names == STEP_RECORDS_MAX as usize);
     assert_eq!(full_parts.count(), 2, "behind the long values, parts are full again");
-    client.story("EXISTS h => :0");
+    client.script("EXISTS h => :0");
 }

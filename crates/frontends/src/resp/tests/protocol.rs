@@ -63,7 +63,7 @@ fn a_protocol_error_is_answered_after_what_came_before_it_and_closes() {
 #[test]
 fn clients_are_answered_what_they_ask_first() {
     let mut client = Client::new();
-    client.story(
+    client.script(
         "PING => +PONG
          PING hi => $2|hi
          PING a b => -ERR wrong number of arguments for 'ping' command
@@ -125,7 +125,7 @@ fn clients_are_answered_what_they_ask_first() {
 fn version_3_has_maps_nulls_and_pairs() {
     let mut client = Client::new();
     assert!(client.ask("HELLO 3").starts_with("%7\r\n"));
-    client.story(
+    client.script(
         "GET none => _
          HSET h a 1 => :1
          HGETALL h => %1|$1|a|$1|1
@@ -225,7 +225,7 @@ fn a_command_above_the_limit_is_dropped_as_it_comes_and_the_connection_stays() {
         refusal.starts_with("-TOOLARGE ") && refusal.contains("67108864"),
         "{refusal}"
     );
-    client.story("PING => +PONG");
+    client.script("PING => +PONG");
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
     let mut buckets = Bucket::initial();
     buckets.extend([loose, cache]);
     let mut client = Client::of(World::of(buckets));
-    client.story(
+    client.script(
         "CONFIG GET appendfsync => *2|$11|appendfsync|$6|always
          CONFIG SET appendfsync always => +OK
          TORC.USE loose => +OK
@@ -281,7 +281,7 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
 /// XREAD's keys, and the key that SORT writes, follow a keyword.
 #[test]
 fn keys_that_follow_a_word_are_found() {
-    Client::new().story(
+    Client::new().script(
         "COMMAND GETKEYS XREAD COUNT 1 STREAMS a b 0 0 => *2|$1|a|$1|b
          COMMAND GETKEYS XREAD STREAMS a b 0 => -ERR Invalid arguments specified for command
          COMMAND GETKEYS SORT a BY store LIMIT 0 1 STORE b STORE c ALPHA => *2|$1|a|$1|c
@@ -305,7 +305,7 @@ fn info_has_what_monitors_read() {
 
 #[test]
 fn config_has_the_nodes_own_values() {
-    Client::new().story(
+    Client::new().script(
         "CONFIG GET timeout port => *4|$4|port|$4|6379|$7|timeout|$4|3600
          CONFIG GET maxclients => *2|$10|maxclients|$2|10
          CONFIG GET proto-max-bulk-len => *2|$18|proto-max-bulk-len|$7|1048576",

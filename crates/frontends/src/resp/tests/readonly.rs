@@ -9,7 +9,7 @@ use super::node::Client;
 
 fn client() -> Client {
     let mut client = Client::new();
-    client.story("SELECT 1 => +OK");
+    client.script("SELECT 1 => +OK");
     client
 }
 

@@ -4,7 +4,7 @@ use crate::resp::tests::node::Client;
 
 #[test]
 fn strings_are_written_read_and_cut() {
-    Client::new().story(
+    Client::new().script(
         "GET k => $-1
          SET k Hello => +OK
          GET k => $5|Hello
@@ -39,7 +39,7 @@ fn strings_are_written_read_and_cut() {
 
 #[test]
 fn set_takes_its_options_in_any_order_and_refuses_those_that_contradict() {
-    Client::new().story(
+    Client::new().script(
         "SET k 1 EX 100 => +OK
          TTL k => :100
          SET k 2 KEEPTTL => +OK
@@ -136,7 +136,7 @@ fn every_set_of_flags_of_expire_does_what_it_does_in_redis() {
 #[test]
 fn keys_expire_when_and_only_if_they_are_told_to() {
     let mut client = Client::new();
-    client.story(
+    client.script(
         "EXPIRE none 10 => :0
          TTL none => :-2
          SET k v => +OK
@@ -171,9 +171,9 @@ fn keys_expire_when_and_only_if_they_are_told_to() {
          SET k v PX 1000 => +OK",
     );
     client.world.pass_ms(980);
-    client.story("GET k => $1|v");
+    client.script("GET k => $1|v");
     client.world.pass_ms(40);
-    client.story(
+    client.script(
         "GET k => $-1
          PTTL k => :-2
          EXISTS k => :0",
@@ -183,7 +183,7 @@ fn keys_expire_when_and_only_if_they_are_told_to() {
 #[test]
 fn keys_are_counted_typed_deleted_and_walked() {
     let mut client = Client::new();
-    client.story(
+    client.script(
         "MSET a 1 b 2 c 3 => +OK
          HSET h f v => :1
          EXISTS a b none a => :3
@@ -244,7 +244,7 @@ fn a_scan_shows_every_key_exactly_once() {
 
 #[test]
 fn hashes_hold_fields() {
-    Client::new().story(
+    Client::new().script(
         "HSET h a 1 b 2 => :2
          HSET h b 3 c 4 => :1
          HMSET h d 5 => +OK
@@ -313,7 +313,7 @@ fn a_hash_of_many_fields_is_scanned_whole_and_each_field_once() {
 fn commands_on_a_key_of_the_other_type_say_so() {
     let wrong = "-WRONGTYPE Operation against a key holding the wrong kind of value";
     let mut client = Client::new();
-    client.story("SET s v => +OK\nHSET h f v => :1");
+    client.script("SET s v => +OK\nHSET h f v => :1");
     for line in [
         "GET h",
         "STRLEN h",
@@ -337,9 +337,9 @@ fn commands_on_a_key_of_the_other_type_say_so() {
         "HRANDFIELD s",
         "TORC.GET h",
     ] {
-        client.story(&format!("{line} => {wrong}"));
+        client.script(&format!("{line} => {wrong}"));
     }
-    client.story(
+    client.script(
         "MGET h s => *2|$-1|$1|v
          SET h now => +OK
          GET h => $3|now
@@ -362,7 +362,7 @@ fn a_command_of_redis_that_is_missing_is_told_from_one_that_nobody_knows() {
             "{line}: {answer}"
         );
     }
-    client.story(
+    client.script(
         "LPUSHY k v => -ERR unknown command 'LPUSHY', with args beginning with: 'k' 'v'
          MULTI => +OK
          ACL LIST => -ERR ACL is not supported: Torc has no users, but AUTH as a Redis without a password

@@ -11,11 +11,11 @@ fn token(answer: &str) -> String {
 #[test]
 fn values_are_replaced_by_context_and_stand_beside_each_other_without() {
     let mut client = Client::new();
-    client.story("TORC.USE default => +OK\nGET k => $-1\nTORC.GET none => *1|$0|");
+    client.script("TORC.USE default => +OK\nGET k => $-1\nTORC.GET none => *1|$0|");
     let first = token(&client.ask("TORC.PUT k '' one"));
     let both = client.ask("TORC.PUT k '' two");
     assert!(both.starts_with('$'), "{both}");
-    client.story(
+    client.script(
         "GET k => -SIBLINGS use TORC.GET
          STRLEN k => -SIBLINGS use TORC.GET
          MGET k none => -SIBLINGS use TORC.GET
@@ -30,10 +30,10 @@ fn values_are_replaced_by_context_and_stand_beside_each_other_without() {
     );
     let context = token(&answer);
     assert!(client.ask(&format!("TORC.PUT k {context} three")).starts_with('$'));
-    client.story("GET k => $5|three");
+    client.script("GET k => $5|three");
     // A context that has seen the first alone leaves the third beside the fourth.
     assert!(client.ask(&format!("TORC.PUT k {first} four")).starts_with('$'));
-    client.story(
+    client.script(
         "GET k => -SIBLINGS use TORC.GET
          SET k five => +OK
          GET k => $4|five
@@ -56,7 +56,7 @@ fn values_are_replaced_by_context_and_stand_beside_each_other_without() {
 #[test]
 fn buckets_and_quorums_are_the_connections_own() {
     let mut client = Client::new();
-    client.story(
+    client.script(
         "TORC.USE nothing => -NOBUCKET there is no bucket 'nothing'
          SELECT 16 => -ERR DB index is out of range
          SELECT 2 => -ERR DB index is out of range; upgrade all nodes, or give database 2 a bucket with `torc cluster set-database 2 BUCKET`
@@ -71,7 +71,7 @@ fn buckets_and_quorums_are_the_connections_own() {
          SELECT 0 => +OK",
     );
     assert!(client.ask("GET k").starts_with("-ERR r=3 asks for 3 answers"));
-    client.story(
+    client.script(
         "TORC.QUORUM default default => +OK
          GET k => $1|v
          TORC.USE default => +OK

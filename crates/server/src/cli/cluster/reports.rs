@@ -52,7 +52,7 @@ impl<'a> Reports<'a> {
     }
 
     /// Lines for nodes that need an operator, whether or not anything moves.
-    pub(super) fn troubles(&self) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.all.iter().filter_map(|report| report.not_ready.clone()));
         let names = |is_meant: fn(&Value) -> bool| {
             let meant = self.all.iter().filter(|report| is_meant(&report.status["store"]));

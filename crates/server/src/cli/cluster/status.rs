@@ -49,7 +49,7 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     if state == "aborted" {
         print_line("Shares may be uneven, and lost copies are not replaced. To resume, run `torc cluster apply`.");
     }
-    for line in reports.troubles() {
+    for line in reports.warnings() {
         print_line(&line);
     }
     Ok(())

@@ -45,7 +45,7 @@ fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
     let (node, store) = (engine.node(), engine.store().stats());
     let seconds = (last.at - first.at).max(MEASURE_EVERY).as_secs_f64();
     // A store that has not looked at its disk yet, or gets no answer, must not pass for a full one.
-    let room_bytes = match (store.free_bytes, store.free_bytes_min) {
+    let free_bytes = match (store.free_bytes, store.free_bytes_min) {
         (0, 0) => u64::MAX,
         (free, kept) => free.saturating_sub(kept),
     };
@@ -58,9 +58,9 @@ fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
     };
     Usage {
         busy_percent: percent(busy),
-        disk_percent: percent(store.disk_bytes as f64 / store.disk_bytes.saturating_add(room_bytes).max(1) as f64),
+        disk_percent: percent(store.disk_bytes as f64 / store.disk_bytes.saturating_add(free_bytes).max(1) as f64),
         data_bytes: store.disk_bytes + store.memory_bytes,
-        room_bytes,
+        free_bytes,
         copied_bytes_per_second: ((last.copied_bytes - first.copied_bytes) as f64 / seconds) as u64,
         is_ready: node.readiness().is_ok(),
     }

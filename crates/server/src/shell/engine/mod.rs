@@ -131,17 +131,17 @@ impl Engine {
             self.budget_at = self.now.time.plus_ms(BUDGET_MS);
             self.common
                 .clients
-                .room
+                .memory_budget
                 .set_spare(self.budget.clients(self.held_bytes()));
         }
-        self.share.holds(self.node.room_taken());
+        self.share.holds(self.node.read_budget_taken());
         self.update_memory_budget();
     }
 
     fn update_memory_budget(&mut self) {
         let bytes = self.share.may_hold();
-        self.node.set_room(bytes);
-        self.node.set_room_spent(bytes <= OWN_BYTES);
+        self.node.set_read_budget(bytes);
+        self.node.set_memory_spent(bytes <= OWN_BYTES);
     }
 
     /// What the node holds beside the store and the clients' shared memory.
@@ -497,7 +497,7 @@ impl Engine {
             }
         }
         // The client accounts for what it receives, and needs that part of the budget back.
-        self.share.holds(self.node.room_taken());
+        self.share.holds(self.node.read_budget_taken());
         waiting.waiter.answer(outcome);
         self.update_memory_budget();
     }

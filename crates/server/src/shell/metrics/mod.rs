@@ -90,7 +90,7 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_request_bytes_in_flight",
         "Bytes of requests and answers that client connections hold, beyond the little that each may",
-        shell.common.clients.room.taken() as f64,
+        shell.common.clients.memory_budget.taken() as f64,
     );
     let (accepted, refused) = shell.common.clients.counts();
     exposition.gauge(

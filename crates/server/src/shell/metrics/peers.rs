@@ -14,8 +14,8 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
     let node = engine.node();
     let admission = node.admission();
     let reasons = ShedReason::ALL.map(|reason| (reason.name(), admission.stats.shed[reason as usize]));
-    let without_room = shell.common.clients.room.refused() + node.stats().without_room;
-    let shed = reasons.into_iter().chain([("bytes", without_room)]);
+    let over_budget = shell.common.clients.memory_budget.refused() + node.stats().over_budget;
+    let shed = reasons.into_iter().chain([("bytes", over_budget)]);
     exposition.counters(
         "torc_shed",
         "Requests answered busy, by what there was too much of",

@@ -124,7 +124,7 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
     let reply = match why {
         Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
         Why::NoSpace => {
-            shard.common.clients.room.refuse();
+            shard.common.clients.memory_budget.refuse();
             busy(
                 "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a moment",
             )
@@ -153,7 +153,7 @@ async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, b
             if reply.body.len() <= client.may_hold() {
                 return reply;
             }
-            shard.common.clients.room.refuse();
+            shard.common.clients.memory_budget.refuse();
             over_budget(may_change)
         }
     }

@@ -205,7 +205,7 @@ impl ReadRound {
     /// Asks for long answers once the memory budget allows.
     fn go_on_with_budget(&mut self, site: &mut Site) {
         let copies = usize::from(self.tally.n()) + 1;
-        if let Some(bytes) = self.long_answers.find_room(copies, self.meta, site) {
+        if let Some(bytes) = self.long_answers.reserve(copies, self.meta, site) {
             self.want.set_bytes_max(bytes);
             self.begin_anew(site);
             self.ask(site.routing.epoch_of(&self.want), site);
@@ -254,7 +254,7 @@ impl ReadRound {
             | Event::Changed(_)
             | Event::Forwarded(..)
             | Event::LockGranted
-            | Event::Carried(_)
+            | Event::Coalesced(_)
             | Event::Child(..) => {}
         }
         self.call_if_needed(site);
@@ -322,7 +322,7 @@ impl ReadRound {
 
     /// True if the round ends with its reply. Long answers are not waited for, since they take memory, nor are any while too many reads wait for slow replicas. Anti-entropy then repairs what those replicas lack.
     pub fn is_over(&mut self, site: &Site) -> bool {
-        if self.is_complete() || (self.long_answers.have_room() && self.is_ready()) {
+        if self.is_complete() || (self.long_answers.are_reserved() && self.is_ready()) {
             return true;
         }
         if self.charge.is_none() && !site.backlog.is_full(Account::Repairs) {

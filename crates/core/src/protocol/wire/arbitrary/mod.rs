@@ -240,7 +240,7 @@ fn member_state() -> impl Strategy<Value = MemberState> {
         busy_percent: shares[0] % 101,
         disk_percent: shares[1] % 101,
         data_bytes: bytes[0],
-        room_bytes: bytes[1],
+        free_bytes: bytes[1],
         copied_bytes_per_second: bytes[2],
         is_ready,
     });

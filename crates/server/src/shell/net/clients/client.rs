@@ -341,21 +341,21 @@ mod tests {
             expires_at: None,
         };
         client.put(Ticket(0), Outcome::View(Box::new(view), Default::default()));
-        assert_eq!((clients.room.taken() >> 20, client.may_hold()), (1, before));
+        assert_eq!((clients.memory_budget.taken() >> 20, client.may_hold()), (1, before));
     }
 
     /// Otherwise eight slow readers could keep the whole budget for most of an hour.
     #[test]
     fn while_memory_is_short_whoever_holds_much_has_to_read_much() {
         let clients = clients();
-        let share = clients.room.left();
+        let share = clients.memory_budget.left();
         let stays = |held: usize, bytes: usize| {
             let client = Client::new(Arc::clone(&clients), SocketAddr::from(([127, 0, 0, 1], 1)));
             client.holds(held);
             client.enter(State::Reading);
             (0..20).all(|_| {
                 client.has_read(bytes);
-                client.pass_round(&clients, clients.room.is_short()).is_none()
+                client.pass_round(&clients, clients.memory_budget.is_short()).is_none()
             })
         };
         assert!(stays(share / 2, PROGRESS_BYTES), "there is enough for all");

@@ -94,7 +94,7 @@ impl Share {
 
     /// How much the connection may hold in all. It must check before it reads, and before it keeps a long reply. Having overdrawn the budget does not raise this.
     pub fn may_hold(&self) -> usize {
-        let budget = &self.clients.room;
+        let budget = &self.clients.memory_budget;
         let of_others = budget.taken().saturating_sub(self.taken.get());
         OWN_BYTES + budget.max().saturating_sub(of_others).max(self.granted.get())
     }
@@ -104,7 +104,7 @@ impl Share {
         let due = bytes.saturating_sub(OWN_BYTES).next_multiple_of(STEP_BYTES);
         let taken = self.taken.replace(due);
         self.granted.set(0);
-        let budget = &self.clients.room.taken;
+        let budget = &self.clients.memory_budget.taken;
         if due > taken {
             budget.fetch_add(due - taken, Ordering::Relaxed);
         } else if due < taken {
@@ -118,13 +118,13 @@ impl Share {
             let more = bytes.next_multiple_of(STEP_BYTES);
             self.taken.update(|taken| taken + more);
             self.granted.set(self.taken.get());
-            self.clients.room.taken.fetch_add(more, Ordering::Relaxed);
+            self.clients.memory_budget.taken.fetch_add(more, Ordering::Relaxed);
         }
     }
 
     /// What it has taken, if the budget is short; otherwise 0.
     pub fn due_while_short(&self) -> usize {
-        if self.clients.room.is_short() {
+        if self.clients.memory_budget.is_short() {
             self.taken.get()
         } else {
             0
@@ -163,11 +163,11 @@ mod tests {
         let clients = clients();
         let share = Share::new(Arc::clone(&clients));
         share.holds(OWN_BYTES);
-        assert_eq!(clients.room.taken(), 0);
+        assert_eq!(clients.memory_budget.taken(), 0);
         share.holds(OWN_BYTES + 1);
-        assert_eq!(clients.room.taken(), STEP_BYTES);
+        assert_eq!(clients.memory_budget.taken(), STEP_BYTES);
         share.holds(0);
-        assert_eq!(clients.room.taken(), 0);
+        assert_eq!(clients.memory_budget.taken(), 0);
     }
 
     /// Otherwise others could take a reply's memory before its client had counted it, and the finished read would be refused.
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);
         assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
         share.holds(0);
-        assert_eq!(clients.room.taken(), 0);
+        assert_eq!(clients.memory_budget.taken(), 0);
     }
 
     /// A connection that has overdrawn the budget must not be allowed to keep all of that.
@@ -197,7 +197,7 @@ mod tests {
     fn connections_share_what_the_rest_of_the_node_leaves() {
         let clients = clients();
         let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
-        clients.room.set_spare(6 * MIB);
+        clients.memory_budget.set_spare(6 * MIB);
         assert_eq!(share.may_hold(), 3 * MIB + OWN_BYTES);
         share.holds(2 * MIB + OWN_BYTES);
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);
@@ -210,9 +210,9 @@ mod tests {
         assert_eq!(greedy.may_hold(), 4 * MIB + OWN_BYTES);
         greedy.holds(3 * MIB + OWN_BYTES);
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);
-        assert!(!clients.room.is_short());
+        assert!(!clients.memory_budget.is_short());
         greedy.holds(4 * MIB + OWN_BYTES);
-        assert!(clients.room.is_short());
+        assert!(clients.memory_budget.is_short());
         assert_eq!(other.may_hold(), OWN_BYTES);
         drop(greedy);
         assert_eq!(other.may_hold(), 4 * MIB + OWN_BYTES);

@@ -19,7 +19,7 @@ pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
 pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share};
 pub use stream::Watched;
-pub use timeouts::{Patience, ROUND};
+pub use timeouts::{ROUND, Timeouts};
 pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
 
 use crate::config::LimitsConfig;
@@ -34,9 +34,9 @@ const ID_RANGES: u64 = 9_000;
 pub struct Clients {
     max: AtomicUsize,
     /// The memory that all of them may hold.
-    pub room: MemoryBudget,
+    pub memory_budget: MemoryBudget,
     /// Their timeouts.
-    pub patience: Patience,
+    pub patience: Timeouts,
     /// What they have subscribed to.
     pub channels: Arc<Channels>,
     /// By shard, the subscribers that are behind and wait for their turn.
@@ -79,8 +79,8 @@ impl Clients {
     pub fn new(max: usize, shards: usize, limits: &LimitsConfig) -> Self {
         Self {
             max: AtomicUsize::new(max),
-            room: MemoryBudget::new(limits.in_flight_bytes_max.0 as usize),
-            patience: Patience::new(limits),
+            memory_budget: MemoryBudget::new(limits.in_flight_bytes_max.0 as usize),
+            patience: Timeouts::new(limits),
             channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize)),
             behind: (0..shards).map(|_| Turns::default()).collect(),
             blocked: AtomicU64::new(0),

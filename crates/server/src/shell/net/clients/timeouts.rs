@@ -12,12 +12,12 @@ const SHORT_PART: u32 = 10;
 
 /// The limits, in rounds.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct Timeouts {
     idle: u32,
     transfer: u32,
 }
 
-impl Patience {
+impl Timeouts {
     pub fn new(limits: &LimitsConfig) -> Self {
         let rounds = |seconds: u64| u32::try_from(seconds).unwrap_or(u32::MAX);
         Self {

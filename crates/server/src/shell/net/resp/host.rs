@@ -22,21 +22,21 @@ use crate::shell::net::clients::Client;
 use crate::shell::net::shards::Shard;
 
 /// Lives for one turn of a connection.
-pub struct TalkHost<'a> {
+pub struct RespHost<'a> {
     shard: &'a Shard,
     /// One for all commands of a turn.
     ring: Arc<Ring>,
     client: &'a Rc<Client>,
 }
 
-impl<'a> TalkHost<'a> {
+impl<'a> RespHost<'a> {
     pub fn new(shard: &'a Shard, client: &'a Rc<Client>) -> Self {
         let ring = shard.ring();
         Self { shard, ring, client }
     }
 }
 
-impl Host for TalkHost<'_> {
+impl Host for RespHost<'_> {
     fn submit(&mut self, ticket: Ticket, command: Command) {
         let waiter = Waiter::Client(Rc::clone(self.client), ticket);
         self.shard.request(command, waiter);

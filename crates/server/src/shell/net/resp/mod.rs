@@ -22,7 +22,7 @@ use crate::shell::net::clients::{
     operations_of_messages,
 };
 use crate::shell::net::shards::Shard;
-use host::TalkHost;
+use host::RespHost;
 use read_ahead::ReadAhead;
 
 /// The smallest read size. The size doubles while reads fill it, and halves while they use little of it.
@@ -136,8 +136,8 @@ impl Talk {
             self.shard.abandon(&self.client);
         }
         self.give_back_buffers();
-        for _ in 0..self.connection.take_without_room() {
-            self.shard.common.clients.room.refuse();
+        for _ in 0..self.connection.take_over_budget() {
+            self.shard.common.clients.memory_budget.refuse();
         }
         let filled = self.input.len() + self.connection.output().len();
         self.client.holds(self.held() + self.kept_bytes.saturating_sub(filled));
@@ -215,8 +215,8 @@ impl Talk {
             if self.receive_ahead() {
                 continue;
             }
-            let room = self.client.may_hold().saturating_sub(self.held());
-            if room == 0 {
+            let memory_budget = self.client.may_hold().saturating_sub(self.held());
+            if memory_budget == 0 {
                 if self.connection.in_flight() > 0 {
                     return Poll::Pending;
                 }
@@ -227,13 +227,13 @@ impl Talk {
                 }
                 self.looks = 0;
                 // All that it holds is a partial command, and others may be waiting for that memory in turn.
-                self.shard.common.clients.room.refuse();
+                self.shard.common.clients.memory_budget.refuse();
                 self.connection.refuse_begun(&self.input);
                 self.receive();
                 continue;
             }
             self.looks = 0;
-            match self.read(context, room)? {
+            match self.read(context, memory_budget)? {
                 // The client may have closed only its own direction, and still read.
                 Poll::Ready(0) => self.client.end(),
                 Poll::Ready(_) => {}
@@ -255,7 +255,7 @@ impl Talk {
         if self.kept_bytes == 0 || self.input.len() > OWN_BYTES || !self.connection.output().is_empty() {
             return;
         }
-        let is_short = || self.shard.common.clients.room.is_short();
+        let is_short = || self.shard.common.clients.memory_budget.is_short();
         if self.kept_bytes > KEPT_BYTES_MAX || self.client.is_silent() || is_short() {
             self.input = BytesMut::from(&self.input[..]);
             *self.connection.output() = BytesMut::new();
@@ -309,7 +309,7 @@ impl Talk {
         }
         let mut outcomes = std::mem::take(&mut self.outcomes);
         self.client.swap_outcomes(&mut outcomes);
-        let mut host = TalkHost::new(&self.shard, &self.client);
+        let mut host = RespHost::new(&self.shard, &self.client);
         for (ticket, outcome) in outcomes.drain(..) {
             self.connection.on_outcome(ticket, outcome, &mut host);
         }
@@ -380,12 +380,12 @@ impl Talk {
         }
     }
 
-    /// Reads at most `room` bytes.
-    fn read(&mut self, context: &mut Context<'_>, room: usize) -> std::io::Result<Poll<usize>> {
+    /// Reads at most `memory_budget` bytes.
+    fn read(&mut self, context: &mut Context<'_>, memory_budget: usize) -> std::io::Result<Poll<usize>> {
         if self.poll_queue(context).is_pending() {
             return Ok(Poll::Pending);
         }
-        let most = self.read_bytes.min(room);
+        let most = self.read_bytes.min(memory_budget);
         self.input.reserve(most);
         self.has_grown_to(self.input.len() + most);
         let mut into = (&mut self.input).limit(most);
@@ -408,7 +408,7 @@ impl Talk {
 
     fn receive(&mut self) {
         let before = self.input.len();
-        let mut host = TalkHost::new(&self.shard, &self.client);
+        let mut host = RespHost::new(&self.shard, &self.client);
         self.connection.receive(&mut self.input, &mut host);
         self.is_stalled = !self.connection.wants_input();
         // A transaction is sent like one command, whose time does not begin anew with each part.

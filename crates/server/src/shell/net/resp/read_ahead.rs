@@ -59,14 +59,14 @@ impl Talk {
             return Poll::Pending;
         }
         let bytes_max = self.client.may_hold() - self.client.may_hold() / SPARED_PART;
-        let room = match bytes_max.saturating_sub(self.held()) {
+        let memory_budget = match bytes_max.saturating_sub(self.held()) {
             // What is refused is dropped as it comes.
             _ if self.connection.is_refusing() => READ_BYTES_MAX,
             0 => return self.poll_overflow(bytes_max).map(Ok),
-            room => room.min(READ_BYTES_MAX),
+            memory_budget => memory_budget.min(READ_BYTES_MAX),
         };
-        let mut piece = BytesMut::with_capacity(room);
-        let count = ready!(pin!(self.stream.read_buf(&mut (&mut piece).limit(room))).poll(context))?;
+        let mut piece = BytesMut::with_capacity(memory_budget);
+        let count = ready!(pin!(self.stream.read_buf(&mut (&mut piece).limit(memory_budget))).poll(context))?;
         // A short piece must not keep the whole buffer.
         self.ahead.pieces.push_back(Bytes::copy_from_slice(&piece));
         (self.ahead.bytes, self.ahead.full_since) = (self.ahead.bytes + count, None);
@@ -117,7 +117,7 @@ impl Talk {
             bytes_max,
             "the rest of a pipeline is refused: the client reads no replies, and there is no memory for more"
         );
-        self.shard.common.clients.room.refuse();
+        self.shard.common.clients.memory_budget.refuse();
         self.connection.refuse_rest(bytes_max);
         self.receive();
         Poll::Ready(())

@@ -39,7 +39,7 @@ enum Ask {
 
 /// What both ends share.
 #[derive(Debug, Default)]
-pub struct Line {
+pub struct Channel {
     asked: Handover<Ask>,
     told: Handover<(u32, Outcome)>,
     /// Commands asked and not yet answered.
@@ -47,7 +47,7 @@ pub struct Line {
     published_bytes: AtomicUsize,
 }
 
-impl Line {
+impl Channel {
     /// Commands asked and not yet answered.
     pub fn in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Acquire)
@@ -57,7 +57,7 @@ impl Line {
 /// The shard's end.
 #[derive(Debug)]
 pub struct Near {
-    line: Arc<Line>,
+    channel: Arc<Channel>,
     common: Arc<Common>,
     now: Cell<Now>,
     waiters: RefCell<Slots<Waiter>>,
@@ -65,9 +65,9 @@ pub struct Near {
 }
 
 impl Near {
-    pub fn new(line: Arc<Line>, common: Arc<Common>) -> Self {
+    pub fn new(channel: Arc<Channel>, common: Arc<Common>) -> Self {
         Self {
-            line,
+            channel,
             now: Cell::new(common.clock.now()),
             common,
             waiters: RefCell::default(),
@@ -87,7 +87,7 @@ impl Near {
 
     /// Asks for a command to be run.
     pub fn request(&self, command: Command, waiter: Waiter) {
-        self.line.in_flight.fetch_add(1, Ordering::AcqRel);
+        self.channel.in_flight.fetch_add(1, Ordering::AcqRel);
         let client = waiter.client();
         if may_block(&command) {
             waiter.blocks_as(self.waiters.borrow().next_number());
@@ -103,7 +103,7 @@ impl Near {
 
     /// Passes a message on to the other nodes. False if too many wait.
     pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
-        let waiting = &self.line.published_bytes;
+        let waiting = &self.channel.published_bytes;
         let has_room = waiting.load(Ordering::Relaxed) < PUBLISHED_BYTES_MAX;
         if has_room {
             waiting.fetch_add(weight(&channel, &message), Ordering::Relaxed);
@@ -121,14 +121,14 @@ impl Near {
 
     /// Hands over what was asked in each turn, for ever.
     pub async fn hand_over(self: Rc<Self>) {
-        self.asks.hand_over(&self.line.asked).await;
+        self.asks.hand_over(&self.channel.asked).await;
     }
 
     /// Gives each outcome to whoever waits for it, for ever.
     pub async fn deliver(self: Rc<Self>) {
         let mut told = Vec::new();
         loop {
-            self.line.told.take(&mut told).await;
+            self.channel.told.take(&mut told).await;
             self.begin_turn();
             let count = told.len();
             for (slot, outcome) in told.drain(..) {
@@ -138,7 +138,7 @@ impl Near {
                     None => tracing::error!(slot, "a request was answered for which nobody waits"),
                 }
             }
-            self.line.in_flight.fetch_sub(count, Ordering::AcqRel);
+            self.channel.in_flight.fetch_sub(count, Ordering::AcqRel);
         }
     }
 }
@@ -164,16 +164,16 @@ impl Returns {
     }
 
     /// Hands over the outcomes of each turn, for ever.
-    pub async fn hand_over(self: Rc<Self>, line: Arc<Line>) {
-        self.turn.hand_over(&line.told).await;
+    pub async fn hand_over(self: Rc<Self>, channel: Arc<Channel>) {
+        self.turn.hand_over(&channel.told).await;
     }
 }
 
 /// The node's end: runs what is asked, for ever.
-pub async fn serve(shell: Rc<Shell>, line: Arc<Line>, returns: Rc<Returns>) {
+pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>) {
     let mut asks = Vec::new();
     loop {
-        line.asked.take(&mut asks).await;
+        channel.asked.take(&mut asks).await;
         shell.engine.borrow_mut().begin_turn();
         for (count, ask) in asks.drain(..).enumerate() {
             if count % TURN_INPUTS_MAX == TURN_INPUTS_MAX - 1 {
@@ -191,10 +191,11 @@ pub async fn serve(shell: Rc<Shell>, line: Arc<Line>, returns: Rc<Returns>) {
                         shell.engine.borrow_mut().abandon(number);
                     }
                 }
-                Ask::Publish(channel, message) => {
-                    line.published_bytes
-                        .fetch_sub(weight(&channel, &message), Ordering::Relaxed);
-                    shell.engine.borrow_mut().publish(channel, message);
+                Ask::Publish(name, message) => {
+                    channel
+                        .published_bytes
+                        .fetch_sub(weight(&name, &message), Ordering::Relaxed);
+                    shell.engine.borrow_mut().publish(name, message);
                 }
                 Ask::Document(request, method, sender) => {
                     tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, sender));

@@ -19,7 +19,7 @@ use crate::shell::Shell;
 use crate::shell::common::{Common, Stage};
 use crate::shell::net::clients::Admitted;
 use crate::shell::net::{http, resp};
-use channel::{Line, Near};
+use channel::{Channel, Near};
 use shard::Way;
 
 pub use channel::Returns;
@@ -43,7 +43,7 @@ struct Arrival {
 
 /// A shard on a thread of its own.
 struct Away {
-    line: Arc<Line>,
+    channel: Arc<Channel>,
     arrivals: mpsc::UnboundedSender<Arrival>,
 }
 
@@ -70,19 +70,19 @@ impl Shards {
         look_after(&first);
         let mut threads = Vec::new();
         let mut start = |number: u16| -> anyhow::Result<Away> {
-            let line = Arc::<Line>::default();
+            let channel = Arc::<Channel>::default();
             let returns = Rc::<Returns>::default();
-            tokio::task::spawn_local(Rc::clone(&returns).hand_over(Arc::clone(&line)));
-            tokio::task::spawn_local(channel::serve(Rc::clone(shell), Arc::clone(&line), returns));
+            tokio::task::spawn_local(Rc::clone(&returns).hand_over(Arc::clone(&channel)));
+            tokio::task::spawn_local(channel::serve(Rc::clone(shell), Arc::clone(&channel), returns));
             let (arrivals, arrived) = mpsc::unbounded_channel();
             let (started, has_started) = std::sync::mpsc::channel();
             let work = {
-                let (common, line, seed) = (Arc::clone(common), Arc::clone(&line), seeds.next_u64());
+                let (common, channel, seed) = (Arc::clone(common), Arc::clone(&channel), seeds.next_u64());
                 move || match LocalRuntime::new() {
                     Ok(runtime) => {
                         // The first shard waits for this.
                         let _ = started.send(Ok(()));
-                        runtime.block_on(run(common, number.into(), line, arrived, seed));
+                        runtime.block_on(run(common, number.into(), channel, arrived, seed));
                     }
                     Err(error) => drop(started.send(Err(error))),
                 }
@@ -90,7 +90,7 @@ impl Shards {
             let thread = std::thread::Builder::new().name(format!("torc-shard-{number}"));
             threads.push(thread.spawn(work).context("cannot start the thread of a shard")?);
             has_started.recv()?.context("cannot start the runtime of a shard")?;
-            Ok(Away { line, arrivals })
+            Ok(Away { channel, arrivals })
         };
         let others = (1..common.config.shards)
             .map(&mut start)
@@ -131,7 +131,7 @@ impl Shards {
 
     /// Commands that other shards have asked and that are not answered yet.
     pub fn in_flight(&self) -> usize {
-        self.others.iter().map(|shard| shard.line.in_flight()).sum()
+        self.others.iter().map(|shard| shard.channel.in_flight()).sum()
     }
 
     /// Joins the other shards' threads, which end when the shutdown is over.
@@ -147,11 +147,11 @@ impl Shards {
 async fn run(
     common: Arc<Common>,
     number: usize,
-    line: Arc<Line>,
+    channel: Arc<Channel>,
     mut arrived: mpsc::UnboundedReceiver<Arrival>,
     seed: u64,
 ) {
-    let near = Rc::new(Near::new(line, Arc::clone(&common)));
+    let near = Rc::new(Near::new(channel, Arc::clone(&common)));
     tokio::task::spawn_local(Rc::clone(&near).hand_over());
     tokio::task::spawn_local(Rc::clone(&near).deliver());
     let shard = Rc::new(Shard::new(Arc::clone(&common), number, Way::Across(near), seed));

@@ -217,7 +217,7 @@ impl Shard {
         loop {
             tokio::time::sleep(ROUND).await;
             let clients = &self.common.clients;
-            let is_short = clients.room.is_short();
+            let is_short = clients.memory_budget.is_short();
             for (&id, client) in &*self.clients.borrow() {
                 if let Some(state) = client.pass_round(clients, is_short) {
                     tracing::debug!(client = id, state = state.name(), "a client's connection took too long");
