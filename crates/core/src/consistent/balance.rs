@@ -1,7 +1,6 @@
-//! Which node should lead which group, so that all lead about equally many. Every node derives the same answer from the ring.
+//! Leader balancing: gives each group a preferred leader, so that all nodes lead about equally many. Every node derives the same assignment from the ring.
 //!
-//! A node that leads more than its share hands groups to their preferred leaders. None goes the other way for the sake of balance,
-//! so it comes to rest whatever the nodes believe of one another.
+//! A node that leads more than its share transfers groups to their preferred leaders. Balancing never moves a group away from its preferred leader, so it converges whatever the nodes believe about one another.
 
 use std::collections::BTreeMap;
 
@@ -12,20 +11,19 @@ use crate::consistent::group::BucketGroup;
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
-/// A node hands over so many groups in one heartbeat: each costs all its members a few syncs.
+/// The most leadership transfers per heartbeat: each costs all members of its group a few syncs.
 const STEP_GROUPS_MAX: usize = 4;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Balance {
     preferred: BTreeMap<GroupId, NodeId>,
-    /// How many groups this node may lead. To hand over the only one would even out nothing.
+    /// How many groups this node may lead. Transferring its only group would even out nothing.
     share: usize,
     next_at: Time,
 }
 
 impl Balance {
-    /// Each group in turn prefers that one of its replicas which has the fewest so far.
+    /// Each group in turn prefers the replica that has been assigned the fewest groups so far.
     pub fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let choose = |group| {
@@ -38,7 +36,7 @@ impl Balance {
         self.share = counts.get(&own).copied().unwrap_or(1);
     }
 
-    /// The groups that are to be handed over now, and to whom.
+    /// The groups whose leadership is to be transferred now, and to whom.
     pub fn next_step(&mut self, groups: &BTreeMap<GroupId, BucketGroup>, site: &Site) -> Vec<(GroupId, NodeId)> {
         let now = site.now.time;
         if now < self.next_at {

@@ -1,7 +1,6 @@
-//! The memory that all groups of a node share. What would exceed it waits where it is: entries at the leader, jobs at their callers.
+//! Backpressure: the memory budget that all Raft groups of a node share. Work that would exceed it waits upstream: entries at the leader, jobs at their callers.
 //!
-//! Each limit is applied in the same way ([`MemoryBudget`]). A group may grow until half of it is taken. The other half is for groups that
-//! hold next to nothing, so a few busy or stuck groups don't stop the rest. One entry, job or page may reach beyond a limit.
+//! Every limit works the same way ([`MemoryBudget`]). Any group may grow until half of the limit is used. The other half is reserved for groups that hold very little, so a few busy or stuck groups don't stop the rest. One entry, job or page may overshoot a limit.
 
 use torc_txn::limits::JobLimits;
 
@@ -9,7 +8,7 @@ use crate::base::features;
 use crate::base::limits::{GROUP_LOG_BYTES_MAX, GROUP_MEMORY_PARTS};
 use crate::cluster::Cluster;
 
-/// A group that holds less than one of so many parts of a limit holds next to nothing.
+/// A group holds very little if it holds less than a limit divided by this.
 const LITTLE_PARTS: u64 = 64;
 
 /// Limits for all groups of a node together, in bytes.
@@ -17,15 +16,14 @@ const LITTLE_PARTS: u64 = 64;
 pub struct Budget {
     /// Entries that stay in memory for members that lag.
     pub log: u64,
-    /// Entries that are not in the records yet. Half as much is for pages of copies, and twice as much for what is known of
-    /// unloaded entries.
+    /// Entries that are not applied yet. Pages of snapshot transfers get half as much, and the metadata of unloaded entries twice as much.
     pub backlog: u64,
-    /// Jobs of other nodes that wait for their turn, and as much again for those that wait for an element.
+    /// Queued jobs from other nodes. Blocked jobs, which wait for an element, get as much again.
     pub jobs: u64,
 }
 
 impl Budget {
-    /// Of a node with this `memory_max`.
+    /// The budget of a node with this `memory_max`.
     #[must_use]
     pub fn of(memory_bytes_max: u64) -> Self {
         let bytes = (memory_bytes_max / GROUP_MEMORY_PARTS).min(GROUP_LOG_BYTES_MAX);
@@ -36,7 +34,7 @@ impl Budget {
         }
     }
 
-    /// How large a job may be at this node. A large one takes several times its bytes for a moment, which a small node lacks.
+    /// How large a job may be at this node. A large job briefly takes several times its size in memory, which a small node lacks.
     #[must_use]
     pub fn job_limits(&self, cluster: &Cluster) -> JobLimits {
         if cluster.has_feature(features::LARGE_JOBS) && self.backlog >= GROUP_LOG_BYTES_MAX {
@@ -58,13 +56,13 @@ impl Default for Budget {
 pub struct Held {
     /// The log.
     pub log: u64,
-    /// Of that, what is known of entries whose data are on the disk alone.
+    /// The part of the log that is metadata of unloaded entries, whose data is only on disk.
     pub unloaded: u64,
-    /// Of that, entries that wait for this node's disk and for nothing else.
+    /// The part of the log that waits only for this node's disk.
     pub unstored: u64,
     /// At a leader: what jobs have written, from their run until it is committed, unless it is among `unstored`.
     pub undecided: u64,
-    /// Pages of a copy that are asked for or being written.
+    /// Pages of a snapshot transfer that are requested or being written.
     pub pages: u64,
     /// Jobs of other nodes that wait for their turn.
     pub queued: u64,
@@ -93,7 +91,7 @@ impl Held {
         }
     }
 
-    /// All of it. A leader has the records of its undecided entries twice: in the log, and where its next jobs see them.
+    /// The total. A leader holds the records of its uncommitted entries twice: in the log and in the overlay.
     pub fn bytes(self) -> u64 {
         self.log + self.undecided + self.pages + self.queued + self.waiters
     }
@@ -107,7 +105,7 @@ pub struct Share {
     pub others: Held,
     /// How many logs the node has.
     pub logs: u64,
-    /// Other groups have waited longer for room in the backlog.
+    /// Other groups have waited longer for the backlog budget.
     pub must_yield: bool,
 }
 
@@ -133,7 +131,7 @@ impl Share {
         MemoryBudget::new(self.budget.jobs, self.others.queued)
     }
 
-    /// Bytes that this group may keep for members that lag: what the others leave, and an equal share in any case.
+    /// Bytes that this group may keep for lagging members: what the other groups leave, and at least an equal share.
     pub fn log_bytes_max(&self) -> u64 {
         let left = self.budget.log.saturating_sub(self.others.log);
         left.max(self.budget.log / self.logs.max(1))
@@ -149,7 +147,7 @@ impl Share {
         own > self.window_bytes() && own + self.others.unloaded > 2 * self.budget.backlog
     }
 
-    /// Bytes of entries that may be under way to one member.
+    /// Bytes of entries that may be in flight to one member.
     pub fn window_bytes(&self) -> u64 {
         self.budget.backlog / self.logs.max(1)
     }
@@ -172,17 +170,17 @@ impl MemoryBudget {
         }
     }
 
-    /// True if a group that holds so much may take more.
+    /// True if a group that holds `own` bytes may take more.
     pub fn admits(self, own: u64) -> bool {
         self.others + own <= self.bytes_max / 2 || (self.is_little(own) && !self.must_yield && !self.is_full(own))
     }
 
-    /// True if not even what is on its way already can be taken.
+    /// True if not even what is already in flight can be accepted.
     pub fn is_full(self, own: u64) -> bool {
         self.others + own > self.bytes_max
     }
 
-    /// True if a group that holds so much waits for the others, and not for itself.
+    /// True if a group that holds `own` bytes is held up by other groups, not by its own use.
     pub fn is_little(self, own: u64) -> bool {
         own <= self.bytes_max / LITTLE_PARTS
     }

@@ -1,8 +1,6 @@
-//! The calls of this node's clients to one bucket, from the command to its outcome.
+//! Client sessions: forwards the calls of this node's clients to one bucket's leader, and retries them without running them twice.
 //!
-//! A call takes a lane and a number, and goes to the leader. It goes again, with the same number, if the leader changes
-//! or stays silent. The group stores the last answer of each lane, so a job runs once however often it is asked for. A
-//! call that has never left this node ends as not applied; any other that gets no answer ends as unknown.
+//! A call takes a lane (a session with one call at a time) and a sequence number. It is resent with the same number if the leader changes or stays silent. The group stores the last answer of each lane, so a job runs once however often it is sent. A call that never left this node ends as not applied; any other unanswered call ends as unknown.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,16 +17,15 @@ use crate::protocol::effect::Effect;
 use crate::site::Site;
 use crate::site::local::Origin;
 
-/// A call without an answer is sent again after so long, in milliseconds: a message may be lost.
+/// An unanswered call is resent after this many milliseconds, since a message may be lost.
 const AGAIN_MS: u64 = 500;
-/// A job waits that long once more for so many bytes of it: a long one takes time to travel and to run.
+/// Each this many bytes of a job add that delay once more: a large job takes time to travel and to run.
 const AGAIN_BYTES: usize = 4 << 20;
-/// Each pause is longer than the one before, up to this.
+/// The delay grows with each retry, up to this.
 const AGAIN_MS_MAX: u64 = 2_000;
-/// So a node that says nothing for this long has no call that it waits for.
+/// A node that is silent for this long therefore has no pending call.
 pub const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
-/// A job waits at the leader for at most so long, in milliseconds; then a new call takes its place. So no leader keeps a waiter
-/// for long whose node has forgotten it.
+/// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a waiter whose node has forgotten it.
 pub const WAIT_MS_MAX: u64 = 10_000;
 
 /// A leader: its era, its term and its node. The greater one is the later one.
@@ -42,9 +39,9 @@ struct Pending {
     since: Time,
     /// The client waits for an element until then.
     waits_until: Time,
-    /// This call does until then.
+    /// This call waits until then.
     wait_ends: Time,
-    /// The answer may take so much longer, in milliseconds.
+    /// The answer may take this many milliseconds longer.
     timeout_ms: u64,
     attempts: u64,
     /// The client waits no longer, and `job` is empty.
@@ -64,7 +61,6 @@ enum Route {
     Local,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Calls {
     /// Drawn anew at each boot.
@@ -74,13 +70,13 @@ pub struct Calls {
     free: Vec<u32>,
     /// The lanes of requests that may wait for an element.
     blocking: BTreeMap<RequestId, u32>,
-    /// Such requests that have ended, until the index of all groups has forgotten them.
+    /// Blocking requests that have ended, until they are removed from the index of all groups.
     pub unblocked: Vec<RequestId>,
     /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
     /// The stale reads that this node is to run, in order. Some may have ended.
     local: VecDeque<CallId>,
-    /// Who has got the other calls.
+    /// The leader to which the other calls were sent.
     sent_to: Option<Leader>,
 }
 
@@ -101,7 +97,7 @@ impl Calls {
         self.blocking.contains_key(&request)
     }
 
-    /// A client asks. `serves_stale` says whether this node can run a stale read now.
+    /// Starts a client's call. `serves_stale` says whether this node can run a stale read now.
     pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, serves_stale: bool, site: &mut Site) {
         let is_full = match call.wait_ms {
             0 => self.len() - self.blocking.len() >= CALLS_MAX,
@@ -207,7 +203,7 @@ impl Calls {
         self.unsent.push(lane);
     }
 
-    /// True if `take_asks` would give something.
+    /// True if `take_asks` has something to send.
     pub fn has_asks(&self, leader: Leader) -> bool {
         self.len() > 0 && (!self.unsent.is_empty() || self.sent_to != Some(leader))
     }
@@ -272,8 +268,7 @@ impl Calls {
         self.sent_to.take_if(|leader| leader.2 == node);
     }
 
-    /// Ends calls whose time is over, and those that were never sent if there is no hope for them. `reachable` counts the replicas.
-    /// True if some call is to be sent again.
+    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the replicas. Returns true if some call must be resent.
     pub fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);
         let Answered { answered, n, .. } = reachable;
@@ -303,7 +298,7 @@ impl Calls {
         is_late
     }
 
-    /// The client of a blocking request waits no longer. Gives the call, and the node where it may wait.
+    /// The client of a blocking request has stopped waiting. Returns the call, and the node where it may be blocked.
     ///
     /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets the stored
     /// answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
@@ -365,12 +360,12 @@ fn given_up() -> Outcome {
     Outcome::Failed(Failure::refused(Cause::Unavailable("the wait was given up".into())))
 }
 
-/// Ends a call of which nothing was done.
+/// Ends a call that had no effect.
 pub fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
     finish(origin, Outcome::Failed(Failure::refused(cause)), site);
 }
 
-/// Calls of clients have not passed the node's admission: while they wait for a leader or an element, others need the places.
+/// Client calls bypass the node's admission control: while they wait for a leader or an element, other requests need the capacity.
 fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),

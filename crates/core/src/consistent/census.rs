@@ -1,5 +1,4 @@
-//! What the nodes of a group have said of themselves, and what follows from that: who leads, who founds the group, and who founds
-//! it anew when a majority is lost. The cluster group decides each founding, so there is one at a time.
+//! Leader discovery, bootstrap and rescue. From the statuses that a group's nodes report, decides who leads, who founds the group, and who founds it anew after a majority is lost. The cluster group commits each founding, so there is one at a time.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +11,7 @@ use crate::protocol::consistent::Status;
 use crate::raft::MemberId;
 use crate::site::Site;
 
-/// A founding rests on no older word than this, in milliseconds.
+/// A founding uses no status older than this, in milliseconds.
 const FRESH_MS: u64 = 2_000;
 
 /// How a group that has lost its majority can go on.
@@ -39,13 +38,12 @@ pub enum NoRescue {
     Unheard(NodeId),
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Census {
     heard: BTreeMap<NodeId, (Status, Time)>,
 }
 
-/// The members of the cluster that may have a log of the group at this place.
+/// The cluster members that may have a log of this partition's group.
 pub fn holders(part: &Part, site: &Site) -> Replicas {
     let mut nodes: Replicas = [
         part.replicas.clone(),
@@ -71,7 +69,7 @@ impl Census {
         self.heard.remove(&node);
     }
 
-    /// The latest of the other nodes that have said that they lead.
+    /// The most recent leader among the other nodes that claim to lead.
     pub fn leader(&self, own: NodeId) -> Option<Leader> {
         let leaders = self
             .heard
@@ -82,13 +80,13 @@ impl Census {
             .max()
     }
 
-    /// The voters by the longest log.
+    /// The voters according to the longest log.
     pub fn voters(&self) -> &[MemberId] {
         let longest = self.heard.values().max_by_key(|(status, _)| (status.era, status.last));
         longest.map_or(&[], |(status, _)| &status.voters)
     }
 
-    /// True if a node has just said that it leads and lacks records. It serves nobody.
+    /// True if a node has just reported that it leads but lacks records, and so cannot serve.
     pub fn leads_in_vain(&self, node: NodeId, now: Time) -> bool {
         self.fresh(node, now)
             .is_some_and(|status| status.is_leading && status.start.is_none())
@@ -119,7 +117,6 @@ impl Census {
         })
     }
 
-    /// See [`Rescue`].
     pub fn rescue(&self, group: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
         let descriptor = site.routing.ring().cluster().descriptor(group);
         let (descriptor, part) = descriptor.zip(part_of(group, site)).ok_or(NoRescue::NotNeeded)?;
@@ -150,7 +147,7 @@ impl Census {
             .iter()
             .max_by_key(|(_, status)| status.last)
             .ok_or(NoRescue::NotNeeded)?;
-        // A copy that the longest log does not reach has missed more than a damaged one has lost.
+        // A replica that is behind the start of the longest log has missed more than a damaged one has lost.
         let is_recent = |status: &Status| status.last.index >= longest.1.trimmed;
         let worth = |status: &Status| {
             let has_records = status.last.index > 0 && !status.is_refilling;

@@ -1,5 +1,4 @@
-//! A node gives up its copy of a consistent bucket: first the log, then the records. A head that no journal can open stays on the
-//! disk until the last record is gone, so a restart goes on with it.
+//! Replica removal: deletes this node's replica of a consistent bucket, first the log and then the records. A marker head that no journal can open stays on disk until the last record is gone, so the removal resumes after a restart.
 
 use bytes::Bytes;
 
@@ -9,14 +8,13 @@ use crate::consistent::{bucket_of, records};
 use crate::model::storage::{LogChange, StoreOp, StoreReply};
 use crate::site::Site;
 
-/// The head meanwhile.
+/// The log's head during the removal.
 pub const CLEARING: &[u8] = &[0];
 
-/// See the module.
 #[derive(Debug)]
 pub struct Clearing {
     group: GroupId,
-    /// What the store works on; `None` after it has failed.
+    /// The pending store request; `None` after it has failed.
     pub token: Option<Token>,
     /// The records from this name on are left.
     next: Option<Bytes>,

@@ -1,5 +1,4 @@
-//! One consistent bucket at this node: the calls of its clients, and its part in the group if it has one. The ring says whether it
-//! is to be a member. It stays one until the leader says that it is not needed.
+//! One consistent bucket at this node: its clients' calls, and the node's member of the Raft group if it has one. The ring decides whether the node becomes a member. It remains one until the leader dismisses it.
 
 use std::collections::BTreeMap;
 
@@ -26,16 +25,15 @@ use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 use crate::site::local::Origin;
 
-/// How often a node looks after a group for which calls wait, in milliseconds.
+/// How often a group with pending calls is checked, in milliseconds.
 const LOOK_MS: u64 = 50;
-/// A founding waits so long for all replicas, and is proposed again after so long, in milliseconds.
+/// How long a founding waits for all replicas, and after how long it is proposed again, in milliseconds.
 const FOUNDING_MS: u64 = 500;
 /// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it stale.
 const CREATION_MS: u64 = LOOK_MS;
-/// Calls are refused at once if most replicas are away and there was no leader for so long, in milliseconds.
+/// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
 const HOPELESS_MS: u64 = 3_000;
 
-/// See the module.
 #[derive(Debug)]
 pub struct BucketGroup {
     id: GroupId,
@@ -43,18 +41,18 @@ pub struct BucketGroup {
     pub census: Census,
     pub member: Option<GroupMember>,
     clearing: Option<Clearing>,
-    /// For the cluster group.
+    /// A command to propose to the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
     /// A majority of the replicas, as answers name it.
     majority: Answered,
     /// Since when calls have found no leader.
     leaderless_since: Time,
-    /// What it held after the last event.
+    /// The memory that it held after the last event.
     pub held: Held,
     /// What the index of all groups knows of this one.
     pub indexed: index::Entry,
-    /// It stands in the node's line for room in the backlog.
+    /// It is in the node's queue for the backlog budget.
     pub is_starved: bool,
     pub look_at: Time,
     /// When the next turn is to end.
@@ -62,7 +60,7 @@ pub struct BucketGroup {
 }
 
 impl BucketGroup {
-    /// With the log that the disk has, if any.
+    /// Starts from the log on disk, if there is one.
     pub fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
         let member = log.and_then(|log| Journal::open(id, log, site)).map(GroupMember::new);
         let mut group = Self {
@@ -102,7 +100,7 @@ impl BucketGroup {
     pub fn follow_ring(&mut self, site: &mut Site) {
         self.look_at = site.now.time;
         let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
-        // Calls to a bucket that their use creates wait for that.
+        // Calls to a bucket that is created on first use wait for its creation.
         let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(bucket_of(self.id))?.n)) else {
             self.calls.end_all(site);
             return self.clear_out(site);
@@ -173,7 +171,6 @@ impl BucketGroup {
             .is_some_and(|member| member.stale_reader.serves(&member.journal, now))
     }
 
-    /// A client asks.
     pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let serves_stale = call.options.stale && self.serves_stale_reads(site.now.time);
         self.calls.begin(origin, call, deadline, serves_stale, site);
@@ -183,7 +180,7 @@ impl BucketGroup {
     pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
         let now = site.now.time;
         if site.out_of_service {
-            // It could keep no promise. To the others it is down until it is restarted.
+            // The member could not make its promises durable. To the others it is down until it is restarted.
             (self.member, self.clearing) = (None, None);
         }
         match &mut self.member {
@@ -220,7 +217,7 @@ impl BucketGroup {
         };
     }
 
-    /// The node's turn ends: what has gathered is sent, and what waits for time is done.
+    /// Ends the node's turn: sends what was batched, and acts on timers.
     pub fn end_turn(&mut self, site: &mut Site) {
         if site.now.time >= self.look_at {
             self.look(site);
@@ -333,7 +330,7 @@ impl BucketGroup {
         }
     }
 
-    /// Asks all nodes that may have a log what they know.
+    /// Requests the status of every node that may have a log.
     pub fn ask_around(&mut self, site: &mut Site) {
         let Some(part) = part_of(self.id, site) else { return };
         let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
@@ -371,7 +368,6 @@ impl BucketGroup {
         }
     }
 
-    /// Another node says something.
     pub fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
         match (message, &mut self.member) {
             (
@@ -419,7 +415,7 @@ impl BucketGroup {
         }
     }
 
-    /// Hands over to this node for the sake of balance.
+    /// Transfers leadership to `node` for balance.
     pub fn pass_to(&mut self, node: NodeId, site: &mut Site) {
         if let Some(member) = &mut self.member {
             member.handover.pass_to(node, &mut member.journal, site);
@@ -447,7 +443,7 @@ impl BucketGroup {
         }
     }
 
-    /// The store has answered; gives the answer back if it was not asked here.
+    /// Handles a reply of the store, or returns it if the request was not made here.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         if let Some(member) = &mut self.member {
             return member.on_stored(token, reply, site);

@@ -1,4 +1,4 @@
-//! Finds the group that an event concerns, so that no event has to ask every group.
+//! Event dispatch: finds the group that a store reply, a request or a timer belongs to, so that no event has to visit every group.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Of a group that the index does not know.
+    /// The entry of a group that is not in the index.
     pub const ABSENT: Self = Self {
         due: Time::NEVER,
         has_log: false,
@@ -30,7 +30,7 @@ impl Entry {
 pub struct Index {
     /// Who waits for which answer of the store.
     pub tokens: FastMap<Token, GroupId>,
-    /// Where each request is that may wait for an element.
+    /// The group of each blocking request.
     pub blocking: FastMap<RequestId, GroupId>,
     schedule: BTreeSet<(Time, GroupId)>,
     logs: u64,
@@ -38,13 +38,13 @@ pub struct Index {
 }
 
 impl Index {
-    /// A group has asked the store for all that has the tokens after `before`, up to `last`.
+    /// A group has made the store requests with the tokens after `before`, up to `last`.
     pub fn note_tokens(&mut self, group: GroupId, before: Token, last: Token) {
         self.tokens
             .extend((before.0 + 1..=last.0).map(|token| (Token(token), group)));
     }
 
-    /// Takes note of what an event has made of a group.
+    /// Updates the index after an event in a group.
     pub fn follow(&mut self, id: GroupId, group: &mut BucketGroup) {
         let new = Entry {
             due: group.due,

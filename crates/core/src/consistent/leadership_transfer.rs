@@ -1,4 +1,4 @@
-//! To whom a leader hands its group over: because it is unfit or slow, or because it leads more than its share (`balance.rs`).
+//! Leadership transfer: decides when a leader hands its group over, and to whom. It does so when it is unfit or slow, or when its node leads more than its share of the groups (`balance.rs`).
 
 use std::collections::BTreeMap;
 
@@ -9,28 +9,26 @@ use crate::model::storage::DiskSpace;
 use crate::raft::{MemberId, Timing};
 use crate::site::Site;
 
-/// For the sake of balance a group goes only to a member that has been fit for so long, in milliseconds: not to one that crashes
-/// soon after each start.
+/// Balancing picks only a member that has been fit for this many milliseconds, and so none that crashes soon after each start.
 const STEADY_MS: u64 = 10_000;
-/// If that member does not take over, nothing is written for a while. So it is not tried again for this long, in milliseconds.
+/// A failed transfer blocks writes for a while, so it is not retried for this many milliseconds.
 const AGAIN_MS: u64 = 60_000;
-/// A disk that takes so long for an entry is about to be called slow too, in milliseconds. Such nodes would pass groups to and fro.
+/// A disk that takes this many milliseconds for an entry is nearly slow itself. Such nodes would pass leadership back and forth.
 const NEARLY_SLOW_MS: u64 = 250;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct LeadershipTransfer {
     timing: Timing,
-    /// The members that say that they would make good leaders, and since when.
+    /// The members that report themselves fit to lead, and since when.
     fit: BTreeMap<NodeId, Time>,
-    /// In which term the group was last passed on for the sake of balance, and when that may be tried again.
+    /// The term of the last transfer for balance, and when another may be tried.
     passed: (u64, Time),
-    /// The node is about to stop: any heir is better than none.
+    /// The node is about to stop: any successor is better than none.
     pub is_leaving: bool,
 }
 
 impl LeadershipTransfer {
-    /// A member says whether it is fit.
+    /// A member reports whether it is fit to lead.
     pub fn on_group_message(&mut self, from: NodeId, is_fit: bool, now: Time) {
         if is_fit {
             self.fit.entry(from).or_insert(now);
@@ -79,7 +77,7 @@ impl LeadershipTransfer {
         (is_steady && !has_failed && self.timing.keeps_pace(successor)).then_some(successor)
     }
 
-    /// Hands over to this node for the sake of balance.
+    /// Transfers leadership to `node` for balance.
     pub fn pass_to(&mut self, node: NodeId, journal: &mut Journal, site: &mut Site) {
         if let Some(successor) = self.steady_successor(node, journal, site.now.time) {
             self.passed = (journal.raft.term(), site.now.time.plus_ms(AGAIN_MS));

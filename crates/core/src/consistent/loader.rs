@@ -1,4 +1,4 @@
-//! Reads entries back from the disk, for a member that lacks some whose data the leader has dropped from its memory.
+//! Log catch-up from disk: reads back entries that a lagging follower needs and whose data the leader has dropped from memory.
 
 use crate::base::id::Token;
 use crate::base::time::Time;
@@ -7,7 +7,6 @@ use crate::model::storage::{StoreOp, StoreReply};
 use crate::raft::{Entry, HEARTBEAT_MS};
 use crate::site::Site;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Loader {
     /// The read that is under way, and after which entry it begins.
@@ -41,7 +40,7 @@ impl Loader {
             _ => Vec::new(),
         };
         if !journal.act(site, |raft, _, out| raft.on_loaded(after, &entries, out)) {
-            // If the entry can't be read at all, it is trimmed as soon as it may be, and the member copies the records.
+            // An unreadable entry is trimmed as soon as possible, and the member gets a snapshot transfer instead.
             journal.unreadable = journal.unreadable.max(after + 1);
             self.next_at = site.now.time.plus_ms(HEARTBEAT_MS);
         }

@@ -1,5 +1,4 @@
-//! This node as a member of a bucket's group: its journal, its copies, and its service while it leads. The leader makes the replicas of
-//! the group's place its voters, and sends the log to the nodes that are to become replicas.
+//! This node's member of a bucket's Raft group: its journal, its snapshot transfers and, while it leads, its service. The leader also drives membership changes: it makes the partition's replicas the voters, and sends the log to the nodes that are to become replicas.
 
 use std::collections::BTreeMap;
 
@@ -25,12 +24,11 @@ use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
 
-/// An election may take so long, in milliseconds. After that a member without a leader asks for votes often.
+/// The time allowed for an election, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;
 /// It asks after a random time up to this, in milliseconds.
 const PRE_VOTE_MS: u64 = 400;
 
-/// See the module.
 #[derive(Debug)]
 pub struct GroupMember {
     pub journal: Journal,
@@ -39,9 +37,9 @@ pub struct GroupMember {
     pub handover: LeadershipTransfer,
     pub stale_reader: StaleReader,
     loader: Loader,
-    /// The member ids of other nodes, as they have named them.
+    /// The member ids that other nodes have reported.
     member_ids: BTreeMap<NodeId, MemberId>,
-    /// The leader's log does not go on from this one.
+    /// The leader's log does not continue this one, so a snapshot transfer is needed.
     is_behind: bool,
     /// The highest term, and when its election may be taken for failed.
     election: (u64, Time),
@@ -91,7 +89,7 @@ impl GroupMember {
         Held { pages, ..service }.plus(self.journal.held())
     }
 
-    /// True if it waits for other groups to leave room in the backlog.
+    /// True if it waits for other groups to free some of the backlog budget.
     pub fn is_starved(&self) -> bool {
         match &self.service {
             Some(service) => service.is_starved(&self.journal),
@@ -108,7 +106,7 @@ impl GroupMember {
         is_calm && self.handover.steady_successor(node, &self.journal, now).is_some()
     }
 
-    /// A member serves while it leads and lacks nothing. What an ended service has not answered is asked again.
+    /// A member serves while it leads and lacks no records. Calls that an ended service has not answered are resent.
     fn follow_leadership(&mut self, settings: &Settings, site: &mut Site) {
         let term = self.journal.raft.term();
         if term != self.election.0 {
@@ -199,7 +197,7 @@ impl GroupMember {
                 .voters()
                 .iter()
                 .rfind(|member_id| member_id.node == node);
-            // A node answers to a wrong number with the right one.
+            // A node that is addressed by a wrong member id replies with the right one.
             let member_id = self
                 .member_ids
                 .get(&node)
@@ -215,7 +213,6 @@ impl GroupMember {
         self.journal.act(site, |raft, now, out| raft.change(now, goal, out));
     }
 
-    /// Another member says something.
     pub fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
         let journal = &mut self.journal;
         let is_for_this = header.era == journal.era && message.from.node == from && message.to.node == site.id;
@@ -234,7 +231,7 @@ impl GroupMember {
         }
     }
 
-    /// What this member knows, for a node that asks.
+    /// This member's reply to a status request.
     pub fn status(&self, asker: NodeId, site: &Site) -> Status {
         let (journal, raft) = (&self.journal, &self.journal.raft);
         let is_out = raft
@@ -288,7 +285,7 @@ impl GroupMember {
         self.journal.begin_lack(range, site)
     }
 
-    /// The store has answered; gives the answer back if it was not asked here.
+    /// Handles a reply of the store, or returns it if the request was not made here.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
             service.on_stored(reply, site);

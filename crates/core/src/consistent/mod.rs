@@ -1,10 +1,10 @@
-//! Consistent buckets. Each is a Raft group, whose leader runs the commands and logs the records that result.
+//! Consistent buckets: one Raft group per bucket. The leader runs commands on the state machine and replicates the records that result, so followers apply records, not commands.
 //!
 //! ```text
-//! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ latest ──────▶ each member:  journal ──▶ records
+//! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ overlay ──────▶ each member:  journal ──▶ records
 //! ```
 //!
-//! Work gathers during a turn of the node, and leaves with the next `Input::Tick`, which is due at once then.
+//! Work is batched during a turn of the node's event loop. It is sent at the next `Input::Tick`, which is then due at once.
 
 mod balance;
 mod budget;
@@ -54,33 +54,31 @@ use crate::site::local::Origin;
 pub use crate::consistent::budget::Budget;
 pub use crate::consistent::census::{NoRescue, Rescue};
 
-/// What the node tells all its groups.
+/// Node-wide settings and conditions that apply to every group.
 #[derive(Debug)]
 pub struct Settings {
     /// What runs jobs.
     pub languages: Languages,
-    /// See there.
     pub budget: Budget,
     /// The node is about to stop.
     pub is_leaving: bool,
-    /// The store is giving up a damaged file. It might remove what is copied meanwhile.
+    /// The store is discarding a damaged file, and might remove records that a snapshot transfer writes meanwhile.
     pub is_discarding: bool,
 }
 
-/// The consistent buckets that this node has to do with.
+/// The consistent buckets that this node replicates or calls.
 #[derive(Debug)]
 pub struct Groups {
-    /// See there.
     pub settings: Settings,
-    /// For the cluster group.
+    /// Commands to propose to the cluster group.
     pub proposals: Vec<cluster::Command>,
     groups: BTreeMap<GroupId, BucketGroup>,
     index: Index,
-    /// What they all hold.
+    /// The memory that all groups hold.
     held: Held,
     /// How many logs the node had at the end of its last turn.
     logs: u64,
-    /// Groups that wait for the others to leave room in the backlog, the longest wait first.
+    /// Groups that wait for others to free some of the backlog budget, the longest wait first.
     starved: VecDeque<GroupId>,
     /// The one of them whose turn it is.
     served: Option<GroupId>,
@@ -130,15 +128,14 @@ fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
         .filter(|log| log.group != crate::base::id::CLUSTER_GROUP && !log.head.is_empty())
 }
 
-/// False if the log of a consistent bucket is not as this release writes it. Then the node must not start. It would give up its
-/// copy, and so would all other nodes that have the same trouble.
+/// False if the log of a consistent bucket is not in this release's format. The node must not start then: it would drop its replica, and so would every other node with the same problem.
 #[must_use]
 pub fn can_read(logs: &[GroupLog]) -> bool {
     let is_known = |log: &GroupLog| log.head == clearing::CLEARING || journal::can_read(log);
     of_buckets(logs).all(|log| log.group.bucket().is_some() && is_known(log))
 }
 
-/// Entries of this log up to the one that is given are in the records. A node that starts needs none of their data
+/// The last entry of this log that is applied. Up to it, a starting node needs none of the entries' data
 /// ([`Entry::without_data`](crate::raft::Entry::without_data)), and may not have the memory for them.
 #[must_use]
 pub fn applied_in(log: &GroupLog) -> u64 {
@@ -148,7 +145,7 @@ pub fn applied_in(log: &GroupLog) -> u64 {
 }
 
 impl Groups {
-    /// With the logs that the disk has.
+    /// Starts from the logs on disk.
     pub fn open(logs: &[GroupLog], languages: Languages, site: &mut Site) -> Self {
         let mut groups = Self {
             settings: Settings {
@@ -178,7 +175,7 @@ impl Groups {
         self.index.note_tokens(id, before, site.last_token());
     }
 
-    /// Lets something happen to a group, and does what follows from it.
+    /// Runs an event on a group, and does what follows from it.
     fn with<T>(&mut self, id: GroupId, site: &mut Site, event: impl FnOnce(&mut BucketGroup, &mut Site) -> T) -> T {
         let before = site.last_token();
         let group = self
@@ -209,7 +206,7 @@ impl Groups {
         result
     }
 
-    /// Where the first starved group stands for which there is room now. A follower needs less than a leader.
+    /// The position of the first starved group that the budget admits now. A follower needs less than a leader.
     fn next_starved(&self) -> Option<usize> {
         let bytes_max = self.settings.budget.backlog;
         if self.held.unstored > bytes_max {
@@ -220,7 +217,7 @@ impl Groups {
         self.starved.iter().position(|id| may_write || serves(id) != Some(true))
     }
 
-    /// Lets starved groups go on while there is room. One that wants more afterwards waits behind the others.
+    /// Resumes starved groups while the budget allows. One that wants more afterwards goes to the back of the queue.
     fn serve_starved(&mut self, site: &mut Site) {
         for _ in 0..self.starved.len() {
             self.served = self.next_starved().and_then(|at| self.starved.remove(at));
@@ -232,7 +229,7 @@ impl Groups {
         self.served = None;
     }
 
-    /// Bytes that the groups hold in memory: logs, records that are not committed, pages of copies, and jobs that wait at leaders.
+    /// Bytes that the groups hold in memory: logs, uncommitted records, pages of snapshot transfers, and jobs that wait at leaders.
     /// The calls of this node's own clients are not counted, nor what the store has been given.
     #[must_use]
     pub fn held_bytes(&self) -> u64 {
@@ -257,7 +254,6 @@ impl Groups {
         Some((member.journal.era, member.service.as_ref()?.term))
     }
 
-    /// A client asks.
     pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let cause = match site.catalog.bucket(call.bucket) {
             Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
@@ -301,7 +297,6 @@ impl Groups {
         }
     }
 
-    /// Another node says something.
     pub fn on_message(&mut self, from: NodeId, message: ConsistentMessage, site: &mut Site) {
         match message {
             ConsistentMessage::Group(id, message) if self.groups.contains_key(&id) || part_of(id, site).is_some() => {
@@ -312,7 +307,7 @@ impl Groups {
         }
     }
 
-    /// The store has answered; gives the answer back if it was not asked here.
+    /// Handles a reply of the store, or returns it if the request was not made here.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let id = self.index.tokens.remove(&token);
         let Some((id, group)) = id.and_then(|id| Some((id, self.groups.get_mut(&id)?))) else {
@@ -330,7 +325,7 @@ impl Groups {
         if self.next_starved().is_some() { now } else { self.due }
     }
 
-    /// Sends what has gathered, and does what waits for time.
+    /// Sends what was batched, and acts on timers.
     pub fn end_turn(&mut self, site: &mut Site) {
         self.serve_starved(site);
         for (id, node) in self.balance.next_step(&self.groups, site) {
@@ -384,8 +379,7 @@ impl Groups {
         self.with_each(site, |group, site| group.look_at = site.now.time);
     }
 
-    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn later has forgotten nothing.
-    /// It stays: a peer with an old memory could otherwise take the member ids of a majority.
+    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn after those has forgotten nothing and is kept: otherwise a peer with outdated knowledge could invalidate the member ids of a majority.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {
@@ -417,7 +411,7 @@ impl Groups {
         self.touched(first, last).iter().all(|touched| touched.2)
     }
 
-    /// Those records are damaged, and are copied. The token names the last write that notes it.
+    /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that records this.
     pub fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
         for (id, range, _) in self.touched(first, last) {
@@ -429,12 +423,12 @@ impl Groups {
         token
     }
 
-    /// An operator wants to see the groups.
+    /// Requests the status of every group, for an operator.
     pub fn ask_around(&mut self, site: &mut Site) {
         self.with_each(site, BucketGroup::ask_around);
     }
 
-    /// How a group could go on, by what its nodes have just said.
+    /// Plans the rescue of a group from the statuses that its nodes have just reported.
     ///
     /// # Errors
     /// Why it is not rescued.

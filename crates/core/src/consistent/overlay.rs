@@ -1,4 +1,4 @@
-//! The records that a leader has written and that its store does not show yet. They lie over the store's.
+//! The leader's write overlay: records that jobs have written and that the store does not show yet. Jobs read through it, so they see the latest state without waiting for entries to be applied.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,6 @@ use torc_txn::{BucketIndex, Name, Page, Range};
 
 use crate::consistent::records::{self, Changes};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Overlay {
     /// What the next entry will hold.
@@ -20,13 +19,13 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    /// A record, or that there is none; `None`: the store knows.
+    /// The record's value, or `Some(None)` if it is deleted. `None` means that the store must be asked.
     pub fn get(&self, name: &Name) -> Option<Option<Bytes>> {
         let logged = || self.logged.get(name).map(|record| &record.1);
         self.open.get(name).or_else(logged).cloned()
     }
 
-    /// A page of the store with the latest records.
+    /// A page of the store with the overlay applied.
     pub fn over(&self, page: Page, range: &Range) -> Page {
         let logged = self.logged.range(range.start.clone()..);
         let open = self.open.range(range.start.clone()..);
@@ -53,7 +52,7 @@ impl Overlay {
         records::to_entry(&self.open)
     }
 
-    /// The log has it under this index.
+    /// The open entry was appended at this index.
     pub fn on_logged(&mut self, index: u64) {
         self.open_bytes = 0;
         for (name, value) in std::mem::take(&mut self.open) {

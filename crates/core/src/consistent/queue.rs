@@ -1,6 +1,6 @@
-//! The jobs that a leader has taken: which one runs next, and which ones wait for an element.
+//! The leader's job queue: decides which job runs next, and parks blocking jobs (such as BLPOP) that wait for an element.
 //!
-//! A job that adds elements gives a signal. The jobs that wait for that signal run before any other, the longest wait first.
+//! A job that adds elements raises a signal. The jobs that wait for that signal run before any other, the longest wait first.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,10 +18,10 @@ use crate::site::Site;
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
 const OVERHEAD_BYTES: usize = 256;
 
-/// A waiter that weighs more is large: it has more than about a dozen keys. Large ones leave half of the room to the others.
+/// A waiter above this size is large: it has more than about a dozen keys. Large ones leave half of the memory budget to the others.
 const USUAL_WAITER_BYTES_MAX: usize = 4 << 10;
 
-/// Time for a woken client to come back with room for a long element, in milliseconds.
+/// Time for a woken client to retry with enough reply budget for a long element, in milliseconds.
 const FETCH_MS: u64 = 20;
 
 /// Since when a client waits, in microseconds of this node, and a count of arrivals.
@@ -34,7 +34,7 @@ pub struct Task {
     pub call: CallId,
     pub job: Job,
     pub wait_ends: Time,
-    /// Its asker has given up by then.
+    /// Its caller has given up by then.
     deadline: Time,
     rank: Rank,
     /// What it takes of the queue's memory until its turn.
@@ -43,7 +43,6 @@ pub struct Task {
     is_woken: bool,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Queue {
     /// All calls from their arrival to their answer. A repeat of one of them is ignored.
@@ -62,7 +61,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Takes a call. A full queue does not: the asker will send it again. The jobs of this node's clients are in its memory anyway.
+    /// Enqueues a call. A full queue drops it, and the caller will resend it. The jobs of this node's clients are in its memory anyway.
     pub fn push(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
         let (now, is_own) = (site.now.time, from == site.id);
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&ask.call) {
@@ -102,7 +101,7 @@ impl Queue {
         }
     }
 
-    /// The same if that task only reads, while there is no room for writes.
+    /// Like `pop`, but only if that task is read-only. Used while writes are held back.
     pub fn pop_read(&mut self, now: Time) -> Option<Task> {
         while self.first_woken().is_none() {
             let task = self.ready.pop_front_if(|task| !task.job.may_write())?;
@@ -185,7 +184,7 @@ impl Queue {
             share.budget.jobs
         };
         if share.others.waiters + (self.waiting_bytes + bytes) as u64 > bytes_max {
-            // It looks for an element each time that its asker sends it again.
+            // It looks for an element each time its caller resends it.
             return self.close(task.call);
         }
         self.waiting_bytes += bytes;
@@ -195,7 +194,7 @@ impl Queue {
         self.waiters.insert(task.rank, (task, signals));
     }
 
-    /// A task had no room for the element that woke it. Other waiters have none either, and should not all come back for it.
+    /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not all retry for it.
     pub fn on_no_room(&mut self, task: &Task, now: Time) {
         if let Some((signal, _)) = self.signals.pop_front_if(|_| task.is_woken && task.job.may_write()) {
             self.postponed.push_back((now.plus_ms(FETCH_MS), signal));

@@ -1,4 +1,4 @@
-//! How the records of a consistent bucket lie in the store, and in entries of its log. The store's order is that of the names.
+//! Record encoding: the layout of a consistent bucket's records in the store and in Raft log entries. The store's key order is the order of the names.
 //!
 //! ```text
 //! in the store: | bucket u32 BE | the name's first 8 bytes | 'r' 00 01 | the rest of the name |
@@ -41,7 +41,7 @@ pub fn key_of(bucket: BucketId, name: &[u8]) -> RecordKey {
     RecordKey::new(bucket, u64::from_be_bytes(hash), PARTITION_KEY, rest)
 }
 
-/// What [`key_of`] was given.
+/// The inverse of [`key_of`].
 pub fn name_of(key: &RecordKey) -> Name {
     [&key.hash64().to_be_bytes(), key.sort_key()].concat().into()
 }
@@ -108,7 +108,7 @@ pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     Some(page)
 }
 
-/// The same. Damaged records are noted, and so repaired.
+/// Like `page_in`, and reports damaged records for repair.
 pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     let page = page_in(reply, site)?;
     page.damaged.iter().for_each(|key| site.note_damage(key));
@@ -147,7 +147,7 @@ pub fn to_entry(changes: &Changes) -> Bytes {
     out.into()
 }
 
-/// Shows each change of an entry, up to the first one that is malformed.
+/// Visits each change of an entry, up to the first one that is malformed.
 pub fn read_entry<'a>(data: &'a Bytes, mut visit: impl FnMut(&'a [u8], Option<Bytes>)) -> Result<(), Malformed> {
     let mut cursor = Cursor::new(data);
     while cursor.left() > 0 {

@@ -1,8 +1,6 @@
-//! What a leader does with calls, from their arrival to their answers. It lives for one term.
+//! The leader's request path: runs calls on the state machine, proposes their writes and releases their answers. A service lives for one term.
 //!
-//! Jobs run one at a time on the latest records, committed or not. What a turn's jobs have written becomes one entry. Their
-//! answers leave when that entry is committed. If they wrote nothing, the answers leave when all earlier entries are committed and
-//! a majority has answered a new heartbeat. Either way a majority followed this leader after the jobs had run.
+//! Jobs run one at a time on the latest records, committed or not. The writes of one turn's jobs become one entry, and their answers are sent when it is committed. If they wrote nothing, the answers wait until all earlier entries are committed and a majority has acknowledged a new heartbeat, as in ReadIndex. Either way a majority followed this leader after the jobs had run.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -23,17 +21,17 @@ use crate::model::storage::{DiskSpace, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
 
-/// So many rounds may be under way. Meanwhile the next one gathers.
+/// The most rounds in flight. Meanwhile the next one is batched.
 const ROUNDS_MAX: usize = 2;
 /// Steps of jobs in one turn of the node: a millisecond's work, or two.
 pub const TURN_STEPS: usize = 1_000;
 /// While a job waits for the disk, the first records of so many later jobs are loaded.
 const LOOK_AHEAD: usize = 64;
-/// A job that has run for so long is not begun anew at another leader for the sake of balance, in milliseconds.
+/// Balancing does not restart a job at another leader once it has run for this many milliseconds.
 const LONG_JOB_MS: u64 = 100;
 /// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
 const LONG_LOG_GAP_MS: u64 = 10;
-/// Each rescue lifts the revisions by so many bits. They stay exact as numbers of Lua and JavaScript.
+/// Each rescue raises the lowest new revision by 2 to this power. Revisions stay exact as Lua and JavaScript numbers.
 const RESCUE_SHIFT: u32 = 44;
 
 /// Answers that leave together.
@@ -51,7 +49,7 @@ pub struct Round {
 /// The job that runs.
 #[derive(Debug)]
 struct Running {
-    /// `None`: the leader tidies up.
+    /// `None` for the expiry sweep.
     task: Option<Task>,
     deadline: Time,
     state: State,
@@ -64,7 +62,6 @@ enum State {
     Scanning(Token, Range),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Service {
     pub term: u64,
@@ -85,7 +82,7 @@ pub struct Service {
     running: Option<Running>,
     steps_left: usize,
     has_swept: bool,
-    /// The last arrival whose first record was loaded ahead.
+    /// The last arrival whose first record was prefetched.
     looked_ahead: u64,
     gathering: Round,
     rounds: VecDeque<Round>,
@@ -145,14 +142,14 @@ impl Service {
     }
 
     fn may_write(&self, journal: &Journal) -> bool {
-        let has_room = journal.share.for_writes().admits(self.backlog_bytes(journal));
-        (has_room && !journal.share.is_overlong(journal.raft.unloaded_bytes())) || active(Mutant::IgnoresBackpressure)
+        let is_admitted = journal.share.for_writes().admits(self.backlog_bytes(journal));
+        (is_admitted && !journal.share.is_overlong(journal.raft.unloaded_bytes())) || active(Mutant::IgnoresBackpressure)
     }
 
     /// True if its jobs wait because of what other groups hold.
     pub fn is_starved(&self, journal: &Journal) -> bool {
-        let (room, own) = (journal.share.for_writes(), self.backlog_bytes(journal));
-        self.queue.has_work() && self.running.is_none() && room.is_little(own) && !room.admits(own)
+        let (budget, own) = (journal.share.for_writes(), self.backlog_bytes(journal));
+        self.queue.has_work() && self.running.is_none() && budget.is_little(own) && !budget.admits(own)
     }
 
     /// True if the job that runs has done so for a while.
@@ -211,7 +208,7 @@ impl Service {
             return None;
         }
         let now = site.now.time;
-        // Tidying gets one piece of each round, and all the time that clients leave.
+        // The expiry sweep gets one piece of each round, and all the time that clients leave.
         let task = if !self.may_write(journal) {
             Some(self.queue.pop_read(now)?)
         } else if self.is_sweep_due && !self.has_swept {
@@ -269,7 +266,7 @@ impl Service {
                 None
             }
             (State::Scanning(_, range), reply) => {
-                // Tidying sees damaged records as empty, so that it can delete them.
+                // The expiry sweep sees damaged records as empty, so that it can delete them.
                 let page = records::checked_page_in(reply, site)
                     .filter(|page| page.damaged.is_empty() || running.task.is_none());
                 page.map(|page| Given::Page(self.overlay.over(records::named(&page), range)))
@@ -278,7 +275,7 @@ impl Service {
             (State::Getting(..) | State::Ready(_), _) => None,
         };
         if given.is_none() {
-            // If the record is damaged and others have it, this term ends before the error is told.
+            // If the record is damaged and others have it, this term ends before the error is reported.
             self.database.abort(Error::Unreadable);
         }
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
@@ -320,7 +317,7 @@ impl Service {
         has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
     }
 
-    /// The node's turn ends: what has gathered goes to the other members.
+    /// Ends the node's turn: sends what was batched to the other members.
     pub fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
         self.steps_left = TURN_STEPS;
         self.look_ahead(site);
@@ -341,7 +338,7 @@ impl Service {
                 .expect("it leads")
                 .heartbeat;
         }
-        // Tidying goes before clients again once some of them have had their turn.
+        // The expiry sweep goes before clients again once some of them have had their turn.
         self.has_swept &= round.answers.is_empty();
         round.index = journal.raft.last().index;
         if active(Mutant::ReadUnconfirmed) {
@@ -354,7 +351,7 @@ impl Service {
         self.rounds.push_back(round);
     }
 
-    /// Loads records into the store's cache side by side, so that jobs need not wait for them one after another.
+    /// Prefetches records into the store's cache in parallel, so that jobs need not wait for them one after another.
     fn look_ahead(&mut self, site: &mut Site) {
         if !self
             .running

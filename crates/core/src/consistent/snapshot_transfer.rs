@@ -1,8 +1,6 @@
-//! How a member gets records that it lacks, and gives them to others.
+//! Snapshot transfer: a member pulls the records that it lacks from other members, page by page, and serves their pulls.
 //!
-//! The member stops applying entries, and asks another one for a page that shows at least those that it has applied. The page
-//! replaces its own records of that range. Then it applies entries again, over the page too. It is whole when it has all pages, and
-//! has applied the last entry that any of them may show. Meanwhile it votes and acknowledges, since its log is sound.
+//! The member pauses applying entries, and requests a page that reflects at least those that it has applied. The page replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges entries, since its log is intact.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +18,14 @@ use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
 use crate::site::Site;
 
-/// A page that has not come after so long is asked of another member, in milliseconds.
+/// A page that has not arrived after this many milliseconds is requested from another member.
 const LOST_MS: u64 = 2_000;
 /// The pause after an attempt that failed, in milliseconds.
 const RETRY_MS: u64 = 100;
 /// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
 const CROWDED_MS: u64 = 20;
 
-/// How far the next page is.
+/// The progress of the next page.
 #[derive(Debug)]
 enum State {
     Resting {
@@ -46,14 +44,13 @@ enum State {
     Writing(Token, Time, u64),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
-    /// What others have asked for, and the scan once it has begun.
-    giving: BTreeMap<NodeId, (Pull, Option<Token>)>,
+    /// Other members' pulls, each with its scan once that has begun.
+    pulls: BTreeMap<NodeId, (Pull, Option<Token>)>,
 }
 
 impl SnapshotTransfer {
@@ -63,7 +60,7 @@ impl SnapshotTransfer {
         Self {
             state: State::Resting { until: Time(0) },
             failures: 0,
-            giving: BTreeMap::new(),
+            pulls: BTreeMap::new(),
         }
     }
 
@@ -147,7 +144,7 @@ impl SnapshotTransfer {
         (self.state, journal.is_paused) = (State::Resting { until }, false);
     }
 
-    /// Another member asks for a page. It gets none of what this one lacks.
+    /// Another member requests a page. Records that this one lacks are never sent.
     pub fn on_pull(&mut self, from: NodeId, mut pull: Pull, journal: &Journal, site: &mut Site) {
         if let Some(lack) = journal
             .lack
@@ -162,16 +159,16 @@ impl SnapshotTransfer {
             && pull.end <= end
             && is_short(&pull.start)
             && is_short(&pull.end);
-        let is_reading = self.giving.get(&from).is_some_and(|giving| giving.1.is_some());
+        let is_reading = self.pulls.get(&from).is_some_and(|entry| entry.1.is_some());
         if is_sound && pull.era == journal.era && !is_reading {
-            self.giving.insert(from, (pull, None));
+            self.pulls.insert(from, (pull, None));
         } else {
             say(&[from], journal.group, GroupMessage::Pulled(pull.nonce, None), site);
         }
     }
 
     fn give(&mut self, journal: &mut Journal, site: &mut Site) {
-        for (pull, token) in self.giving.values_mut().filter(|giving| giving.1.is_none()) {
+        for (pull, token) in self.pulls.values_mut().filter(|entry| entry.1.is_none()) {
             if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
                 *token = Some(records::scan(journal.bucket(), range, STEP_RECORDS_MAX, site));
@@ -193,7 +190,7 @@ impl SnapshotTransfer {
         }
     }
 
-    /// The store has answered; gives the answer back if it was not asked here.
+    /// Handles a reply of the store, or returns it if the request was not made here.
     pub fn on_stored(
         &mut self,
         token: Token,
@@ -201,8 +198,8 @@ impl SnapshotTransfer {
         journal: &mut Journal,
         site: &mut Site,
     ) -> Option<StoreReply> {
-        if let Some((to, (pull, _))) = self.giving.extract_if(.., |_, giving| giving.1 == Some(token)).next() {
-            // What is damaged in the only copy is lost. The rest must still get more copies.
+        if let Some((to, (pull, _))) = self.pulls.extract_if(.., |_, entry| entry.1 == Some(token)).next() {
+            // Damaged records of the only replica are lost. The rest must still be replicated.
             let is_given = |page: &ScanPage| page.damaged.is_empty() || !journal.has_others();
             let page = records::checked_page_in(reply, site).filter(is_given);
             page.iter()
@@ -235,7 +232,7 @@ impl SnapshotTransfer {
     }
 }
 
-/// The store takes no longer bound of a range.
+/// True if the store accepts a range bound of this length.
 fn is_short(bound: &[u8]) -> bool {
     bound.len() <= RecordKey::BYTES_MAX
 }

@@ -1,4 +1,4 @@
-//! What a node shows of its consistent buckets.
+//! Status views of a node's consistent buckets.
 
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::group_view::{GroupView, MemberView};
@@ -9,7 +9,6 @@ use crate::model::bucket::Mode;
 use crate::site::Site;
 
 impl Groups {
-    /// All consistent buckets.
     #[must_use]
     pub fn views(&self, site: &Site) -> Vec<GroupView> {
         let buckets = site.catalog.iter().filter(|bucket| bucket.mode == Mode::Consistent);
@@ -33,7 +32,7 @@ impl Groups {
                 .unwrap_or_default(),
             leader: group.and_then(|group| serving_leader(group, site)),
             voters: voters.iter().map(|member_id| member_id.node).collect(),
-            copy: member.map(copy_of),
+            copy: member.map(member_view),
             calls: group.map_or(0, |group| group.calls.len()),
             waiters: service.map_or(0, |service| service.queue.waiters()),
             proposals: service.map_or(0, |service| service.proposals),
@@ -50,7 +49,7 @@ fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
     (!lacks).then_some(leader)
 }
 
-fn copy_of(GroupMember { journal, .. }: &GroupMember) -> MemberView {
+fn member_view(GroupMember { journal, .. }: &GroupMember) -> MemberView {
     MemberView {
         era: journal.era,
         term: journal.raft.term(),

@@ -1,4 +1,4 @@
-//! What nodes say to one another about consistent buckets, and its bytes.
+//! Peer messages for consistent buckets, and their wire encoding.
 
 use bytes::Bytes;
 use torc_txn::{CallId, Job, Replies};
@@ -9,7 +9,6 @@ use crate::base::packed::{Packed, enums, structs};
 use crate::protocol::message::Urgency;
 use crate::raft::{self, MemberId, Position, Start};
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConsistentMessage {
     Group(GroupId, Box<GroupMessage>),
@@ -17,31 +16,30 @@ pub enum ConsistentMessage {
     Published(Bytes, Bytes),
 }
 
-/// What is said about one group.
+/// A message about one Raft group.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupMessage {
-    /// Members agree on the log.
     Raft(Header, raft::Message),
-    /// What do you know of the group?
+    /// Requests the receiver's [`Status`].
     StatusRequest {
         /// A client waits. If the group is not founded yet, a replica draws a member id for it.
         is_needed: bool,
     },
-    /// The answer. A node that does not lead answers `Calls` with it too.
+    /// The reply to `StatusRequest`. A node that does not lead also replies to `Calls` with it.
     Status(Status),
-    /// Run these jobs.
+    /// Jobs for the leader to run.
     Calls(Vec<CallRequest>),
-    /// What came of them.
+    /// The reply to `Calls`.
     Answers(Vec<(CallId, Answer)>),
     /// Nobody waits for this call any more.
     Cancel(CallId),
-    /// Give me a page of records.
+    /// Snapshot transfer: requests a page of records.
     Pull(Pull),
     /// The answer to the pull with this nonce; `None`: ask another member.
     Pulled(u64, Option<Pulled>),
 }
 
-/// What goes with every message of Raft.
+/// Accompanies every Raft message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Header {
     /// The group descriptor under which the sender keeps its log.
@@ -52,9 +50,9 @@ pub struct Header {
     pub held: u64,
     /// From a leader: every member has the log up to here.
     pub shared: u64,
-    /// The sender would make a good leader: its disk is fast and has room, it reaches all voters that live, and it is not about to stop.
+    /// The sender is fit to lead: its disk is fast and has free space, it reaches all live voters, and it is not about to stop.
     pub is_fit: bool,
-    /// The sender has no room for entries, on its disk or in its memory.
+    /// The sender lacks the disk space or the memory budget for more entries.
     pub is_full: bool,
 }
 
@@ -69,19 +67,19 @@ pub struct Status {
     pub term: u64,
     /// It leads in that term.
     pub is_leading: bool,
-    /// By its log.
+    /// According to its log.
     pub voters: Vec<MemberId>,
     /// The end of its log.
     pub last: Position,
     /// Its log has the entries after this one.
     pub trimmed: u64,
-    /// All its records are being copied anew.
+    /// A snapshot transfer is replacing all its records.
     pub is_refilling: bool,
-    /// Where a copy of its records would begin the log; `None` if it lacks records.
+    /// Where the log would begin after a snapshot transfer from this node; `None` if it lacks records.
     pub start: Option<Start>,
     /// The group's time.
     pub time_ms: u64,
-    /// From a leader: the group does not need the asker, by the ring of this epoch.
+    /// From a leader: the requester is no longer needed in the group, according to the ring of this epoch.
     pub dismissed_at: Option<u64>,
 }
 
@@ -90,37 +88,36 @@ pub struct Status {
 pub struct CallRequest {
     /// The same in all attempts.
     pub call: CallId,
-    /// What to run.
     pub job: Job,
-    /// The asker gives up after so long.
+    /// The caller gives up after this long.
     pub left_ms: u32,
-    /// So long the job may wait for an element.
+    /// How long the job may wait for an element.
     pub wait_ms: u32,
-    /// So long its client has waited already. The longest wait is served first.
+    /// How long its client has waited already. The longest wait is served first.
     pub waited_ms: u64,
 }
 
-/// What came of a call.
+/// The result of a call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
     /// It ran.
     Done(Replies),
-    /// It waited in vain, and will take nothing later.
+    /// It timed out waiting for an element, and will take none later.
     TimedOut(Replies),
 }
 
-/// A member asks for records.
+/// A request for one page of a snapshot transfer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Pull {
     /// See [`Header::era`].
     pub era: u64,
-    /// Names the answer.
+    /// Matches the reply to the request.
     pub nonce: u64,
     /// The first name in the store.
     pub start: Bytes,
     /// The first name that is not wanted.
     pub end: Bytes,
-    /// The records must show all entries up to this one: the asker will not apply those again.
+    /// The records must reflect all entries up to this one: the requester will not apply those again.
     pub at_least: u64,
 }
 
@@ -131,7 +128,7 @@ pub struct Pulled {
     pub records: Vec<(Bytes, Bytes)>,
     /// The page is complete below this name in the store.
     pub end: Bytes,
-    /// The records show no entry after this one.
+    /// The records reflect no entry after this one.
     pub at_most: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Stories of consistent buckets.
+//! Consistent buckets: failover, snapshot transfer, membership changes, rescue and blocking commands.
 
 mod leaders;
 mod memory;
@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Three nodes. The last one has missed more than the others' logs keep, and the second is lost for good.
-    fn with_one_good_copy() -> (Self, [NodeId; 2]) {
+    fn with_one_good_replica() -> (Self, [NodeId; 2]) {
         let (mut cluster, [good, lost, behind]) = Self::counting();
         cluster.nodes.values_mut().for_each(|node| node.set_log_bytes_max(100));
         cluster.cut(behind);
@@ -91,7 +91,7 @@ impl Cluster {
         (cluster, [good, behind])
     }
 
-    /// Rescues the bucket, and says whose copy goes on.
+    /// Rescues the bucket, and returns the node whose replica survives.
     fn rescue(&mut self, at: NodeId) -> NodeId {
         self.run_for_ms(10_000);
         self.step(at, Input::LookAtGroups);
@@ -153,7 +153,7 @@ fn a_leader_that_is_cut_off_neither_reads_nor_writes() {
 }
 
 #[test]
-fn a_member_that_has_missed_too_much_copies_the_records_and_keeps_no_deleted_one() {
+fn a_member_that_has_missed_too_much_gets_a_snapshot_and_keeps_no_deleted_one() {
     let (mut cluster, [leader, away, _]) = Cluster::counting();
     cluster.nodes.values_mut().for_each(|node| node.set_log_bytes_max(100));
     cluster.cut(away);
@@ -250,9 +250,9 @@ fn a_bucket_that_is_dropped_ends_its_waits_and_leaves_no_record() {
     cluster.run_until(|cluster| cluster.disks.values().all(|disk| disk.records.is_empty()));
 }
 
-/// A member got its vote only at a moment at which it had the last committed entry.
+/// A learner must be promoted even if it never has the very last committed entry.
 #[test]
-fn a_newcomer_that_is_always_a_little_behind_gets_its_vote() {
+fn a_learner_that_is_always_a_little_behind_gets_its_vote() {
     let (mut cluster, [first]) = Cluster::counting();
     cluster.join();
     cluster.is_slow = true;
@@ -264,7 +264,7 @@ fn a_newcomer_that_is_always_a_little_behind_gets_its_vote() {
     assert_eq!(cluster.view(first).voters.len(), 2);
 }
 
-/// The leader chose the first voter with the whole log again and again, and served nobody meanwhile.
+/// Guards against a leader that keeps choosing the first voter with a complete log, and serves nobody meanwhile.
 #[test]
 fn a_leader_that_is_to_leave_does_not_hand_over_to_a_silent_member() {
     let (mut cluster, [leader, silent, other]) = Cluster::counting();
@@ -282,7 +282,7 @@ fn a_leader_that_is_to_leave_does_not_hand_over_to_a_silent_member() {
 }
 
 #[test]
-fn a_damaged_record_in_the_only_copy_does_not_keep_the_others_from_being_copied() {
+fn a_damaged_record_in_the_only_replica_does_not_keep_the_others_from_being_transferred() {
     let (mut cluster, [first]) = Cluster::counting();
     cluster.damage_a(first);
     assert!(matches!(cluster.call(first, "INCR a"), Ok(Reply::Error(_))));
@@ -293,7 +293,7 @@ fn a_damaged_record_in_the_only_copy_does_not_keep_the_others_from_being_copied(
     assert_eq!(cluster.nodes[&first].stats().lost_records, 1);
 }
 
-/// Its connection stood, so the leader kept its wait for ten seconds and gave it the next job of a queue.
+/// Its connection stays open, so the leader could keep its waiter for ten seconds and give it the next job of a queue.
 #[test]
 fn a_waiter_at_a_node_that_hangs_takes_nothing() {
     let (mut cluster, [leader, hung, _]) = Cluster::counting();
@@ -320,7 +320,7 @@ fn a_leader_runs_no_part_of_a_malformed_job_nor_one_in_an_unknown_language() {
     assert_eq!(cluster.call(leader, "INCR a"), Ok(Reply::Integer(2)));
 }
 
-/// Otherwise all idle workers would take room for one element at once.
+/// Otherwise all idle workers would reserve memory for one element at once.
 #[test]
 fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
     let (mut cluster, [leader, _, _]) = Cluster::counting();
@@ -339,10 +339,10 @@ fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
     assert!(cluster.is_answered(waiters[1]), "the first did not come back");
 }
 
-/// Both logs were level, so the higher id won. The rescue cleared a copy that lacked one record, and kept one that had hardly any.
+/// Both logs are level. If the higher id won, the rescue could clear a replica that lacks one record, and keep one that has hardly any.
 #[test]
-fn a_rescue_prefers_a_damaged_copy_to_one_that_is_still_being_filled() {
-    let (mut cluster, [good, behind]) = Cluster::with_one_good_copy();
+fn a_rescue_prefers_a_damaged_replica_to_one_that_is_still_being_filled() {
+    let (mut cluster, [good, behind]) = Cluster::with_one_good_replica();
     cluster.damage_a(good);
     cluster.bring_back(behind);
     cluster.run_until(|cluster| !cluster.copy(good).is_caught_up && !cluster.copy(behind).is_caught_up);
@@ -350,10 +350,10 @@ fn a_rescue_prefers_a_damaged_copy_to_one_that_is_still_being_filled() {
     assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
 }
 
-/// A majority was there, and one copy was whole. But it could never get the log, so nothing was served and the rescue was refused.
+/// A majority is up, and one replica has all its records. But that one can never get the log, so nothing is served and the rescue must not be refused.
 #[test]
-fn a_rescue_prefers_a_damaged_copy_to_a_whole_one_that_is_far_behind() {
-    let (mut cluster, [good, behind]) = Cluster::with_one_good_copy();
+fn a_rescue_prefers_a_damaged_replica_to_an_intact_one_that_is_far_behind() {
+    let (mut cluster, [good, behind]) = Cluster::with_one_good_replica();
     cluster.damage_a(good);
     cluster.begin(good, call("GET a"));
     cluster.run_until(|cluster| !cluster.copy(good).is_caught_up);
@@ -362,7 +362,7 @@ fn a_rescue_prefers_a_damaged_copy_to_a_whole_one_that_is_far_behind() {
     assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
 }
 
-/// Its log was level, so it could be elected, and the group's time went back by as long as it had been down.
+/// With a level log it could be elected, and the group's time would go back by as long as it was down.
 #[test]
 fn a_member_that_was_away_from_an_idle_group_lacks_an_entry() {
     let (mut cluster, [leader, away, _]) = Cluster::counting();
@@ -371,7 +371,7 @@ fn a_member_that_was_away_from_an_idle_group_lacks_an_entry() {
     assert!(cluster.copy(away).last < cluster.copy(leader).committed);
 }
 
-/// Each bucket kept 64 MiB for a node that was down, and there may be 256 buckets.
+/// Otherwise each bucket could keep 64 MiB for a node that is down, and there may be 256 buckets.
 #[test]
 fn the_groups_of_a_node_share_the_memory_for_entries_that_a_member_lacks() {
     const BYTES_MAX: u64 = 20_000;
@@ -396,9 +396,9 @@ fn the_groups_of_a_node_share_the_memory_for_entries_that_a_member_lacks() {
     assert!((BYTES_MAX / 2..2 * BYTES_MAX).contains(&bytes), "{bytes}");
 }
 
-/// The leader's note of the time could not be committed, and every read waited behind it.
+/// The leader's entry for the group's time could not be committed, and every read would wait behind it.
 #[test]
-fn reads_go_on_while_no_follower_has_room_for_an_entry() {
+fn reads_go_on_while_no_follower_has_disk_space_for_an_entry() {
     let (mut cluster, [leader, a, b]) = Cluster::counting();
     for node in [a, b] {
         let room = DiskSpace::Gone;

@@ -1,4 +1,4 @@
-//! How a log keeps to its share of the node's memory: it takes no more than the disk stores, and drops what is stored.
+//! Log compaction and backpressure: keeps a Raft log within its share of the node's memory budget. The log accepts entries no faster than the disk stores them, and drops those that are stored.
 
 use crate::base::limits::GROUP_LOG_DISK_PARTS;
 use crate::base::mutants::{Mutant, active};
@@ -26,7 +26,7 @@ impl Journal {
     /// True if a follower wants no further entries for now.
     pub(super) fn is_crowded(&self) -> bool {
         let held = self.held();
-        // Only the end of the copy shortens the log. That may take the entries that its pages show, and a term's first one.
+        // Only the end of the snapshot transfer shortens the log. Finishing it may take the entries that its pages reflect, and a term's first one.
         let last = self.raft.last();
         let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
         let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);
@@ -35,11 +35,11 @@ impl Journal {
 
     /// True if a follower has turned entries down because of what other groups hold.
     pub fn is_starved(&self) -> bool {
-        let (room, unstored) = (self.share.for_entries(), self.held().unstored);
-        self.said_crowded && room.is_little(unstored) && room.is_full(unstored)
+        let (budget, unstored) = (self.share.for_entries(), self.held().unstored);
+        self.said_crowded && budget.is_little(unstored) && budget.is_full(unstored)
     }
 
-    /// Frees what is beyond its share of the memory, and asks for entries again once there is room.
+    /// Frees memory beyond the log's share, and asks for entries again once the budget allows.
     pub fn keep_to_share(&mut self, site: &mut Site) {
         self.raft.set_window(self.share.window_bytes());
         if self.raft.bytes() > self.share.log_bytes_max() || self.share.is_long(self.raft.unloaded_bytes()) {
@@ -52,8 +52,7 @@ impl Journal {
         }
     }
 
-    /// Drops stored entries, but for those that a member lacks. The disk keeps fewer of those than the memory does, because the
-    /// store writes them again with each of its segments. But what a copy needs stays however much it is, and on the disk alone.
+    /// Drops stored entries, except those that a member lacks. The disk keeps fewer of those than memory does, because the store rewrites them with each of its segments. Entries that a snapshot transfer needs stay however large they are, but only on disk.
     pub(super) fn trim(&mut self) {
         self.raft.on_held(self.raft.held());
         let mut shared = self.raft.shared().unwrap_or(self.shared).max(self.unreadable);

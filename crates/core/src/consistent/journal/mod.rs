@@ -1,8 +1,6 @@
-//! A member's log on its disk, and the way from committed entries into records.
+//! Raft storage and the apply loop: persists a member's log, and applies committed entries to the bucket's records.
 //!
-//! The store makes writes durable in the order in which they were asked for. Each head of the log says which entries are
-//! applied, and how far the next commit of records may reach. A restart applies that commit again. Entries hold
-//! whole records, so that does no harm.
+//! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in batches, each as one store commit. The log's head records which entries are applied, and how far the next batch may reach. A restart applies that batch again, which is harmless because entries hold complete records.
 
 mod memory;
 
@@ -24,26 +22,25 @@ use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Sa
 use crate::site::Site;
 
 const VERSION: u8 = 2;
-/// Committed entries wait so long for their commit, in milliseconds. A record that several of them write is stored once.
+/// Committed entries are batched for this many milliseconds before they are applied. A record that several of them write is stored once.
 const GATHER_MS: u64 = 10;
 /// After so long they get a sync of their own, if no save has come to share one with.
 const APPLY_MS: u64 = 50;
 /// A commit takes no further entry when it has read so many bytes of them: a millisecond's work, or two.
 const APPLY_BYTES: u64 = 256 << 10;
-/// An idle leader logs an entry so often, in milliseconds. With it each member notes the group's time, and one that has missed it
-/// can't be elected with an older time. So a change of leader, or a restart of all, makes ttls end later by about that much at most.
+/// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one that has missed it can't be elected with an older time. So a leader change, or a restart of all members, delays expiries by about this much at most.
 const NOTE_TIME_MS: u64 = 10_000;
 /// No group gets this old, in milliseconds.
 const TIME_MS_MAX: u64 = 1 << 48;
 
-/// Records that can't be relied on, by their names in the store.
+/// A range of records that can't be relied on and need a snapshot transfer, by their names in the store.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lack {
     pub start: Bytes,
     pub end: Bytes,
-    /// Those below this name are copied.
+    /// Records below this name have been transferred.
     pub next: Bytes,
-    /// The copies show entries up to this one. They fit the other records once it is applied.
+    /// The transferred pages reflect entries up to this one. They are consistent with the other records once it is applied.
     pub upto: u64,
     /// The log began anew, so every record may be old. Otherwise some are damaged, and the rest is sound.
     pub is_refill: bool,
@@ -73,7 +70,6 @@ enum Awaited {
     Nothing,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Journal {
     pub group: GroupId,
@@ -83,13 +79,13 @@ pub struct Journal {
     pub member_since_boot: u64,
     pub raft: Raft,
     pub lack: Option<Lack>,
-    /// No entry is applied: a page of a copy is under way.
+    /// No entry is applied while a page of a snapshot transfer is in flight.
     pub is_paused: bool,
     /// No further commit is announced: a stale read runs, or is about to.
     pub is_read: bool,
-    /// The disk is fast and has room, and the node is not about to stop.
+    /// The disk is fast and has free space, and the node is not about to stop.
     pub is_fit: bool,
-    /// No voter is alive and out of reach. Under this member as leader, that one's clients would not be served.
+    /// No voter is alive but unreachable. If this member led, such a voter's clients would not be served.
     pub reaches_all: bool,
     /// The memory that it may take.
     pub share: Share,
@@ -97,16 +93,16 @@ pub struct Journal {
     pub unreadable: u64,
     /// The leader was told that there is no memory for entries.
     said_crowded: bool,
-    /// Effects of Raft that are for the member.
+    /// Raft effects for the member to handle.
     pub news: Vec<Effect>,
     /// What the disk was asked to hold last. The records show no entry after `head.committed`.
     head: Head,
     last: u64,
     /// The store was asked to apply all entries up to here.
     applied: u64,
-    /// It has.
+    /// The store has applied all entries up to here.
     stored: u64,
-    /// The disk knows member id and era. Until then the member says nothing.
+    /// Member id and era are durable. Until then the member sends nothing.
     is_member: bool,
     /// The group's time, and the moment at which it was that.
     clock: (u64, Time),
@@ -183,7 +179,7 @@ impl Journal {
         })
     }
 
-    /// A group descriptor names this member id. Its log goes on with an entry that names the group descriptor's voters.
+    /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the descriptor's voters.
     pub fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let (term, vote) = (self.head.ballot.term + 1, None);
         // A rescue takes the records as they are: there are no others.
@@ -260,7 +256,6 @@ impl Journal {
         result
     }
 
-    /// Another member says something.
     pub fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
         if let raft::Rpc::Append(append) = &mut message.rpc
@@ -334,7 +329,7 @@ impl Journal {
         self.write(Awaited::Save(save.number), &save.entries, site);
     }
 
-    /// The leader's log does not go on from this one. This one begins anew, and lacks all records.
+    /// The leader's log does not continue this one. Restarts this log, and marks all records as lacking.
     pub fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
         let mut effects = Vec::new();
         if !self.raft.copy(start, &mut effects) {
@@ -345,7 +340,7 @@ impl Journal {
         self.perform(effects, site);
     }
 
-    /// These records can't be relied on. The token names the write that makes this durable.
+    /// Marks these records as unreliable. The token names the write that makes this durable.
     pub fn begin_lack(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
         self.widen_lack(range, false);
         self.tell_lack(site);
@@ -372,7 +367,7 @@ impl Journal {
         });
     }
 
-    /// All records are there again.
+    /// The snapshot transfer is complete.
     pub fn end_lack(&mut self, site: &mut Site) {
         self.lack = None;
         self.tell_lack(site);
@@ -553,7 +548,7 @@ impl Journal {
         self.applied = upto;
     }
 
-    /// The store has answered; true if it was asked here.
+    /// Handles a reply of the store; true if the request was made here.
     pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let of_commit = self
             .commits
@@ -578,7 +573,7 @@ impl Journal {
     }
 }
 
-/// A leader speaks to member id 0 of a node whose member id it does not know, so no member has that number.
+/// A leader addresses member id 0 when it does not know a node's member id, so no member gets that id.
 fn draw_member_id(site: &mut Site) -> MemberId {
     let (node, number) = (site.id, site.random.next_u64() | 1);
     let number = if active(Mutant::MemberIdReused) { 1 } else { number };

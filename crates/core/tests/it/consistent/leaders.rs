@@ -1,4 +1,4 @@
-//! Who leads: after a leader is lost, beside a slow disk, and among many groups.
+//! Leader election and leadership transfer: after a leader is lost, with a slow disk, and across many groups.
 
 use torc_core::base::id::NodeId;
 use torc_core::protocol::effect::Input;
@@ -24,7 +24,7 @@ impl Cluster {
     }
 }
 
-/// It went on beating for three seconds, and only then did the others begin to wait for it.
+/// Guards against a leader that keeps sending heartbeats for three seconds, so that the others' election timeouts start only then.
 #[test]
 fn a_leader_that_hears_nothing_is_replaced_in_less_than_three_seconds() {
     let (mut cluster, [leader, other, _]) = Cluster::counting();
@@ -63,7 +63,7 @@ fn so_is_a_leader_of_the_cluster_group_that_hears_nothing() {
     );
 }
 
-/// Where both survivors wanted to lead at the same moment, each voted for itself, and both waited for up to three seconds.
+/// Guards against split votes, in which both survivors vote for themselves and then wait for up to three seconds.
 #[test]
 fn each_of_many_groups_elects_its_next_leader_in_one_term() {
     let (mut cluster, _) = Cluster::counting::<3>();
@@ -78,7 +78,7 @@ fn each_of_many_groups_elects_its_next_leader_in_one_term() {
     assert_eq!(cluster.terms(survivor), terms + leading[lost] as u64);
 }
 
-/// The node that was restarted last led nothing, for ever.
+/// Without balancing, the node that was restarted last would never lead.
 #[test]
 fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
     for nodes in [3, 5] {

@@ -1,4 +1,4 @@
-//! The groups of a node keep to their budget, whatever disks and members do.
+//! Backpressure: the groups of a node stay within their memory budget, whatever disks and members do.
 
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::base::limits::PULL_BYTES_MAX;
@@ -12,7 +12,7 @@ const BYTES: u64 = 100_000;
 const VALUE_BYTES: usize = 10_000;
 /// The backlog, what is kept for others, the jobs that wait, and one of each beyond its limit.
 const HELD_MAX: u64 = 3 * BYTES + 3 * VALUE_BYTES as u64;
-/// What is set aside for a page of a copy.
+/// What is reserved for a page of a snapshot transfer.
 const PAGE: u64 = PULL_BYTES_MAX as u64;
 
 impl Cluster {
@@ -57,7 +57,7 @@ impl Cluster {
     }
 }
 
-/// It took entries as fast as it could log them, and stored them more slowly: a gigabyte after a minute.
+/// A follower that accepts entries as fast as it can log them, but applies them more slowly, would grow without bound.
 #[test]
 fn a_follower_with_a_slow_disk_falls_behind_and_catches_up_afterwards() {
     let (mut cluster, [leader, slow, _]) = Cluster::counting();
@@ -93,7 +93,7 @@ fn many_groups_on_slow_disks_share_one_budget() {
     assert_eq!(cluster.done_of(requests), 200);
 }
 
-/// Each group kept its last entry, however large that was.
+/// Guards against each group keeping its last entry, however large.
 #[test]
 fn many_groups_keep_no_more_than_the_budget_for_a_member_that_is_down() {
     let (mut cluster, [node, down, _]) = Cluster::counting();
@@ -104,9 +104,9 @@ fn many_groups_keep_no_more_than_the_budget_for_a_member_that_is_down() {
     cluster.flood(node, &buckets, 120, HELD_MAX);
 }
 
-/// Each group asked for a page at the same time.
+/// Guards against all groups requesting a page at the same time.
 #[test]
-fn many_groups_that_copy_take_turns_with_their_pages() {
+fn snapshot_transfers_of_many_groups_take_turns_with_their_pages() {
     let (mut cluster, [node, slow, _]) = Cluster::counting();
     let buckets = cluster.consistent_buckets(20);
     cluster.limit_groups();
@@ -121,8 +121,8 @@ fn many_groups_that_copy_take_turns_with_their_pages() {
     cluster.until_all_equal(slow, node);
 }
 
-/// One follower is down. The other has begun to copy, and gets no further: its disk reads no page.
-fn writing_beside_a_copy() -> (Cluster, [NodeId; 3]) {
+/// One follower is down. The other is stuck in a snapshot transfer, because its disk reads no page.
+fn writing_during_a_snapshot_transfer() -> (Cluster, [NodeId; 3]) {
     let (mut cluster, [leader, copying, down]) = Cluster::counting();
     cluster.limit_groups();
     cluster.cut(copying);
@@ -142,18 +142,18 @@ fn writing_beside_a_copy() -> (Cluster, [NodeId; 3]) {
     (cluster, [leader, copying, down])
 }
 
-/// The log was kept in memory until the copy was complete, and writes stopped when it had reached its limit.
+/// If the log stayed in memory until the transfer was complete, writes would stop when it reached its limit.
 #[test]
-fn writes_go_on_while_one_follower_is_down_and_the_other_copies() {
-    let (mut cluster, [leader, copying, _]) = writing_beside_a_copy();
+fn writes_go_on_while_one_follower_is_down_and_the_other_receives_a_snapshot() {
+    let (mut cluster, [leader, copying, _]) = writing_during_a_snapshot_transfer();
     cluster.disks.get_mut(&copying).expect("a disk").unreadable.clear();
     cluster.until_equal(copying, leader);
 }
 
-/// Only the member that copies has those writes then. It serves nobody, and gives them to the other from its disk.
+/// Only the member that receives the snapshot has those writes then. It serves nobody, and sends them to the other from its disk.
 #[test]
-fn writes_beside_a_copy_outlast_the_loss_of_the_leader() {
-    let (mut cluster, [leader, copying, down]) = writing_beside_a_copy();
+fn writes_during_a_snapshot_transfer_outlast_the_loss_of_the_leader() {
+    let (mut cluster, [leader, copying, down]) = writing_during_a_snapshot_transfer();
     cluster.run_for_ms(500);
     cluster.cut(leader);
     assert!(reply(cluster.ask(copying, call("GET a"))).is_err());

@@ -1,4 +1,4 @@
-//! Reads that a follower answers from its own records.
+//! Stale reads, which a follower answers from its own records.
 
 use torc_core::base::id::NodeId;
 use torc_core::base::limits::STALE_MS_MAX;

@@ -1,4 +1,4 @@
-//! Slow disks, lost messages and many buckets, for stories of consistent buckets.
+//! Test helpers for consistent buckets: slow disks, lost messages and many buckets.
 
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster;
