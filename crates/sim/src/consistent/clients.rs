@@ -1,4 +1,4 @@
-//! Clients of a consistent bucket. Each has one call under way, at any node, and leaves a node that keeps it waiting.
+//! The client workload for a consistent bucket. Each client has one call in flight, at any node, and leaves a node that keeps it waiting.
 
 use std::collections::BTreeMap;
 
@@ -25,17 +25,16 @@ struct Client {
     wait: u64,
     request: Option<RequestId>,
     watch: Option<Watch>,
-    /// Of the locks that it has held.
+    /// The fencing tokens of the locks that it has held.
     tokens: Vec<(String, i64)>,
 }
 
-/// See the module.
 pub struct Clients {
     /// By number.
     pub calls: Vec<Call>,
     /// The numbers of calls without an answer.
     pub open: BTreeMap<RequestId, usize>,
-    /// A leader that was struck. A write that it can't commit would keep it from answering stale reads.
+    /// A leader that a fault has hit. A write that it can't commit would keep it from answering stale reads.
     pub only_reads_at: Option<usize>,
     clients: Vec<Client>,
     rng: Rng,

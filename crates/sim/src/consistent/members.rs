@@ -1,5 +1,4 @@
-//! What the members of the group must agree on after every step. A term has one leader. A committed entry is on a majority's
-//! disks, and is the same everywhere. The records of a whole member are what the committed entries make of an empty bucket.
+//! Raft's safety invariants, checked after every step. A term has one leader. A committed entry is on a majority's disks, and is the same everywhere. The records of a caught-up member are the result of applying the committed entries to an empty bucket.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,6 @@ use crate::consistent::{BUCKET, LOG, view};
 use crate::world::World;
 use crate::world::membership::Standing;
 
-/// See the module.
 pub struct Members {
     /// The committed entries, each with the digest of all records after it.
     pub log: Vec<(Entry, u64)>,
@@ -61,7 +59,7 @@ impl Members {
             .extend(self.member_ids.iter().filter(|member_id| member_id.node == node));
     }
 
-    /// Judges a host after a step. If its copy has changed, says how it was and how it is.
+    /// Checks a host after a step. If its member's view has changed, returns the views before and after.
     pub fn check(&mut self, host: usize, world: &mut World) -> Result<Option<(MemberView, MemberView)>, Violation> {
         let Some(GroupView {
             copy: Some(copy),
@@ -171,7 +169,7 @@ impl Members {
         )
     }
 
-    /// Why the group is not at its full strength: the voters are the replicas, are whole, and know this entry as committed.
+    /// Why the group is not at full strength, which means that the voters are the replicas, are caught up, and know this entry as committed.
     pub fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
         let part = cluster.part(cluster.place_of_group(LOG)?)?;

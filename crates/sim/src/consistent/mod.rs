@@ -1,5 +1,4 @@
-//! Runs about a consistent bucket. Clients call it at all nodes while faults strike and the ring changes. Then faults stop, the
-//! group must come to rest and serve again, and all answers are judged.
+//! Simulation of a consistent bucket. Clients call it at all nodes while faults are injected and the ring changes. Then the faults stop, the group must converge and serve again, and the history is checked.
 
 mod call;
 mod clients;
@@ -29,15 +28,15 @@ use crate::world::faults::Faults;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Happening, World};
 
-/// All runs from this seed on are about a consistent bucket.
+/// All seeds from this one on simulate a consistent bucket.
 pub const SEEDS_FROM: u64 = 3_000_000_000;
 
 const BUCKET: BucketId = BucketId(1);
 const LOG: GroupId = GroupId::of(BUCKET);
 const STREAM: u64 = 42;
-/// The group has so long to come to rest after the last fault, in microseconds.
+/// The time that the group has to converge after the last fault, in microseconds.
 const REST_US_MAX: u64 = 200_000_000;
-/// A run with more steps than this does not end.
+/// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
 
 /// A seed being run.
@@ -127,7 +126,7 @@ impl Run {
         }
     }
 
-    /// Looks at what the last event brought about.
+    /// Checks the effects of the last event.
     fn look(&mut self) -> Result<(), Violation> {
         while let Some(host) = self.world.take_stepped() {
             if let Some((before, after)) = self.members.check(host, &mut self.world)? {

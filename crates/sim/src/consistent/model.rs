@@ -1,4 +1,4 @@
-//! What one Redis server does with one key. The model shares no code with the commands that it judges.
+//! The sequential reference model: what a single Redis server does with one key. It shares no code with the commands that it checks.
 //!
 //! All values are numbers, and an answer is a list of them: nil is the empty list, and OK is 1.
 

@@ -1,4 +1,4 @@
-//! What a seed about a consistent bucket draws.
+//! The random parameters that a seed draws for the simulation of a consistent bucket.
 
 use torc_core::consistent::Budget;
 use torc_core::model::bucket::Bucket;
@@ -16,11 +16,11 @@ const STALE_STREAM: u64 = 4_041;
 /// What only these runs have.
 #[derive(Clone, Debug)]
 pub struct GroupPlan {
-    /// If a member keeps little for others that lag, they copy. If little may wait for its disk, it turns entries down.
+    /// If a member keeps few entries for lagging ones, they need snapshot transfers. If little may wait for its disk, it rejects entries.
     pub budget: Budget,
-    /// A disk ends a page after so many records, so a copy takes many pages.
+    /// A disk ends a page after this many records, so that a snapshot transfer takes many pages.
     pub page_records_max: u32,
-    /// A node's turn ends up to so late, in microseconds. Work gathers meanwhile.
+    /// A node's turn ends up to this many microseconds late. Work is batched meanwhile.
     pub turn_us_max: u64,
     /// Disks are lost or damaged. The group keeps three voters or more.
     pub has_losses: bool,

@@ -1,4 +1,4 @@
-//! Whom a fault strikes, and when. Some strike the leader. Some lie in ambush for a moment at which a member is vulnerable.
+//! Fault injection: which host a fault hits, and when. Some faults target the leader. An ambush waits for a moment at which a member is vulnerable.
 //!
 //! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any state by then.
 
@@ -10,7 +10,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event};
 
-/// Tells such a moment by a member's copy before and after a step.
+/// Recognizes such a moment from a member's view before and after a step.
 pub type Moment = fn(MemberView, MemberView) -> bool;
 
 const MOMENTS: [Moment; 8] = [
@@ -43,7 +43,7 @@ impl Run {
         }
     }
 
-    /// A member's copy has changed. An ambush strikes that member, or the leader on which it depends.
+    /// A member's view has changed. An ambush hits that member, or the leader on which it depends.
     pub(super) fn on_change(&mut self, host: usize, before: MemberView, after: MemberView) {
         if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
             self.ambushes.swap_remove(at);
