@@ -1,4 +1,4 @@
-//! `If-Match` and `If-None-Match`, as RFC 9110 §13.1 has them. An entity tag is a key's revision in quotes.
+//! Conditional requests: `If-Match` and `If-None-Match` (RFC 9110 §13.1). An entity tag is a key's revision in quotes.
 
 use http::HeaderMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};

@@ -1,4 +1,4 @@
-//! Requests to consistent buckets. Each becomes one typed operation for the bucket's leader.
+//! HTTP requests to consistent buckets. Each becomes one typed operation for the bucket's leader.
 
 mod conditions;
 mod replies;
@@ -28,7 +28,7 @@ pub(crate) use replies::{Awaited, push_result};
 const KEYS_CURSOR: &[u8] = b"TORC.KVKEYS";
 const RECORDS_CURSOR: &[u8] = b"TORC.EXPORT";
 
-/// A key that was checked, and what a request says of it.
+/// A validated key, with the request's options for it.
 pub(crate) struct Access<'a> {
     bucket: &'a Bucket,
     key: Bytes,

@@ -1,4 +1,4 @@
-//! From the result of a typed operation to the client's answer.
+//! HTTP responses for consistent buckets: renders the result of a typed operation.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -18,7 +18,7 @@ use crate::http::problem::{Code, Problem, result_too_large};
 use crate::http::reply::{HttpReply, names};
 use crate::http::{batch, dates, json, percent};
 
-/// What was asked.
+/// The kind of result that the request expects.
 #[derive(Debug)]
 pub(crate) enum Awaited {
     Value {

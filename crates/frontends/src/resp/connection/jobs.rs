@@ -1,8 +1,6 @@
-//! Commands for consistent buckets. A connection has one job under way at most, and commands that come meanwhile gather into
-//! the next. Each job is a barrier among the connection's slots, so its replies go straight to the output.
+//! Pipelining for consistent buckets: batches a connection's commands into jobs. At most one job is in flight, and commands that arrive meanwhile form the next. Each job is a barrier among the connection's slots, so its replies go straight to the output.
 //!
-//! The reply to a committed write is never dropped. So a job takes room for its replies before it starts, and the leader takes
-//! back a command whose reply needs more. That command is submitted again with more room, or refused if there is none.
+//! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or refused if the memory budget has none.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -27,7 +25,7 @@ const GATHERED_BYTES_MAX: usize = 256 << 10;
 const GATHERED_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
-/// The room that a job asks for after a smaller one was not enough. The last two hold any reply of a small and of a large job.
+/// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and of a large job.
 const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
 const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
 
@@ -196,7 +194,7 @@ impl Connection {
             );
             return self.on_replies(run, &[Reply::error(words)], protocol);
         }
-        if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|room| *room > had && left / 2 >= had) {
+        if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|limit| *limit > had && left / 2 >= had) {
             return Some(Run { reply_bytes_min, ..run });
         }
         self.over_budget += 1;
@@ -225,7 +223,7 @@ impl Connection {
         vec![Reply::error(MISFIT); due]
     }
 
-    /// Writes what the client gets. Answers the job that must follow in the same slot.
+    /// Writes the client's replies. Returns the job that must follow in the same slot.
     fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol) -> Option<Run> {
         let out = &mut self.output;
         match (run.purpose, &replies[0]) {
@@ -287,7 +285,7 @@ impl Connection {
 }
 
 fn reply_bytes_max(limits: JobLimits) -> usize {
-    let fitting = REPLY_LIMITS.into_iter().find(|room| *room >= limits.replies_bytes);
+    let fitting = REPLY_LIMITS.into_iter().find(|limit| *limit >= limits.replies_bytes);
     fitting.unwrap_or(limits.replies_bytes)
 }
 
