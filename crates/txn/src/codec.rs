@@ -1,4 +1,4 @@
-//! The two parts of the encodings of jobs, replies and records: numbers in LEB128, and bytes after their length.
+//! Encoding primitives for jobs, replies and records: LEB128 numbers and length-prefixed bytes.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Runs one job at a time: looks for its stored answer, lets its language run it, and gathers what it has written.
+//! The state machine's executor. It runs one job at a time: looks for its stored answer, lets its language run it, and collects its writes.
 
 use std::collections::BTreeMap;
 use std::fmt;

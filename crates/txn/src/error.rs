@@ -1,4 +1,4 @@
-//! Why an operation or a job is refused. Each language has its own words for these.
+//! Why an operation or a job is refused. Each language has its own messages for these errors.
 
 pub type Result<T> = std::result::Result<T, Error>;
 

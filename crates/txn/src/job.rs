@@ -1,4 +1,4 @@
-//! What a node hands to the leader at once, and what comes back. Only the job's language reads a body or replies.
+//! Jobs and their replies. A job is a batch of operations that a node sends to the leader at once. Its body and its replies are opaque to all but its language.
 //!
 //! ```text
 //! in language 0:  flags | body

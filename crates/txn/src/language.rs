@@ -1,4 +1,4 @@
-//! The seam between the database and the protocols. A node is handed its languages, and each job names one of them.
+//! The interface between the database and the client protocols. A node is given its languages, and each job names one of them.
 
 use std::fmt;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! The one record with the counters of a bucket: the version of the layout, then the fields of `Root` as numbers.
+//! The root record, which holds a bucket's counters: the version of the layout, then the fields of `Root` as numbers.
 
 use bytes::Bytes;
 use smallvec::SmallVec;

@@ -1,5 +1,4 @@
-//! How many keys a bucket has, and how many expire. The latter are counted in the index of expiries; if there are many,
-//! their share is taken from the first heads, which lie in the order of a hash and so are a fair sample.
+//! Key statistics: how many keys a bucket has, and how many of them expire. The latter are counted in the expiry index. If there are many, their share is estimated from the first heads, which are in hash order and so are a fair sample.
 
 use bytes::Bytes;
 

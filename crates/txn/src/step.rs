@@ -1,4 +1,4 @@
-//! What a database and its driver tell each other.
+//! The requests and replies between a database and the driver that does its IO.
 
 use bytes::Bytes;
 

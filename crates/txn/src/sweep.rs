@@ -1,5 +1,4 @@
-//! Deleting what is no longer needed, a bounded piece at a time: expired keys, the records that notes name, and old
-//! answers. A page passes only so many tombstones, so each scan goes on where the last one ended.
+//! The expiry sweep: deletes expired keys, orphaned records (which notes name) and old stored answers, a bounded piece at a time. A page skips only a limited number of tombstones, so each scan resumes where the last one ended.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The last page that a nested operation has read in the first bucket, as it was before the job. Scripts walk in short
+//! A scan cache: the last page that a nested operation has read in the first bucket, as it was before the job. Scripts walk in short
 //! steps and then read what they have found, and each trip to the store takes longer than an operation.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! What a database remembers: some things for the term of a leader, and a draft for each job.
+//! A database's in-memory state: what lasts for a leader's term, and a draft for each job.
 
 use std::collections::BTreeSet;
 

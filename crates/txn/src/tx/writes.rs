@@ -1,4 +1,4 @@
-//! The records that a job has written so far. Nested marks let an operation take its writes back.
+//! A job's write set. Nested marks are savepoints to which an operation can roll back.
 
 use std::collections::BTreeMap;
 
