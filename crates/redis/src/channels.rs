@@ -1,4 +1,4 @@
-//! The names of channels that mean something to Torc.
+//! The names of pub/sub channels that have a special meaning in Torc.
 
 /// SPUBLISH puts this before its channel, because shard channels are separate from the others.
 pub const SHARD_CHANNEL_PREFIX: &[u8] = b"\xffshard\xff";

@@ -1,4 +1,4 @@
-//! The seam to the language of scripts. This crate keeps their texts and runs their commands; `torc-scripts` runs Lua.
+//! The interface to the script interpreter. This crate stores scripts and runs their commands; `torc-scripts` runs Lua.
 
 use bytes::Bytes;
 

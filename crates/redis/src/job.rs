@@ -1,4 +1,4 @@
-//! The commands that a connection hands to the leader at once.
+//! The encoding of a Redis job: the batch of commands that a connection sends to the leader at once.
 //!
 //! ```text
 //! body of a job:  only in a transaction: count, (key, revision)... | command...

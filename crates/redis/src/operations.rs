@@ -1,4 +1,4 @@
-//! How the typed operations of [`torc_txn::kv`] travel to the leader, and those of backups: as jobs of one command.
+//! Encodes the typed operations of [`torc_txn::kv`], and those of backups, as one-command jobs for the leader.
 //!
 //! Leaders of every release run these commands, and replay their stored answers. `commands/values.rs` and
 //! `commands/locks.rs` are the other end.
@@ -44,7 +44,7 @@ pub enum Refusal {
     WrongKind,
     /// The request id was used for another write of the key.
     RequestIdReused,
-    /// With the leader's words.
+    /// With the leader's error message.
     DiskFull(String),
     /// The client has made a mistake.
     Invalid(String),

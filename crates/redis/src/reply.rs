@@ -1,4 +1,4 @@
-//! What commands answer, for both versions of the protocol. Encoded, a reply is a tag and then a number, or bytes, or a
+//! Command replies, for both RESP2 and RESP3. Encoded, a reply is a tag and then a number, or bytes, or a
 //! count and that many replies or pairs.
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ pub enum Reply {
     Status(Bytes),
     /// A line that begins with a code such as `ERR`.
     Error(Bytes),
-    /// A whole number.
+    /// An integer.
     Integer(i64),
     /// A string in RESP2.
     Double(f64),

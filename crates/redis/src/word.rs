@@ -1,4 +1,4 @@
-//! Reading the words of a command.
+//! Argument parsing. A word is a command's name or one of its arguments.
 
 use crate::error::{Error, Result};
 use crate::number;

@@ -1,4 +1,4 @@
-//! A page of an export. Each page is one read, so a key of one piece is shown as it was at one moment.
+//! Exports one page. Each page is one read, so a key that fits in one piece is exported as of one moment.
 
 use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number};

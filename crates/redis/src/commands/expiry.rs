@@ -1,4 +1,4 @@
-//! EXPIRE, TTL and their kin. A date becomes a ttl at once, so later steps of the calendar move no expiry.
+//! EXPIRE, TTL and related commands. An absolute time becomes a ttl at once, so later jumps of the wall clock move no expiry.
 
 use bytes::Bytes;
 use torc_txn::{Expiry, Head};

@@ -1,4 +1,4 @@
-//! What INFO says of a bucket.
+//! A bucket's keyspace statistics for INFO.
 
 use bytes::Bytes;
 

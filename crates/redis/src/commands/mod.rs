@@ -1,4 +1,4 @@
-//! The commands, a file for each family. A handler gets all words, the name first, and as many as its arity promises.
+//! The command handlers, one file per family. A handler gets the command's words (its name, then its arguments), as many as its arity promises.
 
 mod bitfields;
 mod bits;

@@ -1,4 +1,4 @@
-//! No words, jobs, replies or records make the database panic.
+//! Robustness: no arguments, jobs, replies or records make the database panic.
 
 use std::collections::BTreeMap;
 

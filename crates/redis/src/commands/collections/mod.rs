@@ -1,6 +1,6 @@
 //! The commands of hashes, lists, sets, sorted sets and streams.
 //!
-//! Each checks its words and its key in the order in which Redis does, so that it answers the same error.
+//! Each checks its arguments and its key in the same order as Redis, so that it returns the same error.
 
 pub mod algebra;
 mod arguments;

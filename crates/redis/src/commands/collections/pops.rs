@@ -1,4 +1,4 @@
-//! The commands that take elements from an end of a list or sorted set, and their forms that wait.
+//! The commands that pop elements from a list or sorted set, and their blocking forms.
 //!
 //! A command that finds nothing names the keys that it waits for and gives its reply for a timeout. It is run again
 //! when one of the keys gets elements.

@@ -1,4 +1,4 @@
-//! What a command reads and writes in a large key. `docs/internals/collections.md` shows what these tests print.
+//! What a command reads and writes in a large key. `docs/benchmarks.md` shows what these tests print.
 #![allow(clippy::disallowed_macros, reason = "the tests print what they measure")]
 
 use torc_redis::{Memory, RedisReplies, Reply};
