@@ -1,4 +1,4 @@
-//! Frees what reference counts alone can't: cycles, and chains that are too long for the stack.
+//! Memory reclamation: frees what reference counts alone can't, namely cycles and chains that are too long for the stack.
 //!
 //! A cycle needs an object that was changed after it was made. The script notes such objects, and empties them when it
 //! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what exceeds a slice waits

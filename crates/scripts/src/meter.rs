@@ -1,7 +1,6 @@
-//! Counts the work and the memory of the script that runs on this thread.
+//! Metering: counts the work and the memory of the script that runs on this thread.
 //!
-//! Values count themselves when they are made and dropped, so the count belongs to the thread. A script puts its own
-//! room in when it goes on, and takes it out when it pauses. Only `Vm::tick` acts on the counts.
+//! Values count themselves when they are made and dropped, so the counts are thread-local. A script installs its remaining memory budget when it resumes, and takes it out when it pauses. Only `Vm::tick` acts on the counts.
 
 use std::cell::Cell;
 
@@ -31,7 +30,7 @@ pub fn room() -> isize {
     ROOM.get()
 }
 
-/// Runs `action` at the cost of `room`, and says how many steps it took.
+/// Runs `action`, charges its memory to the budget `room`, and returns how many steps it took.
 pub fn measure<T>(room: &mut isize, action: impl FnOnce() -> T) -> (T, usize) {
     let outer = (ROOM.replace(*room), STEPS.replace(0));
     let result = action();

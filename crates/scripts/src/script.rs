@@ -1,4 +1,4 @@
-//! A script as its job sees it: it starts, goes on slice by slice, and may be dropped between any two slices.
+//! A running script: it starts, runs slice by slice, and may be dropped between any two slices.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! A task from its text to its end, with errors in Redis's words.
+//! Runs a task from its source text to its result, with Redis's error messages.
 
 use bytes::Bytes;
 use torc_redis::interpreter::{End, Goal, Task};

@@ -129,7 +129,7 @@ fn set_protocol(call: &Call) -> Results {
     none()
 }
 
-/// It changes nothing: all copies of a bucket get every write.
+/// It changes nothing: all replicas of a bucket get every write.
 fn set_replication(call: &Call) -> Results {
     match call.value(1).to_number().unwrap_or(0.0) {
         _ if call.count() != 1 => Err(refuse(call, "redis.set_repl() requires two arguments.")),

@@ -1,4 +1,4 @@
-//! Finds the values of expressions.
+//! Evaluates expressions.
 
 use std::rc::Rc;
 

@@ -219,7 +219,7 @@ impl Frame<'_> {
         let targets = ids.iter().map(|&id| self.target(id)).collect::<Result<Vec<_>>>()?;
         let mut values = self.list(None, values)?;
         values.resize(ids.len(), Value::Nil);
-        // The room of surplus values is not counted, so it must not stay while `__newindex` runs.
+        // The memory of surplus values is not counted, so it must be freed before `__newindex` runs.
         values.shrink_to_fit();
         for ((&id, target), value) in ids.iter().zip(targets).zip(values).rev() {
             self.store(id, target, value)?;

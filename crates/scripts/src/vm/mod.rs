@@ -89,7 +89,7 @@ impl Vm<'_> {
         self.reserve(0)
     }
 
-    /// Ends the script unless it has room for so many bytes.
+    /// Ends the script unless its memory budget allows this many more bytes.
     #[inline]
     pub fn reserve(&self, bytes: usize) -> Result<()> {
         match usize::try_from(meter::room()) {
