@@ -1,4 +1,5 @@
 //! Links in Markdown lead somewhere: a relative link names a file or folder of the tree, and its anchor a heading.
+//! So do the paths of sources that a page names in backticks.
 
 use std::collections::BTreeSet;
 
@@ -56,6 +57,26 @@ fn check_file(tree: &[Source], source: &Source) -> Vec<Violation> {
                 what,
                 "correct the part behind `#`",
             ));
+        }
+    }
+    violations.extend(check_source_paths(tree, source));
+    violations
+}
+
+/// A path with `src/` in it is relative to the root or to `crates/`.
+fn check_source_paths(tree: &[Source], source: &Source) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    for (line, text) in prose(&source.text) {
+        let is_path = |code: &&str| code.contains("/src/") && !code.contains([' ', '*', '{']);
+        for path in text.split('`').skip(1).step_by(2).filter(is_path) {
+            let is_named = |other: &Source| {
+                let within = other.path.trim_start_matches("crates/");
+                other.path.starts_with(path) || within.starts_with(path)
+            };
+            if !tree.iter().any(is_named) {
+                let what = format!("there is no `{path}`");
+                violations.push(Violation::error(source, line, "links", what, "correct the path"));
+            }
         }
     }
     violations
@@ -131,6 +152,7 @@ mod tests {
             Source::new("docs/a.md", text),
             Source::new("docs/decisions/b.md", "# One, two\n"),
             Source::new("LICENSE", "x\n"),
+Source::new("crates/core/src/raft/log.rs", ""),
         ];
         check(&tree)
             .into_iter()
@@ -146,6 +168,13 @@ mod tests {
         );
         assert_eq!(found("[a](../../x)\n").len(), 1);
         assert_eq!(found("[a](/x)\n").len(), 1);
+    }
+
+    #[test]
+    fn a_path_of_a_source_that_is_gone_is_reported() {
+        assert_eq!(found("`core/src/raft/log.rs`, `crates/core/src/raft/` and `cargo run`\n"), []);
+        let expected = [(1, "there is no `core/src/log.rs`".to_owned())];
+        assert_eq!(found("see `core/src/log.rs`\n"), expected);
     }
 
     #[test]

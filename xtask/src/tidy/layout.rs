@@ -1,10 +1,12 @@
-//! The shape of a Rust file: a short module doc first, and few lines.
+//! The shape of a Rust file: a short module doc first, few lines, and none that is too wide.
 
 use crate::tidy::{Severity, Source, Violation};
 
 const DOC_LINES_MAX: usize = 8;
 const CODE_LINES_WARN: usize = 400;
 const CODE_LINES_MAX: usize = 500;
+/// As in `rustfmt.toml`. rustfmt itself leaves comments, strings and macros as wide as they are.
+const COLUMNS_MAX: usize = 120;
 
 /// Files that may be longer, each with its reason.
 const MAY_BE_LONG: &[(&str, &str)] = &[];
@@ -13,7 +15,7 @@ const MAY_BE_LONG: &[(&str, &str)] = &[];
 pub fn check(tree: &[Source]) -> Vec<Violation> {
     let rust = || tree.iter().filter(|source| source.is_rust());
     rust()
-        .flat_map(|source| module_doc(source).into_iter().chain(length(source)))
+        .flat_map(|source| module_doc(source).into_iter().chain(length(source)).chain(width(source)))
         .collect()
 }
 
@@ -57,6 +59,14 @@ fn length(source: &Source) -> Option<Violation> {
     Some(violation)
 }
 
+fn width(source: &Source) -> impl Iterator<Item = Violation> {
+    let widths = (1..).zip(source.text.lines().map(|line| line.chars().count()));
+    widths.filter(|(_, columns)| *columns > COLUMNS_MAX).map(|(line, columns)| {
+        let what = format!("{columns} columns; {COLUMNS_MAX} are the limit");
+        Violation::error(source, line, "width", what, "break the line; in a string, end it with a backslash")
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,6 +89,13 @@ mod tests {
     fn a_module_doc_of_nine_lines_is_reported_and_one_of_eight_is_not() {
         assert_eq!(found(&"//! a\n".repeat(9)), [(9, "module-doc", Severity::Error)]);
         assert_eq!(found(&"//! a\n".repeat(8)), []);
+    }
+
+    #[test]
+    fn a_line_may_have_120_characters_of_any_length_in_bytes() {
+        let file = |columns: usize| format!("//! A.\n// {}\n", "µ".repeat(columns - 3));
+        assert_eq!(found(&file(120)), []);
+        assert_eq!(found(&file(121)), [(2, "width", Severity::Error)]);
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl Members {
             let this = &world.hosts[host];
             let is_excused = this.node.is_none() || this.disk.is_out_of_service || self.forgetful.contains(&host);
             if self.voters.1.contains(&this.id) && !is_excused && !world.is_removed(host) {
-                return Violation::new("voters", format!("host {host} has a vote, and has given up its copy"));
+                return Violation::new("voters", format!("host {host} has a vote, and has given up its replica"));
             }
             return Ok(None);
         };
@@ -165,7 +165,7 @@ impl Members {
         }
         Violation::new(
             "records",
-            format!("host {host} is whole at entry {index}, with other records than the log gives"),
+            format!("host {host} is caught up at entry {index}, with other records than the log gives"),
         )
     }
 
