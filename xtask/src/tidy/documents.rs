@@ -152,7 +152,7 @@ mod tests {
             Source::new("docs/a.md", text),
             Source::new("docs/decisions/b.md", "# One, two\n"),
             Source::new("LICENSE", "x\n"),
-Source::new("crates/core/src/raft/log.rs", ""),
+            Source::new("crates/core/src/raft/log.rs", ""),
         ];
         check(&tree)
             .into_iter()
@@ -172,7 +172,10 @@ Source::new("crates/core/src/raft/log.rs", ""),
 
     #[test]
     fn a_path_of_a_source_that_is_gone_is_reported() {
-        assert_eq!(found("`core/src/raft/log.rs`, `crates/core/src/raft/` and `cargo run`\n"), []);
+        assert_eq!(
+            found("`core/src/raft/log.rs`, `crates/core/src/raft/` and `cargo run`\n"),
+            []
+        );
         let expected = [(1, "there is no `core/src/log.rs`".to_owned())];
         assert_eq!(found("see `core/src/log.rs`\n"), expected);
     }

@@ -15,7 +15,12 @@ const MAY_BE_LONG: &[(&str, &str)] = &[];
 pub fn check(tree: &[Source]) -> Vec<Violation> {
     let rust = || tree.iter().filter(|source| source.is_rust());
     rust()
-        .flat_map(|source| module_doc(source).into_iter().chain(length(source)).chain(width(source)))
+        .flat_map(|source| {
+            module_doc(source)
+                .into_iter()
+                .chain(length(source))
+                .chain(width(source))
+        })
         .collect()
 }
 
@@ -61,10 +66,18 @@ fn length(source: &Source) -> Option<Violation> {
 
 fn width(source: &Source) -> impl Iterator<Item = Violation> {
     let widths = (1..).zip(source.text.lines().map(|line| line.chars().count()));
-    widths.filter(|(_, columns)| *columns > COLUMNS_MAX).map(|(line, columns)| {
-        let what = format!("{columns} columns; {COLUMNS_MAX} are the limit");
-        Violation::error(source, line, "width", what, "break the line; in a string, end it with a backslash")
-    })
+    widths
+        .filter(|(_, columns)| *columns > COLUMNS_MAX)
+        .map(|(line, columns)| {
+            let what = format!("{columns} columns; {COLUMNS_MAX} are the limit");
+            Violation::error(
+                source,
+                line,
+                "width",
+                what,
+                "break the line; in a string, end it with a backslash",
+            )
+        })
 }
 
 #[cfg(test)]

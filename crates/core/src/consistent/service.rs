@@ -143,7 +143,8 @@ impl Service {
 
     fn may_write(&self, journal: &Journal) -> bool {
         let is_admitted = journal.share.for_writes().admits(self.backlog_bytes(journal));
-        (is_admitted && !journal.share.is_overlong(journal.raft.unloaded_bytes())) || active(Mutant::IgnoresBackpressure)
+        (is_admitted && !journal.share.is_overlong(journal.raft.unloaded_bytes()))
+            || active(Mutant::IgnoresBackpressure)
     }
 
     /// True if its jobs wait because of what other groups hold.

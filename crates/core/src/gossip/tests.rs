@@ -232,7 +232,7 @@ fn a_death_that_others_tell_of_is_believed_unless_the_member_is_heard_here() {
 }
 
 #[test]
-fn a_node_that_hears_of_its_death_says_at_once_that_it_actor_epochs() {
+fn a_node_that_hears_of_its_death_says_at_once_that_it_lives() {
     let mut play = Play::settled();
     let own = *play.gossip.state(OWN).expect("itself");
     let death = MemberState {

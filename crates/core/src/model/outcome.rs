@@ -254,7 +254,7 @@ pub enum Cause {
         retry_after_ms: u32,
     },
     /// Clients hold as much memory as they may, and the answer is long.
-    NoSpace,
+    NoMemory,
     /// Too few replicas can answer, and that is known.
     NotEnoughReplicas {
         /// Answers needed.

@@ -30,7 +30,7 @@ fn outcomes(cluster: &mut Cluster, ids: &[RequestId]) -> (usize, usize) {
                 assert_eq!(value.siblings[0].value.data.len(), LONG);
                 found += 1;
             }
-            Outcome::Failed(failure) if failure.cause == Cause::NoSpace => refused += 1,
+            Outcome::Failed(failure) if failure.cause == Cause::NoMemory => refused += 1,
             other => panic!("{other:?}"),
         }
     }

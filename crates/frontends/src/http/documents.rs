@@ -113,7 +113,9 @@ pub struct RingView {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct MoveView {
     stage: &'static str,
+    #[serde(rename = "gives")]
     source: Option<String>,
+    #[serde(rename = "takes")]
     target: Option<String>,
 }
 

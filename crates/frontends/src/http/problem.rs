@@ -326,7 +326,7 @@ impl From<Failure> for Problem {
                     format!("too many requests are in flight; try again after {retry_after_ms} ms"),
                 )
             },
-            Cause::NoSpace => Self {
+            Cause::NoMemory => Self {
                 retry_after_ms: Some(NO_MEMORY_RETRY_AFTER_MS),
                 ..Self::new(Code::Busy, NO_MEMORY)
             },

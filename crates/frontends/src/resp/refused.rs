@@ -66,7 +66,7 @@ pub fn of_failure(failure: &Failure) -> Cow<'static, str> {
         Cause::WrongMode(_) => "WRONGMODE",
         Cause::TooManySiblings { .. } => "TOOMANYSIBLINGS",
         Cause::ValueTooLarge { .. } | Cause::KeyTooLarge { .. } | Cause::ResultTooLarge { .. } => "TOOLARGE",
-        Cause::Busy { .. } | Cause::NoSpace => "BUSY",
+        Cause::Busy { .. } | Cause::NoMemory => "BUSY",
         // It is transient, like a lack of replicas: clients that retry must recognise it by its prefix.
         Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_) => "NOREPLICAS",
         Cause::DiskFull => "DISKFULL",
@@ -96,7 +96,7 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::Busy { retry_after_ms } => {
             format!("too many requests are in flight; try again after {retry_after_ms} ms").into()
         }
-        Cause::NoSpace => NO_MEMORY.into(),
+        Cause::NoMemory => NO_MEMORY.into(),
         Cause::NotEnoughReplicas { needed, answered: 0, n } => format!(
             "{needed} of {n} replicas are needed, and no answer came: they or their leader are down, cut off or busy"
         )

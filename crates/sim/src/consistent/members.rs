@@ -70,7 +70,10 @@ impl Members {
             let this = &world.hosts[host];
             let is_excused = this.node.is_none() || this.disk.is_out_of_service || self.forgetful.contains(&host);
             if self.voters.1.contains(&this.id) && !is_excused && !world.is_removed(host) {
-                return Violation::new("voters", format!("host {host} has a vote, and has given up its replica"));
+                return Violation::new(
+                    "voters",
+                    format!("host {host} has a vote, and has given up its replica"),
+                );
             }
             return Ok(None);
         };

@@ -163,8 +163,8 @@ impl Batching {
     /// Holds an item's result in memory until the whole batch is done.
     fn keep(&mut self, outcome: Outcome, site: &Site) -> Outcome {
         let bytes = outcome.found_bytes();
-        let is_over_budget = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoSpace);
-        if is_over_budget || (bytes > 0 && self.no_more_reads == Some(Cause::NoSpace)) {
+        let is_over_budget = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoMemory);
+        if is_over_budget || (bytes > 0 && self.no_more_reads == Some(Cause::NoMemory)) {
             return self.release_memory();
         }
         if bytes == 0 {
@@ -187,8 +187,8 @@ impl Batching {
 
     /// One read did not fit the memory budget, so the other reads of this batch release their shares. If every batch kept its share and waited for more, they would deadlock.
     fn release_memory(&mut self) -> Outcome {
-        let refused = || Outcome::Failed(Failure::refused(Cause::NoSpace));
-        self.no_more_reads = Some(Cause::NoSpace);
+        let refused = || Outcome::Failed(Failure::refused(Cause::NoMemory));
+        self.no_more_reads = Some(Cause::NoMemory);
         self.share = None;
         let found = self
             .outcomes

@@ -62,7 +62,7 @@ impl LongAnswers {
             return None;
         }
         site.stats.over_budget += u64::from(found.is_none());
-        *self = share.map_or(Self::GivenUp(Cause::NoSpace), |share| Self::Welcome(Some(share)));
+        *self = share.map_or(Self::GivenUp(Cause::NoMemory), |share| Self::Welcome(Some(share)));
         found
     }
 

@@ -55,7 +55,7 @@ impl Turn<'_> {
         items::fits(bytes)?;
         if bytes > self.room {
             *self.over_budget += 1;
-            return Err(line_of(&Failure::refused(Cause::NoSpace)));
+            return Err(line_of(&Failure::refused(Cause::NoMemory)));
         }
         Ok(())
     }

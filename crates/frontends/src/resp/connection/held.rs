@@ -95,7 +95,7 @@ impl Connection {
             "UNKNOWN the command was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long"
                 .into()
         } else {
-            of_failure(&Failure::refused(Cause::NoSpace))
+            of_failure(&Failure::refused(Cause::NoMemory))
         };
         Writer { out, protocol }.error(&words);
     }

@@ -200,7 +200,7 @@ impl Connection {
         self.over_budget += 1;
         self.on_replies(
             run,
-            &[Reply::error(of_failure(&Failure::refused(Cause::NoSpace)))],
+            &[Reply::error(of_failure(&Failure::refused(Cause::NoMemory)))],
             protocol,
         )
     }

@@ -63,7 +63,7 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
     for (bucket, verdict) in stopped_buckets(shell).await {
         match verdict {
             Ok(rescue) if agreed.buckets.iter().any(|name| **name == *bucket) => {
-                tracing::warn!(%bucket, rescue.last, rescue.is_caught_up, "an operator rescues a bucket");
+                tracing::warn!(%bucket, rescue.last, rescue.is_whole = rescue.is_caught_up, "an operator rescues a bucket");
                 match decide(shell, rescue.command.clone()).await {
                     Ok(_) => done.add(&bucket, Some(&rescue), shell.common.ring().cluster()),
                     Err(problem) if !has_removed && done.buckets.is_empty() => return Err(problem),

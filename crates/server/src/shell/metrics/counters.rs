@@ -124,7 +124,7 @@ impl Verdict {
         }
         match failure.cause {
             Cause::Busy { .. }
-            | Cause::NoSpace
+            | Cause::NoMemory
             | Cause::NotEnoughReplicas { .. }
             | Cause::Deadline { .. }
             | Cause::DiskFull

@@ -123,7 +123,7 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
     };
     let reply = match why {
         Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
-        Why::NoSpace => {
+        Why::NoMemory => {
             shard.common.clients.memory_budget.refuse();
             busy(
                 "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a moment",
@@ -166,7 +166,7 @@ fn over_budget(may_have_changed: bool) -> HttpReply {
         let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
         return Problem::from(Failure { cause, certainty }).reply();
     }
-    Problem::from(Failure::refused(Cause::NoSpace)).reply()
+    Problem::from(Failure::refused(Cause::NoMemory)).reply()
 }
 
 fn busy(text: &str) -> HttpReply {
@@ -187,7 +187,7 @@ struct Unread {
 
 enum Why {
     TooLarge,
-    NoSpace,
+    NoMemory,
     Late,
     Lost(String),
 }
@@ -239,7 +239,7 @@ async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes
         }
         // It is still in hyper's buffer, which every connection has. It is kept, and more is read, only if the budget allows.
         if !fits_budget(client, read + data.len()).await {
-            break Why::NoSpace;
+            break Why::NoMemory;
         }
         client.holds(read + data.len());
         if first.is_empty() {
