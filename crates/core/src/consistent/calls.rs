@@ -152,18 +152,15 @@ impl Calls {
         (0..self.lanes.len() as u32).for_each(|lane| self.keep_local(lane));
     }
 
-    /// False if no stale read waits for this node.
-    pub fn has_local(&self) -> bool {
-        !self.local.is_empty()
-    }
-
-    /// The next stale read for this node.
-    pub fn next_local(&mut self) -> Option<(CallId, Job)> {
+    /// The next stale read for this node. It stays the next one until it ends or goes to the leader, so it is not lost
+    /// with the member that runs it.
+    pub fn next_local(&mut self) -> Option<(CallId, &Job)> {
         loop {
-            let call = self.local.pop_front()?;
-            if let Some(pending) = self.pending(call) {
-                return Some((call, pending.job.clone()));
+            let call = *self.local.front()?;
+            if self.local_pending(call).is_some() {
+                return Some((call, &self.lanes[call.lane as usize].as_ref()?.job));
             }
+            self.local.pop_front();
         }
     }
 
@@ -180,16 +177,16 @@ impl Calls {
     }
 
     fn reroute(&mut self, call: CallId, route: Route) {
-        if let Some(pending) = self.pending(call) {
+        if let Some(pending) = self.local_pending(call) {
             (pending.route, pending.again_at) = (route, None);
             self.unsent.push(call.lane);
         }
     }
 
-    fn pending(&mut self, call: CallId) -> Option<&mut Pending> {
+    fn local_pending(&mut self, call: CallId) -> Option<&mut Pending> {
         self.lanes[call.lane as usize]
             .as_mut()
-            .filter(|pending| pending.number == call.number)
+            .filter(|pending| pending.number == call.number && pending.route == Route::Local)
     }
 
     /// Makes a new call of the job in a lane.

@@ -170,7 +170,7 @@ impl GroupMember {
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
             service.queue.drop_late(now);
-            self.stale_reader.on_commit(self.journal.raft.committed(), now);
+            self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
         }
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
@@ -227,7 +227,7 @@ impl GroupMember {
         }
         journal.on_raft(header, message, site);
         if let Some(index) = commit.filter(|_| journal.raft.leader() == Some(sender) && journal.raft.term() == term) {
-            self.stale_reader.on_commit(index, site.now.time);
+            self.stale_reader.on_leader_commit(index, site.now.time);
         }
     }
 

@@ -16,7 +16,11 @@ use crate::model::key::RecordKey;
 use crate::model::outcome::Answered;
 use crate::model::storage::{StoreError, StoreReply};
 use crate::protocol::consistent::Answer;
+use crate::raft::{HEARTBEAT_MS, PATIENCE_MS};
 use crate::site::Site;
+
+/// A group has an event with each heartbeat. After a gap this long the process has stood still, in milliseconds.
+const STALL_MS: u64 = 1_000;
 
 #[derive(Debug)]
 struct Running {
@@ -40,6 +44,11 @@ pub struct StaleReader {
     serves_until: Time,
     /// A leader's commit index that the records have yet to reach, and `serves_until` once they have.
     goal: Option<(u64, Time)>,
+    /// When the group had its last event.
+    awake_at: Time,
+    /// After a stall, messages may have waited in the sockets, and a leader may be deposed without knowing it. Until
+    /// this time they prove nothing.
+    doubts_until: Time,
     /// With the entry that it has read the root at.
     database: Option<(u64, Database)>,
     running: Option<Running>,
@@ -53,17 +62,35 @@ impl StaleReader {
         Self {
             serves_until: Time(0),
             goal: None,
+            awake_at: Time::NEVER,
+            doubts_until: Time(0),
             database: None,
             running: None,
             steps_left: TURN_STEPS,
         }
     }
 
-    /// The leader says how far the log is committed.
-    pub fn on_commit(&mut self, index: u64, now: Time) {
+    /// A message of the leader says how far the log is committed.
+    pub fn on_leader_commit(&mut self, index: u64, now: Time) {
+        self.aim_at(index, now.plus_ms(STALE_MS_MAX), now);
+    }
+
+    /// This member leads. It may have lost its majority as long ago as a leader waits before it steps down.
+    pub fn on_own_commit(&mut self, index: u64, now: Time) {
+        self.aim_at(index, now.plus_ms(STALE_MS_MAX - PATIENCE_MS), now);
+    }
+
+    fn aim_at(&mut self, index: u64, until: Time, now: Time) {
+        self.note_awake(now);
         // Under steady writes the records never reach the newest index, so an older goal stays while it is of use.
-        if self.goal.is_none_or(|(_, until)| until <= now) {
-            self.goal = Some((index, now.plus_ms(STALE_MS_MAX)));
+        if now >= self.doubts_until && self.goal.is_none_or(|(_, until)| until <= now) {
+            self.goal = Some((index, until));
+        }
+    }
+
+    fn note_awake(&mut self, now: Time) {
+        if std::mem::replace(&mut self.awake_at, now).ms_until(now) > STALL_MS {
+            self.doubts_until = now.plus_ms(PATIENCE_MS + HEARTBEAT_MS);
         }
     }
 
@@ -71,23 +98,26 @@ impl StaleReader {
     pub fn serves(&self, journal: &Journal, now: Time) -> bool {
         let is_recent = now < self.serves_until || (active(Mutant::StaleForEver) && self.serves_until > Time(0));
         let is_caught_up = journal.lack.is_none() || active(Mutant::StaleWhileLacking);
-        is_recent && is_caught_up && journal.is_member() && !journal.is_leading()
+        // Reads hold up the log, so a follower that lags leaves them to the leader.
+        let keeps_up = self.running.is_some() || !journal.is_overdue(now);
+        is_recent && is_caught_up && keeps_up && journal.is_member() && !journal.is_leading()
     }
 
     /// Runs the stale reads among the calls until one needs the store, or the turn's work is done.
     pub fn run(&mut self, calls: &mut Calls, journal: &mut Journal, languages: &Languages, n: u8, site: &mut Site) {
+        self.note_awake(site.now.time);
         if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= journal.stored()) {
             self.serves_until = until;
         }
-        if !calls.has_local() && self.running.is_none() {
-            return;
-        }
-        if !self.serves(journal, site.now.time) {
-            self.give_up(calls);
-            calls.send_local_to_leader();
-            return journal.end_read(site);
-        }
-        while self.steps_left > 0 && (self.running.is_some() || self.begin(calls, journal, languages, site)) {
+        while self.steps_left > 0 && (self.running.is_some() || calls.next_local().is_some()) {
+            if !self.serves(journal, site.now.time) {
+                (self.running, self.database) = (None, None);
+                calls.send_local_to_leader();
+                break;
+            }
+            if self.running.is_none() && !self.begin(calls, journal, languages, site) {
+                return;
+            }
             let (Some(running), Some((_, database))) = (&mut self.running, &mut self.database) else {
                 unreachable!("a job runs in a database");
             };
@@ -122,11 +152,14 @@ impl StaleReader {
                 }
             }
         }
+        if self.running.is_none() && journal.is_read {
+            journal.end_read(site);
+        }
     }
 
     /// False if no job can begin now.
     fn begin(&mut self, calls: &mut Calls, journal: &mut Journal, languages: &Languages, site: &mut Site) -> bool {
-        if !calls.has_local() || !journal.begin_read(site) {
+        if !journal.begin_read(site) {
             return false;
         }
         let (Some(moment), Some((call, job))) = (moment(journal, site), calls.next_local()) else {
@@ -140,7 +173,7 @@ impl StaleReader {
             keeps_expired: !active(Mutant::StaleReadExpires),
             ..moment
         };
-        self.database.get_or_insert_with(open).1.begin(call, &job, moment);
+        self.database.get_or_insert_with(open).1.begin(call, job, moment);
         self.running = Some(Running {
             call,
             deadline: site.now.time.plus_ms(JOB_MS_MAX),

@@ -32,7 +32,7 @@ pub use crate::raft::timing::Timing;
 /// The heartbeat interval, in milliseconds. All groups of a node send their heartbeats at the same moments, so that these can travel together.
 pub const HEARTBEAT_MS: u64 = 250;
 /// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A leader that has not heard a majority for as long steps down.
-const PATIENCE_MS: u64 = 1_500;
+pub const PATIENCE_MS: u64 = 1_500;
 /// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom start at once.
 const SILENCE_MS: u64 = PATIENCE_MS;
 /// The same if the connection to the leader broke: it has most likely died.

@@ -14,6 +14,9 @@ pub struct Discovery {
     pub(super) sentinel_names: Arc<[String]>,
     /// It answers CLUSTER.
     pub(super) is_cluster: bool,
+    /// Some Cluster clients send READONLY on every connection, and expect fresh reads from the node that they take for
+    /// the primary. A node can't know which one that is: they are never redirected.
+    pub(super) ignores_readonly: bool,
     waits_for: Option<String>,
     /// The primary comes first. Nodes behind one address are one node here.
     pub(super) nodes: Vec<RedisNode>,
@@ -38,10 +41,11 @@ pub struct RedisNode {
 impl Discovery {
     /// The state of a node with these settings, before it knows any topology.
     #[must_use]
-    pub fn new(sentinel_names: Vec<String>, is_cluster: bool) -> Self {
+    pub fn new(sentinel_names: Vec<String>, is_cluster: bool, cluster_reads_stale: bool) -> Self {
         Self {
             sentinel_names: sentinel_names.into(),
             is_cluster,
+            ignores_readonly: is_cluster && !cluster_reads_stale,
             ..Self::default()
         }
     }
@@ -80,11 +84,6 @@ impl Discovery {
     #[must_use]
     pub fn primary(&self) -> Option<&RedisNode> {
         self.nodes.first().filter(|_| self.has_primary)
-    }
-
-    /// True if Cluster clients are sent to this node for their writes.
-    pub(super) fn is_cluster_primary(&self) -> bool {
-        self.is_cluster && self.primary().is_some_and(|primary| primary.is_own)
     }
 
     pub(super) fn replicas(&self) -> &[RedisNode] {

@@ -153,7 +153,7 @@ static OWN: &[CommandSpec] = &[
     spec("sentinel", -2, 0, NONE, "sentinel", sentinel::sentinel, "Which node to use, and which others there are"),
     spec("cluster", -1, 0, NONE, "cluster", cluster::cluster, "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT MYID"),
     spec("asking", 1, FAST, NONE, "cluster", cluster::asking, "With redis_cluster: OK"),
-    spec("readonly", 1, FAST, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
+    spec("readonly", 1, FAST | IN_TURN, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
     spec("readwrite", 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
     spec("auth", -2, FAST, NONE, "connection", client::auth, "As a Redis without a password"),
     spec("client", -2, 0, NONE, "connection", client::client, "About connections: ID INFO LIST GETNAME SETNAME SETINFO"),

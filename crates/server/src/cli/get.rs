@@ -25,7 +25,7 @@ pub struct GetArgs {
     /// The same, as a consistency level
     #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
-    /// In a consistent bucket, let a follower answer alone, up to 3 s behind its leader
+    /// In a consistent bucket, let a follower answer alone, from records that may lag by about 3 s
     #[arg(long, conflicts_with = "strict")]
     pub stale: bool,
     #[command(flatten)]

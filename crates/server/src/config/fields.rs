@@ -176,6 +176,12 @@ pub const FIELDS: &[Field] = &[
         "Answer `CLUSTER` for Redis Cluster clients; the same on every node ([more](../guide/connect.md))",
     ),
     field(
+        "redis_cluster_stale_reads",
+        Kind::Flag,
+        "false",
+        "With `redis_cluster`, let `READONLY` make reads stale ([more](redis.md#stale-reads))",
+    ),
+    field(
         "sentinel_names",
         Kind::Names,
         "[]",

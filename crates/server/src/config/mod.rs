@@ -73,6 +73,8 @@ pub struct Config {
     pub storage: Storage,
     pub redis: RedisMode,
     pub redis_cluster: bool,
+    /// With `redis_cluster`, READONLY takes effect.
+    pub redis_cluster_stale_reads: bool,
     sentinel_names: Vec<String>,
     pub secret: String,
     pub secret_other: String,
@@ -170,6 +172,7 @@ impl Default for Config {
             storage: Storage::Disk,
             redis: RedisMode::Available,
             redis_cluster: false,
+            redis_cluster_stale_reads: false,
             sentinel_names: Vec::new(),
             secret: String::new(),
             secret_other: String::new(),

@@ -72,7 +72,11 @@ impl Common {
             id,
             seals: config.seals(),
             clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits).of_node(id)),
-            discovery: watch::Sender::new(Arc::new(Discovery::new(config.sentinel_names(), config.redis_cluster))),
+            discovery: watch::Sender::new(Arc::new(Discovery::new(
+                config.sentinel_names(),
+                config.redis_cluster,
+                config.redis_cluster_stale_reads,
+            ))),
             key_counts: KeyCounts::default(),
             hash_cursors: HashCursors::default(),
             local_names: facts.is_local.then(|| {

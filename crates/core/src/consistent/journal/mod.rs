@@ -416,7 +416,12 @@ impl Journal {
         self.stored == self.head.committed
     }
 
-    /// Entries that have waited long enough get their commit before the next read, so reads can't starve them.
+    /// True if committed entries have waited too long for their commit, or take too much memory.
+    pub fn is_overdue(&self, now: Time) -> bool {
+        now >= self.write_at() || self.is_crowded()
+    }
+
+    /// Entries that have waited long enough get their commit before the next read.
     pub fn end_read(&mut self, site: &mut Site) {
         self.is_read = false;
         if self.is_member && site.now.time >= self.write_at() {

@@ -86,3 +86,11 @@ fn the_leader_answers_for_a_follower_whose_record_is_damaged() {
     cluster.damage_a(follower);
     assert_eq!(cluster.read_stale(follower, "GET a"), bulk("1"));
 }
+
+#[test]
+fn a_leader_that_has_stood_still_does_not_take_its_records_for_recent() {
+    let (mut cluster, [leader, ..]) = Cluster::counting::<3>();
+    cluster.cut(leader);
+    cluster.stand_still_for_ms(60_000);
+    assert_eq!(cluster.read_stale(leader, "GET a"), Err(Certainty::NotApplied));
+}

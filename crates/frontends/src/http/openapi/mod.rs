@@ -184,7 +184,9 @@ fn about(parameter: Parameter) -> String {
         Parameter::Sort => "The sort key; empty if absent.",
         Parameter::R => "Answers to await.",
         Parameter::W => "Replicas that must hold the write.",
-        Parameter::Stale => "In a consistent bucket a follower may answer alone, up to 3 s behind its leader.",
+        Parameter::Stale => {
+            "In a consistent bucket a follower may answer alone, from records that may lag by about 3 s."
+        }
         Parameter::Strict => "Only replicas count; a strict read writes back before it answers.",
         Parameter::Consistency => {
             "eventual: r is one; quorum: r is a quorum; strong: a strict quorum. Not together with r."

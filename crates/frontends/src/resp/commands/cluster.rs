@@ -24,11 +24,9 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
 }
 
 /// `READONLY`: followers may answer the connection's reads, until it writes or watches a key.
-///
-/// Some Cluster clients send it on every connection unasked, since it changes nothing at a primary of Redis. So it
-/// changes nothing at the node that they take for the primary, and ends when the connection is used at such a node.
 pub fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    call.session.reads_stale = !call.host.discovery().is_cluster_primary();
+    let is_watching = call.session.watches.are_outside(None);
+    call.session.reads_stale = !is_watching && !call.host.discovery().ignores_readonly;
     call.reply.ok();
     Ok(Plan::Replied)
 }

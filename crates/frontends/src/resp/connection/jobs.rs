@@ -98,7 +98,7 @@ impl Connection {
         if bytes > JobLimits::SMALL.job_bytes && bytes > host.job_limits().job_bytes {
             return self.refuse(&Refused::job_too_large("command", host.job_limits()));
         }
-        if self.session.reads_stale && (spec.may_write() || host.discovery().is_cluster_primary()) {
+        if self.session.reads_stale && spec.may_write() {
             // The job that gathers reads may get more, and those must not be stale.
             self.seal();
             self.session.reads_stale = false;

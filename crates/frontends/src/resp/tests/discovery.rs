@@ -10,7 +10,7 @@ use super::node::Client;
 use crate::resp::{Channels, Connection, Discovery};
 
 /// As n1 sees three nodes, of which n3 is not ready.
-pub(super) fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
+fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
     let endpoint = |(address, id): (&str, u32)| Endpoint {
         id: NodeId(id),
         address: address.into(),
@@ -21,12 +21,12 @@ pub(super) fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery
         endpoints: addresses.into_iter().zip(1..).map(endpoint).collect(),
         waits_for: primary.is_none().then(|| "it is cut off".into()),
     };
-    let mut discovery = Discovery::new(vec!["mymaster".into()], true);
+    let mut discovery = Discovery::new(vec!["mymaster".into()], true, false);
     discovery.follow(&topology, 0xc, 3);
     discovery
 }
 
-pub(super) const ADDRESSES: [&str; 3] = ["a:7000", "[::2]:7010", "c:7020"];
+const ADDRESSES: [&str; 3] = ["a:7000", "[::2]:7010", "c:7020"];
 
 fn client_of(discovery: Discovery) -> Client {
     let mut client = Client::new();

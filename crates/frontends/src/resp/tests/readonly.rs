@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use torc_core::model::command::Command;
 
-use super::discovery::{ADDRESSES, discovery};
 use super::node::Client;
+use crate::resp::Discovery;
 
 fn client() -> Client {
     let mut client = Client::new();
@@ -47,15 +47,15 @@ fn a_connection_that_writes_or_watches_reads_fresh_from_then_on() {
 }
 
 #[test]
-fn a_cluster_client_that_has_used_a_node_as_its_primary_never_reads_stale_there() {
-    let mut client = client();
-    let mut under = |primary, commands| {
-        client.world.discovery = Arc::new(discovery(Some(primary), ADDRESSES));
-        stale_jobs(&mut client, commands)
-    };
-    assert!(under(1, "READONLY").is_empty());
-    assert_eq!(under(2, "GET a"), [false]);
-    assert_eq!(under(2, "READONLY; GET a"), [true]);
-    assert_eq!(under(1, "GET a"), [false]);
-    assert_eq!(under(2, "GET a"), [false]);
+fn readonly_is_ignored_while_keys_are_watched() {
+    assert_eq!(stale_jobs(&mut client(), "WATCH a; READONLY; GET a"), [false, false]);
+}
+
+#[test]
+fn cluster_clients_read_stale_only_if_a_setting_allows_it() {
+    for is_allowed in [false, true] {
+        let mut client = client();
+        client.world.discovery = Arc::new(Discovery::new(Vec::new(), true, is_allowed));
+        assert_eq!(stale_jobs(&mut client, "READONLY; GET a"), [is_allowed]);
+    }
 }
