@@ -10,6 +10,7 @@ use bytes::Bytes;
 use torc_core::model::storage::StoreReply;
 
 use crate::garbage::Collector;
+use crate::health::space_for_merges;
 use crate::meta;
 use crate::raft_logs::FLUSHED;
 use crate::read_errors::is_of_medium;
@@ -17,7 +18,6 @@ use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
 use crate::wal::Spot;
-use crate::watch::space_for_merges;
 
 /// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold up commits.
 const NICENESS: i32 = 5;

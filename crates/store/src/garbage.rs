@@ -8,9 +8,9 @@ use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use crate::health::space_for_merges;
 use crate::shared::{Shared, lock};
 use crate::tables::{Garbage, Kind, TOMBSTONE_BYTES};
-use crate::watch::space_for_merges;
 
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
 /// Where look-ups wait for the disk, the period is this multiple of the time that a check takes.

@@ -9,11 +9,12 @@
 
 mod boot;
 mod cache;
+mod direct_io;
 mod directory;
-mod disk;
 mod error;
 mod flusher;
 mod garbage;
+mod health;
 mod loads;
 mod memory;
 mod memtable;
@@ -33,7 +34,6 @@ mod store;
 mod tables;
 mod unflushed;
 mod wal;
-mod watch;
 
 pub use directory::{FORMAT, check, format_of, set_aside};
 pub use error::OpenError;

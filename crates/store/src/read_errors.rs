@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 
-use crate::disk::DiskReader;
+use crate::direct_io::DiskReader;
 use crate::shared::lock;
 use crate::tables::damaged;
 

@@ -16,7 +16,7 @@ use torc_core::model::key::{RecordKey, after_prefix};
 use torc_core::model::storage::{Corruption, Scrubbed, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
-use crate::disk::DiskReader;
+use crate::direct_io::DiskReader;
 use crate::meta::{self, Facts};
 use crate::shared::lock;
 use crate::tables::{TableFile, Tables, damaged, is_lost};

@@ -19,6 +19,7 @@ use crate::cache::RecordCache;
 use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
+use crate::health::watch;
 use crate::loads::{self, Loads, Others};
 use crate::memory::MemoryRecords;
 use crate::meta;
@@ -31,7 +32,6 @@ use crate::stats::StoreStats;
 use crate::tables::Tables;
 use crate::unflushed::Part;
 use crate::wal::{self, Writer};
-use crate::watch::watch;
 
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread hops.
 const ON_THE_SPOT_RECORDS: u32 = 64;

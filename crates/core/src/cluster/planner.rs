@@ -1,5 +1,5 @@
 //! The planner turns change requests into plans, until every partition is where it should be. It runs at the leader of the cluster
-//! group, and keeps nothing but timers: the rest is in the log (`course.rs`). Its commands name the epoch that it saw, so a
+//! group, and keeps nothing but timers: the rest is in the log (`phase.rs`). Its commands name the epoch that it saw, so a
 //! lost, late or repeated one does no harm, and neither does a second planner.
 //!
 //! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves goals as they are.

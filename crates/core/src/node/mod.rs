@@ -7,6 +7,7 @@ mod fast_reads;
 mod liveness;
 mod messages;
 mod moves;
+mod readiness;
 mod recovery;
 mod request;
 mod ring;

@@ -51,81 +51,6 @@ impl Node {
         (!self.site.out_of_service).then_some(marker)
     }
 
-    /// Whether this node can be relied on.
-    ///
-    /// # Errors
-    /// A description of what it waits for.
-    pub fn readiness(&self) -> Result<(), String> {
-        if self.site.out_of_service {
-            return Err("the store is out of service: restart the node".into());
-        }
-        if !self.site.is_clock_sound() {
-            return Err(format!(
-                "the clock is {} ms off its peers'",
-                self.site.peers.clock_skew_ms(self.site.now)
-            ));
-        }
-        if self.boots.is_waiting(&self.site) {
-            return Err("the other nodes have not confirmed yet that they know this node's last boot".into());
-        }
-        if self.site.is_unsettled {
-            let waits_for = self.quarantine.waits_for();
-            let names: Vec<&str> = waits_for.iter().map(|&node| self.name_of(node)).collect();
-            return Err(format!(
-                "this node's disk is older than what the others know of it: it puts aside what was deleted since (yet to say what that is: {})",
-                names.join(", ")
-            ));
-        }
-        if let Some(bucket) = self.site.replica_states.buckets_rebuilding().next() {
-            let name = self
-                .site
-                .catalog
-                .bucket(bucket)
-                .map_or_else(String::new, |bucket| bucket.name.to_string());
-            let percent = self.rebuild.progress(bucket) * 100.0;
-            let mut told = format!("bucket '{name}' is being rebuilt from the other nodes: {percent:.0} %");
-            for (node, lack) in self.rebuild.waits_for(bucket, &self.site) {
-                told.push_str(&format!("; it waits for '{}', {}", self.name_of(node), lack.words()));
-            }
-            return Err(told);
-        }
-        if let Some(name) = self.group_being_copied() {
-            return Err(format!("bucket '{name}' is being copied from its leader"));
-        }
-        // If another data centre is lost, a load balancer must still find the nodes of this one.
-        let places = &self.site.routing;
-        let near = || {
-            places
-                .members()
-                .iter()
-                .filter(|member| places.dc_of(member.id) == places.own_dc())
-        };
-        let (up, members) = (
-            near().filter(|member| self.is_reachable(member.id)).count(),
-            near().count(),
-        );
-        if up < members / 2 + 1 {
-            return Err(format!(
-                "{up} of {members} nodes of this data centre are connected, which is less than a majority"
-            ));
-        }
-        // A rolling restart stops the next node once this one is ready, and relies on the remaining nodes using one another.
-        let is_missed = |peer: NodeId| {
-            self.liveness(peer) == Liveness::Alive && !self.is_reachable(peer) && !self.site.peers.has_met_before(peer)
-        };
-        let mut others = self.site.routing.members().iter();
-        if let Some(other) = others.find(|other| is_missed(other.id))
-            && self.boots.is_new_here(&self.site)
-        {
-            return Err(format!("node '{}' lives, and does not use this one yet", other.name));
-        }
-        Ok(())
-    }
-
-    fn name_of(&self, node: NodeId) -> &str {
-        self.site.routing.ring().member(node).map_or("", |member| &member.name)
-    }
-
     #[must_use]
     pub fn stats(&self) -> &Stats {
         &self.site.stats
@@ -278,20 +203,6 @@ impl Node {
             + self.hints.in_flight()
             + self.local_replica.in_flight()
             + self.site.locks.len()
-    }
-
-    /// A group without a leader does not count: it must not take this node away from the clients of other buckets.
-    fn group_being_copied(&self) -> Option<&str> {
-        let cluster = self.ring().cluster();
-        let lacking = self.groups().into_iter().find(|group| {
-            let part = cluster
-                .place_of_group(GroupId::of(group.bucket))
-                .and_then(|place| cluster.part(place));
-            let stays =
-                part.is_some_and(|part| part.replicas.contains(&self.id())) && group.replicas.contains(&self.id());
-            stays && group.leader.is_some() && !group.is_sound_here()
-        })?;
-        Some(&self.site.catalog.bucket(lacking.bucket)?.name)
     }
 
     /// The groups of all consistent buckets.

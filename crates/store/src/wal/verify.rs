@@ -7,7 +7,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 
 use super::format::{BATCH_HEAD_BYTES, Position, Salt, read_head};
 use super::{Log, Segment};
-use crate::disk::DiskReader;
+use crate::direct_io::DiskReader;
 use crate::read_errors::is_of_medium;
 
 /// A part of the log that was checked.

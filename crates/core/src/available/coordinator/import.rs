@@ -11,7 +11,7 @@ use crate::base::limits::{
 };
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Bucket, Conflict};
-use crate::model::causality::marks::ReplacedRequest;
+use crate::model::causality::request_marks::ReplacedRequest;
 use crate::model::causality::{
     ClientContext, Expiry, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord, token,
 };

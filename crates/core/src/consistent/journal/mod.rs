@@ -2,7 +2,8 @@
 //!
 //! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in batches, each as one store commit. The log's head records which entries are applied, and how far the next batch may reach. A restart applies that batch again, which is harmless because entries hold complete records.
 
-mod memory;
+mod apply;
+mod compaction;
 
 use std::collections::VecDeque;
 
@@ -26,8 +27,6 @@ const VERSION: u8 = 2;
 const GATHER_MS: u64 = 10;
 /// After so long they get a sync of their own, if no save has come to share one with.
 const APPLY_MS: u64 = 50;
-/// A commit takes no further entry when it has read so many bytes of them: a millisecond's work, or two.
-const APPLY_BYTES: u64 = 256 << 10;
 /// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one that has missed it can't be elected with an older time. So a leader change, or a restart of all members, delays expiries by about this much at most.
 const NOTE_TIME_MS: u64 = 10_000;
 /// No group gets this old, in milliseconds.
@@ -524,33 +523,6 @@ impl Journal {
             self.unannounced_since = Time::NEVER;
         }
         token
-    }
-
-    /// The last entry of the next commit.
-    fn next_to_apply(&self) -> u64 {
-        let committed = self.raft.committed().min(self.last);
-        let is_enough = |upto: &u64| self.raft.bytes_between(self.applied, *upto) >= APPLY_BYTES;
-        (self.applied..committed).find(is_enough).unwrap_or(committed)
-    }
-
-    fn apply(&mut self, upto: u64, site: &mut Site) {
-        let mut changes = Vec::new();
-        for entry in (self.applied + 1..=upto).filter_map(|index| self.raft.entry(index)) {
-            if let Content::Data(data) = &entry.content {
-                // No leader writes a malformed entry. All members would read the same part of it.
-                let _ = records::read_entry(data, |name, value| changes.push((name, value)));
-            }
-        }
-        // The last value of each name counts. Its first bytes are a hash, and compare faster as a number.
-        changes.reverse();
-        changes.sort_by_key(|&(name, _)| (name.first_chunk().copied().map(u64::from_be_bytes), name));
-        changes.dedup_by_key(|change| change.0);
-        let changes = changes
-            .into_iter()
-            .map(|(name, value)| (records::key_of(self.bucket(), name), value));
-        self.commits
-            .push_back((Some(records::commit(changes, !self.is_leading(), site)), upto));
-        self.applied = upto;
     }
 
     /// Handles a reply of the store; true if the request was made here.

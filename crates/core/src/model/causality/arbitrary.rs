@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::marks::ReplacedRequest;
+use crate::model::causality::request_marks::ReplacedRequest;
 use crate::model::causality::{
     ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord,
     Timestamp, Value, Version,

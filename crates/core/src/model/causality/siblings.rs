@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::marks::Dots;
+use crate::model::causality::request_marks::Dots;
 use crate::model::causality::{Context, Dot, Growth, Payload, RequestMark, RequestMarks};
 
 /// One sibling's content.

@@ -9,7 +9,7 @@ use crate::base::cursor::{Cursor, Malformed, push_varint};
 use crate::base::id::{ActorId, ClientRequestId};
 use crate::base::time::Hlc;
 use crate::model::causality::Dot;
-use crate::model::causality::marks::{ReplacedRequest, RequestMark, RequestMarks};
+use crate::model::causality::request_marks::{ReplacedRequest, RequestMark, RequestMarks};
 
 const MARK_BYTES_MIN: usize = 20;
 const REPLACED_BYTES_MIN: usize = 10;

@@ -153,7 +153,7 @@ mod tests {
     use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
     use crate::base::time::{Hlc, Wall};
     use crate::model::causality::arbitrary::{record, record_key};
-    use crate::model::causality::marks::ReplacedRequest;
+    use crate::model::causality::request_marks::ReplacedRequest;
     use crate::model::causality::{
         Context, Dot, Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord, Timestamp, Value, Version,
     };
