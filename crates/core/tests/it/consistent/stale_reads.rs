@@ -4,6 +4,7 @@ use torc_core::base::id::NodeId;
 use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::Certainty;
+use torc_core::protocol::effect::Input;
 use torc_redis::Reply;
 
 use super::{call, reply};
@@ -24,7 +25,21 @@ fn bulk(text: &'static str) -> Result<Reply, Certainty> {
 impl Cluster {
     fn read_stale(&mut self, node: NodeId, line: &str) -> Result<Reply, Certainty> {
         let request = self.begin(node, stale(line));
-        self.reply_to(request)
+        for _ in 0..100 {
+            if self.is_answered(request) {
+                break;
+            }
+            self.run_with(node, 100);
+        }
+        reply(self.outcome(request).expect("it ends by its deadline"))
+    }
+
+    /// Time passes, also for this node if it is cut off.
+    fn run_with(&mut self, node: NodeId, ms: u64) {
+        for _ in 0..ms / 20 {
+            self.run_for_ms(20);
+            self.step(node, Input::Tick);
+        }
     }
 }
 
@@ -38,7 +53,7 @@ fn a_follower_answers_alone_until_its_records_are_too_old() {
         cluster.read_stale(follower, "KEYS *"),
         Ok(Reply::Array(vec![Reply::Bulk("a".into())]))
     );
-    cluster.run_for_ms(STALE_MS_MAX);
+    cluster.run_with(follower, STALE_MS_MAX);
     assert_eq!(cluster.read_stale(follower, "GET a"), Err(Certainty::NotApplied));
 }
 
@@ -74,7 +89,7 @@ fn a_key_is_shown_until_its_deletion_is_logged() {
     cluster.call(leader, "PEXPIRE a 1000").expect("all are there");
     cluster.run_for_ms(500);
     cluster.cut(cut_off);
-    cluster.run_for_ms(1_500);
+    cluster.run_with(cut_off, 1_500);
     assert_eq!(cluster.read_stale(follower, "GET a"), Ok(Reply::Nil));
     assert_eq!(cluster.read_stale(cut_off, "GET a"), bulk("1"));
     assert_eq!(cluster.read_stale(cut_off, "PTTL a"), Ok(Reply::Integer(0)));
