@@ -140,7 +140,7 @@ const VALUE_BYTES_MAX: usize = 64 << 20;
 
 impl BenchArgs {
     /// Everything that is wrong with the values, one sentence each.
-    pub fn problems(&self) -> Vec<String> {
+    pub(crate) fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         let mut refuse = |wrong: bool, text: String| {
             if wrong {
@@ -197,7 +197,7 @@ impl BenchArgs {
     }
 
     /// The addresses of the nodes, by name where they were given so.
-    pub fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
+    pub(crate) fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
         let mut addresses = Vec::new();
         for target in self.resp.iter().chain(&self.http) {
             let resolved = target
@@ -212,7 +212,7 @@ impl BenchArgs {
     }
 
     /// The key distribution in force.
-    pub fn distribution(&self) -> Distribution {
+    pub(crate) fn distribution(&self) -> Distribution {
         self.distribution.unwrap_or(self.mix.default_distribution())
     }
 }

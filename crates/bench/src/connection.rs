@@ -26,7 +26,7 @@ const READ_BYTES: usize = 16 << 10;
 
 /// How far a connection is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Link {
+pub(crate) enum Link {
     /// Not connected; to be tried again at this time.
     Down { retry_ns: u64 },
     /// The handshake of TCP is under way since this time.
@@ -59,7 +59,7 @@ struct WriteBack {
 }
 
 /// What a connection works with besides itself: its worker's parts.
-pub struct Workbench<'a, P> {
+pub(crate) struct Workbench<'a, P> {
     pub protocol: &'a P,
     /// Operations.
     pub source: Source<'a>,
@@ -72,7 +72,7 @@ pub struct Workbench<'a, P> {
 
 /// One connection.
 #[derive(Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     /// The node that it is with, and those that it turns to, one after the other, when it loses one.
     nodes: Vec<SocketAddr>,
     stream: Option<TcpStream>,
@@ -97,7 +97,7 @@ pub struct Connection {
 
 impl Connection {
     /// A connection to the first of these nodes, to be made at once.
-    pub fn new(nodes: Vec<SocketAddr>) -> Connection {
+    pub(crate) fn new(nodes: Vec<SocketAddr>) -> Connection {
         Connection {
             nodes,
             stream: None,
@@ -118,27 +118,27 @@ impl Connection {
     }
 
     /// How many replies are awaited.
-    pub fn in_flight(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         self.flight.len()
     }
 
     /// Nothing is awaited and nothing must follow.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.flight.is_empty() && self.write_backs.is_empty()
     }
 
     /// A read-modify-write waits to send its write.
-    pub fn has_write_backs(&self) -> bool {
+    pub(crate) fn has_write_backs(&self) -> bool {
         !self.write_backs.is_empty()
     }
 
     /// Something is encoded and not yet written.
-    pub fn has_output(&self) -> bool {
+    pub(crate) fn has_output(&self) -> bool {
         !self.out.is_empty()
     }
 
     /// Starts connecting; the caller registers the stream. A refusal that is known at once counts and is retried later.
-    pub fn connect<P>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) -> Option<&TcpStream> {
+    pub(crate) fn connect<P>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) -> Option<&TcpStream> {
         match start_connecting(self.nodes[0]) {
             Ok(stream) => {
                 self.link = Link::Connecting { since_ns: now_ns };
@@ -155,7 +155,7 @@ impl Connection {
     }
 
     /// The socket became writable: the connection stands, or what is left can go out.
-    pub fn on_writable<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
+    pub(crate) fn on_writable<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
         let Some(stream) = &self.stream else { return };
         match self.link {
             Link::Connecting { .. } => match stream.take_error() {
@@ -179,7 +179,12 @@ impl Connection {
 
     /// Reads what is there and judges every whole reply. `clock` gives the time after the bytes came; `hung_up` says that
     /// the server closed its side, which raises no second event: then everything is read up to the end.
-    pub fn on_readable<P: Protocol>(&mut self, hung_up: bool, clock: impl Fn() -> u64, bench: &mut Workbench<'_, P>) {
+    pub(crate) fn on_readable<P: Protocol>(
+        &mut self,
+        hung_up: bool,
+        clock: impl Fn() -> u64,
+        bench: &mut Workbench<'_, P>,
+    ) {
         loop {
             let Some(stream) = &mut self.stream else { return };
             if self.input_end == self.input.len() {
@@ -315,7 +320,7 @@ impl Connection {
     }
 
     /// Encodes one operation; it leaves with the next flush.
-    pub fn append<P: Protocol>(
+    pub(crate) fn append<P: Protocol>(
         &mut self,
         kind: Kind,
         key: u64,
@@ -342,7 +347,7 @@ impl Connection {
     }
 
     /// Encodes the writes that reads have earned.
-    pub fn append_write_backs<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
+    pub(crate) fn append_write_backs<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
         if self.flight.is_empty() {
             self.waiting_since_ns = now_ns;
         }
@@ -362,7 +367,7 @@ impl Connection {
     }
 
     /// Writes all that is encoded, as far as the socket takes it.
-    pub fn flush<P>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
+    pub(crate) fn flush<P>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
         while self.written < self.out.len() {
             let Some(stream) = &mut self.stream else { return };
             match stream.write(&self.out[self.written..]) {
@@ -378,7 +383,7 @@ impl Connection {
 
     /// Gives up on an answer, or a connection attempt, that takes longer than the timeout; tries again when a pause is over.
     /// Returns true if it is time to connect.
-    pub fn on_tick<P>(&mut self, now_ns: u64, timeout_ns: u64, bench: &mut Workbench<'_, P>) -> bool {
+    pub(crate) fn on_tick<P>(&mut self, now_ns: u64, timeout_ns: u64, bench: &mut Workbench<'_, P>) -> bool {
         match self.link {
             Link::Down { retry_ns } => return now_ns >= retry_ns,
             Link::Connecting { since_ns } => {
@@ -401,7 +406,7 @@ impl Connection {
     }
 
     /// Fails what is in flight, closes, and pauses before it tries the next node.
-    pub fn lose<P>(&mut self, error: &str, text: &str, now_ns: u64, bench: &mut Workbench<'_, P>) {
+    pub(crate) fn lose<P>(&mut self, error: &str, text: &str, now_ns: u64, bench: &mut Workbench<'_, P>) {
         if self.is_idle() {
             bench.recorder.count_error(error, text.as_bytes(), now_ns);
         }

@@ -18,7 +18,7 @@ const APPEND_BYTES: usize = 4096;
 
 /// A directory's disk.
 #[derive(Debug, Clone, Serialize)]
-pub struct Disk {
+pub(crate) struct Disk {
     pub directory: PathBuf,
     /// The type of its file system, as mount names it.
     pub file_system: String,
@@ -32,7 +32,7 @@ pub struct Disk {
 
 /// Why a directory was not measured.
 #[derive(Debug, thiserror::Error)]
-pub enum DiskError {
+pub(crate) enum DiskError {
     /// Its content lives in memory.
     #[error(
         "{directory} is on {file_system}, which keeps files in memory: durable results there mean nothing; choose a directory on a disk"
@@ -48,7 +48,7 @@ pub enum DiskError {
 }
 
 /// Measures a directory for about a second.
-pub fn measure(directory: &Path) -> Result<Disk, DiskError> {
+pub(crate) fn measure(directory: &Path) -> Result<Disk, DiskError> {
     let fail = |source| DiskError::Io {
         directory: directory.to_owned(),
         source,

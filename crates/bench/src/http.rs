@@ -16,7 +16,7 @@ const BODY_BYTES_MAX: usize = 1 << 30;
 
 /// HTTP with everything constant encoded beforehand.
 #[derive(Debug, Clone)]
-pub struct Http {
+pub(crate) struct Http {
     get_prefix: Vec<u8>,
     set_prefix: Vec<u8>,
     get_suffix: Vec<u8>,
@@ -25,7 +25,7 @@ pub struct Http {
 
 impl Http {
     /// Speaks to one bucket; `query` is appended to every target (as `w=1&strict=true`), `host` is the Host header.
-    pub fn new(key_prefix: &[u8], bucket: &str, get_query: &str, set_query: &str, host: &str) -> Http {
+    pub(crate) fn new(key_prefix: &[u8], bucket: &str, get_query: &str, set_query: &str, host: &str) -> Http {
         let target = format!(
             "/v1/kv/{}/{}",
             percent_encode(bucket.as_bytes()),

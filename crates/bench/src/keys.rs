@@ -10,13 +10,13 @@ use super::scatter::Scatter;
 use super::zipf::Zipf;
 
 /// YCSB's skew.
-pub const ZIPF_EXPONENT: f64 = 0.99;
+pub(crate) const ZIPF_EXPONENT: f64 = 0.99;
 
 /// How many digits a key's number has.
-pub const KEY_DIGITS: usize = 12;
+pub(crate) const KEY_DIGITS: usize = 12;
 
 /// The largest key count that the digits can name.
-pub const KEYS_MAX: u64 = 1_000_000_000_000;
+pub(crate) const KEYS_MAX: u64 = 1_000_000_000_000;
 
 /// The shape of popularity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -32,7 +32,7 @@ pub enum Distribution {
 
 /// Draws keys of one worker.
 #[derive(Debug, Clone)]
-pub enum KeyChooser {
+pub(crate) enum KeyChooser {
     /// Any of the first `n` keys.
     Uniform(u64),
     /// A scattered zipf rank.
@@ -43,7 +43,7 @@ pub enum KeyChooser {
 
 impl KeyChooser {
     /// A chooser over the keys 0..`count` (at least 1).
-    pub fn new(distribution: Distribution, count: u64) -> KeyChooser {
+    pub(crate) fn new(distribution: Distribution, count: u64) -> KeyChooser {
         match distribution {
             Distribution::Uniform => KeyChooser::Uniform(count),
             Distribution::Zipf => KeyChooser::Zipf(Zipf::new(count, ZIPF_EXPONENT), Scatter::new(count)),
@@ -52,7 +52,7 @@ impl KeyChooser {
     }
 
     /// The next key; `newest_count` keys exist by now (only `latest` looks at it).
-    pub fn draw(&mut self, random: &mut Random, newest_count: u64) -> u64 {
+    pub(crate) fn draw(&mut self, random: &mut Random, newest_count: u64) -> u64 {
         match self {
             KeyChooser::Uniform(count) => random.below(*count),
             KeyChooser::Zipf(zipf, scatter) => scatter.place(zipf.draw(random)),
@@ -65,7 +65,7 @@ impl KeyChooser {
 }
 
 /// Appends a key's digits.
-pub fn append_digits(out: &mut Vec<u8>, key: u64) {
+pub(crate) fn append_digits(out: &mut Vec<u8>, key: u64) {
     let mut digits = [b'0'; KEY_DIGITS];
     let mut rest = key;
     for digit in digits.iter_mut().rev() {

@@ -12,7 +12,7 @@ use super::random::Random;
 /// A kind of operation; each has its own histogram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Read one key.
     Get,
     /// Write one existing key.
@@ -25,10 +25,10 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds, in the order of their histograms.
-    pub const ALL: [Kind; 4] = [Kind::Get, Kind::Set, Kind::Insert, Kind::Rmw];
+    pub(crate) const ALL: [Kind; 4] = [Kind::Get, Kind::Set, Kind::Insert, Kind::Rmw];
 
     /// The name in the picture.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Get => "get",
             Kind::Set => "set",
@@ -60,7 +60,7 @@ pub enum Mix {
 
 impl Mix {
     /// The key distribution that belongs to the mix unless another is asked for.
-    pub fn default_distribution(self) -> Distribution {
+    pub(crate) fn default_distribution(self) -> Distribution {
         match self {
             Mix::Get | Mix::Set => Distribution::Uniform,
             Mix::YcsbA | Mix::YcsbB | Mix::YcsbC | Mix::YcsbF => Distribution::Zipf,
@@ -81,12 +81,12 @@ impl Mix {
     }
 
     /// True unless all operations are reads.
-    pub fn writes(self) -> bool {
+    pub(crate) fn writes(self) -> bool {
         self.shares().0 < 100
     }
 
     /// The next operation's kind.
-    pub fn draw(self, random: &mut Random) -> Kind {
+    pub(crate) fn draw(self, random: &mut Random) -> Kind {
         match self.shares() {
             (100, _) => Kind::Get,
             (0, other) => other,

@@ -22,7 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// What a phase needs to know.
 #[derive(Debug)]
-pub struct Phase<'a, P> {
+pub(crate) struct Phase<'a, P> {
     /// Its name in the progress bar.
     pub name: &'static str,
     pub protocol: &'a P,
@@ -55,7 +55,7 @@ pub struct Phase<'a, P> {
 
 /// What ends a phase.
 #[derive(Debug, Clone, Copy)]
-pub enum End {
+pub(crate) enum End {
     /// So much measured time.
     After(Duration),
     /// So many measured operations.
@@ -80,7 +80,7 @@ impl Books {
 
 impl<P: Protocol> Phase<'_, P> {
     /// Runs the phase; gives back what was measured, and its summary.
-    pub fn run(&self) -> anyhow::Result<(Recorder, Measured)> {
+    pub(crate) fn run(&self) -> anyhow::Result<(Recorder, Measured)> {
         let epoch = Instant::now();
         let start_ns = LEAD.as_nanos() as u64;
         let measure_ns = start_ns + self.warm_up.as_nanos() as u64;

@@ -39,7 +39,7 @@ const COLOURS: [&str; 4] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7"];
 const FAILED_COLOUR: &str = "#c00000";
 
 /// The whole picture.
-pub fn draw(title: &str, subtitle: &str, recorder: &Recorder) -> String {
+pub(crate) fn draw(title: &str, subtitle: &str, recorder: &Recorder) -> String {
     let mut svg = String::new();
     let _ = writeln!(
         svg,

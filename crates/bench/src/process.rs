@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// CPU time in seconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
-pub struct Cpu {
+pub(crate) struct Cpu {
     /// In programs.
     pub user_seconds: f64,
     /// In the kernel on their behalf.
@@ -15,12 +15,12 @@ pub struct Cpu {
 
 impl Cpu {
     /// User and system together.
-    pub fn seconds(&self) -> f64 {
+    pub(crate) fn seconds(&self) -> f64 {
         self.user_seconds + self.system_seconds
     }
 
     /// What was used since an earlier reading.
-    pub fn since(&self, earlier: &Cpu) -> Cpu {
+    pub(crate) fn since(&self, earlier: &Cpu) -> Cpu {
         Cpu {
             user_seconds: self.user_seconds - earlier.user_seconds,
             system_seconds: self.system_seconds - earlier.system_seconds,
@@ -30,7 +30,7 @@ impl Cpu {
 
 /// Our own CPU time so far, all threads.
 #[allow(unsafe_code)]
-pub fn own_cpu() -> Cpu {
+pub(crate) fn own_cpu() -> Cpu {
     // SAFETY: rusage is plain numbers, for which all zeros are valid, and getrusage writes only the struct it is given.
     let usage = unsafe {
         let mut usage: libc::rusage = std::mem::zeroed();
@@ -54,7 +54,7 @@ fn ticks_per_second() -> f64 {
 }
 
 /// The CPU time of a process so far, from `/proc/PID/stat`: all its threads, ended ones too.
-pub fn cpu_of(pid: u32) -> io::Result<Cpu> {
+pub(crate) fn cpu_of(pid: u32) -> io::Result<Cpu> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     parse_stat(&text, ticks_per_second()).ok_or_else(|| {
         io::Error::new(
@@ -77,7 +77,7 @@ fn parse_stat(text: &str, ticks_per_second: f64) -> Option<Cpu> {
 }
 
 /// The most memory that a process ever had resident, in bytes, from `/proc/PID/status`.
-pub fn peak_memory_bytes_of(pid: u32) -> io::Result<u64> {
+pub(crate) fn peak_memory_bytes_of(pid: u32) -> io::Result<u64> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     text.lines()
         .find_map(|line| line.strip_prefix("VmHWM:"))

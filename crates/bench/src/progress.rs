@@ -12,7 +12,7 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// How much of a phase is done, and how it is shown.
 #[derive(Debug)]
-pub struct Progress {
+pub(crate) struct Progress {
     name: &'static str,
     bar: Option<ProgressBar>,
     last_line: Instant,
@@ -21,7 +21,7 @@ pub struct Progress {
 
 impl Progress {
     /// The progress of the phase `name`.
-    pub fn new(name: &'static str) -> Progress {
+    pub(crate) fn new(name: &'static str) -> Progress {
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new(1_000);
             let style = ProgressStyle::with_template("{prefix:>8} [{wide_bar}] {percent:>3} % {msg}")
@@ -40,7 +40,7 @@ impl Progress {
     }
 
     /// `share` (0 to 1) of the phase is done; so many operations completed and failed by now.
-    pub fn update(&mut self, share: f64, completed: u64, failed: u64) {
+    pub(crate) fn update(&mut self, share: f64, completed: u64, failed: u64) {
         let elapsed = self.last_line.elapsed();
         let every = if self.bar.is_some() {
             Duration::from_millis(500)
@@ -63,7 +63,7 @@ impl Progress {
     }
 
     /// The phase is over.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }

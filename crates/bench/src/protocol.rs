@@ -4,7 +4,7 @@
 
 /// What a reply says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict<'a> {
+pub(crate) enum Verdict<'a> {
     /// Done, or the value is here.
     Done,
     /// There is no such key.
@@ -15,7 +15,7 @@ pub enum Verdict<'a> {
 
 /// An error reply, by its kind and in full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Refusal<'a> {
+pub(crate) struct Refusal<'a> {
     /// The HTTP status; 0 over RESP.
     pub status: u16,
     /// The RESP error prefix, or the `error` code of an HTTP body (empty if it has none).
@@ -26,7 +26,7 @@ pub struct Refusal<'a> {
 
 /// One whole reply at the start of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reply<'a> {
+pub(crate) struct Reply<'a> {
     /// How many bytes of the buffer it takes.
     pub length: usize,
     /// What it says.
@@ -39,10 +39,10 @@ pub struct Reply<'a> {
 
 /// The bytes are not this protocol: the connection cannot go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Malformed;
+pub(crate) struct Malformed;
 
 /// A protocol that the generator speaks.
-pub trait Protocol: Send + Sync {
+pub(crate) trait Protocol: Send + Sync {
     /// Appends what a new connection says first; returns how many replies that brings.
     fn append_greeting(&self, out: &mut Vec<u8>) -> usize;
 

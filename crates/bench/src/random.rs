@@ -5,12 +5,12 @@
 
 /// A seeded stream of random numbers.
 #[derive(Debug, Clone)]
-pub struct Random {
+pub(crate) struct Random {
     state: [u64; 4],
 }
 
 /// One step of splitmix64: spreads any 64 bits over all 64 bits.
-pub fn spread(value: u64) -> u64 {
+pub(crate) fn spread(value: u64) -> u64 {
     let mut mixed = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -19,7 +19,7 @@ pub fn spread(value: u64) -> u64 {
 
 impl Random {
     /// A stream that is the same for the same seed.
-    pub fn new(seed: u64) -> Random {
+    pub(crate) fn new(seed: u64) -> Random {
         let mut state = [0; 4];
         let mut next = seed;
         for word in &mut state {
@@ -30,7 +30,7 @@ impl Random {
     }
 
     /// 64 random bits.
-    pub fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         let [first, second, third, fourth] = &mut self.state;
         let result = first.wrapping_add(*fourth).rotate_left(23).wrapping_add(*first);
         let shifted = *second << 17;
@@ -44,12 +44,12 @@ impl Random {
     }
 
     /// A number below `bound`, which must not be zero (Lemire's multiplication; the bias is below 2^-40 for any key count here).
-    pub fn below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
     /// A number in [0, 1) with 53 random bits.
-    pub fn fraction(&mut self) -> f64 {
+    pub(crate) fn fraction(&mut self) -> f64 {
         (self.next() >> 11) as f64 * (1.0 / (1u64 << 53) as f64)
     }
 }

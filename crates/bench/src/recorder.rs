@@ -14,7 +14,7 @@ const LATENCY_MAX_NS: u64 = 3_600_000_000_000;
 
 /// The measured part of a run, in nanoseconds since the run's clock started.
 #[derive(Debug, Clone, Copy)]
-pub struct Window {
+pub(crate) struct Window {
     /// The first measured nanosecond.
     pub start_ns: u64,
     /// The first nanosecond no longer measured; `u64::MAX` when a number of requests ends the run.
@@ -25,7 +25,7 @@ pub struct Window {
 
 /// One bin of the time series.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Bin {
+pub(crate) struct Bin {
     /// Operations that completed.
     pub completed: u64,
     /// Operations that failed.
@@ -34,7 +34,7 @@ pub struct Bin {
 
 /// How often one kind of error came, and its first text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ErrorCount {
+pub(crate) struct ErrorCount {
     /// How often.
     pub count: u64,
     /// What the first one said.
@@ -43,7 +43,7 @@ pub struct ErrorCount {
 
 /// The measurements of one worker, or of several merged.
 #[derive(Debug, Clone)]
-pub struct Recorder {
+pub(crate) struct Recorder {
     /// When to measure.
     pub window: Window,
     /// Latencies in nanoseconds, in the order of [`Kind`].
@@ -79,7 +79,7 @@ fn histogram() -> Histogram<u64> {
 
 impl Recorder {
     /// Measures inside `window`.
-    pub fn new(window: Window) -> Recorder {
+    pub(crate) fn new(window: Window) -> Recorder {
         Recorder {
             window,
             latencies: [histogram(), histogram(), histogram(), histogram()],
@@ -97,7 +97,7 @@ impl Recorder {
     }
 
     /// An operation that was due at `intended_ns` is done.
-    pub fn complete(&mut self, kind: Kind, intended_ns: u64, now_ns: u64) {
+    pub(crate) fn complete(&mut self, kind: Kind, intended_ns: u64, now_ns: u64) {
         self.completed_ever += 1;
         let Window { start_ns, end_ns, .. } = self.window;
         if intended_ns >= start_ns && intended_ns < end_ns {
@@ -112,14 +112,14 @@ impl Recorder {
     }
 
     /// A read found no key; it also completes.
-    pub fn miss(&mut self, now_ns: u64) {
+    pub(crate) fn miss(&mut self, now_ns: u64) {
         if now_ns >= self.window.start_ns && now_ns < self.window.end_ns {
             self.missing += 1;
         }
     }
 
     /// An operation that was due at `intended_ns` failed.
-    pub fn fail(&mut self, error: &str, text: &[u8], intended_ns: u64, now_ns: u64) {
+    pub(crate) fn fail(&mut self, error: &str, text: &[u8], intended_ns: u64, now_ns: u64) {
         self.failed_ever += 1;
         if now_ns < self.window.start_ns {
             return;
@@ -135,7 +135,7 @@ impl Recorder {
     }
 
     /// Something went wrong that was no operation, as a refused connection.
-    pub fn count_error(&mut self, error: &str, text: &[u8], now_ns: u64) {
+    pub(crate) fn count_error(&mut self, error: &str, text: &[u8], now_ns: u64) {
         if now_ns < self.window.start_ns {
             return;
         }
@@ -148,7 +148,7 @@ impl Recorder {
     }
 
     /// An operation that was due inside the window was never sent: its latency is at least what it is at the end.
-    pub fn leave_behind(&mut self, kind: Kind, intended_ns: u64, now_ns: u64) {
+    pub(crate) fn leave_behind(&mut self, kind: Kind, intended_ns: u64, now_ns: u64) {
         let Window { start_ns, end_ns, .. } = self.window;
         if intended_ns >= start_ns && intended_ns < end_ns {
             self.backlog += 1;
@@ -157,7 +157,7 @@ impl Recorder {
     }
 
     /// Adds another worker's measurements.
-    pub fn merge(&mut self, other: &Recorder) {
+    pub(crate) fn merge(&mut self, other: &Recorder) {
         for (mine, theirs) in self.latencies.iter_mut().zip(&other.latencies) {
             mine.add(theirs).expect("all histograms have the same bounds");
         }

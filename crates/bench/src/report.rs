@@ -19,7 +19,7 @@ use super::recorder::Recorder;
 /// Latencies of one kind of operation, in microseconds.
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
-pub struct Latency {
+pub(crate) struct Latency {
     pub count: u64,
     pub min_us: f64,
     pub mean_us: f64,
@@ -33,7 +33,7 @@ pub struct Latency {
 
 impl Latency {
     /// A summary, or `None` of nothing.
-    pub fn of(histogram: &Histogram<u64>) -> Option<Latency> {
+    pub(crate) fn of(histogram: &Histogram<u64>) -> Option<Latency> {
         if histogram.is_empty() {
             return None;
         }
@@ -55,7 +55,7 @@ impl Latency {
 /// Latencies by kind; a kind that did not occur is `null`.
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
-pub struct Latencies {
+pub(crate) struct Latencies {
     pub all: Option<Latency>,
     pub get: Option<Latency>,
     pub set: Option<Latency>,
@@ -65,7 +65,7 @@ pub struct Latencies {
 
 /// One kind of error.
 #[derive(Debug, Clone, Serialize)]
-pub struct ErrorReport {
+pub(crate) struct ErrorReport {
     /// The RESP error prefix, the HTTP status and error code, or what happened to the connection.
     pub kind: String,
     /// How often.
@@ -76,7 +76,7 @@ pub struct ErrorReport {
 
 /// Operations over time.
 #[derive(Debug, Clone, Serialize)]
-pub struct Series {
+pub(crate) struct Series {
     /// Seconds of one bin.
     pub bin_seconds: f64,
     /// Completed operations of each bin.
@@ -87,7 +87,7 @@ pub struct Series {
 
 /// CPU time that was used during the measured time.
 #[derive(Debug, Clone, Serialize)]
-pub struct CpuReport {
+pub(crate) struct CpuReport {
     /// In total.
     pub cpu: Cpu,
     /// For one completed operation, in microseconds; `null` if none completed.
@@ -96,7 +96,7 @@ pub struct CpuReport {
 
 /// One server process.
 #[derive(Debug, Clone, Serialize)]
-pub struct ServerProcess {
+pub(crate) struct ServerProcess {
     /// The process.
     pub pid: u32,
     /// What it used.
@@ -107,7 +107,7 @@ pub struct ServerProcess {
 
 /// The server processes that were watched.
 #[derive(Debug, Clone, Serialize)]
-pub struct ServerReport {
+pub(crate) struct ServerReport {
     /// All of them together.
     #[serde(flatten)]
     pub total: CpuReport,
@@ -117,7 +117,7 @@ pub struct ServerReport {
 /// How the run was asked for.
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
-pub struct Setup {
+pub(crate) struct Setup {
     pub label: String,
     pub protocol: &'static str,
     pub targets: Vec<String>,
@@ -143,7 +143,7 @@ pub struct Setup {
 
 impl Setup {
     /// The setup that arguments describe.
-    pub fn of(args: &BenchArgs) -> Setup {
+    pub(crate) fn of(args: &BenchArgs) -> Setup {
         Setup {
             label: args.label.clone(),
             protocol: if args.resp.is_empty() { "http" } else { "resp" },
@@ -170,7 +170,7 @@ impl Setup {
     }
 
     /// One line for the table and the picture.
-    pub fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         let mix = serde_json::to_value(self.mix)
             .ok()
             .and_then(|name| name.as_str().map(str::to_owned))
@@ -199,7 +199,7 @@ impl Setup {
 /// The measured part, or the fill.
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
-pub struct Measured {
+pub(crate) struct Measured {
     pub seconds: f64,
     pub operations: u64,
     pub operations_per_second: f64,
@@ -219,7 +219,7 @@ pub struct Measured {
 
 impl Measured {
     /// Sums up a phase that measured `seconds`.
-    pub fn of(recorder: &Recorder, seconds: f64, client: Cpu, processes: Vec<ServerProcess>) -> Measured {
+    pub(crate) fn of(recorder: &Recorder, seconds: f64, client: Cpu, processes: Vec<ServerProcess>) -> Measured {
         let mut all = Histogram::new_from(&recorder.latencies[0]);
         for histogram in &recorder.latencies {
             all.add(histogram).expect("all histograms have the same bounds");
@@ -284,7 +284,7 @@ impl Measured {
 
 /// All of it.
 #[derive(Debug, Clone, Serialize)]
-pub struct Report {
+pub(crate) struct Report {
     /// Which version of torc generated the load.
     pub version: &'static str,
     /// What was asked for.
@@ -299,7 +299,7 @@ pub struct Report {
 
 impl Report {
     /// The report as a person reads it.
-    pub fn table(&self) -> String {
+    pub(crate) fn table(&self) -> String {
         let mut text = String::new();
         if !self.setup.label.is_empty() {
             let _ = writeln!(text, "{}", self.setup.label.replace(char::is_control, " "));
@@ -434,7 +434,7 @@ fn append_errors(text: &mut String, errors: &[ErrorReport]) {
 }
 
 /// A number with its thousands apart.
-pub fn thousands(number: u64) -> String {
+pub(crate) fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {
@@ -447,7 +447,7 @@ pub fn thousands(number: u64) -> String {
 }
 
 /// Microseconds in the unit that suits them.
-pub fn duration(microseconds: f64) -> String {
+pub(crate) fn duration(microseconds: f64) -> String {
     let (value, unit) = if microseconds < 1_000.0 {
         (microseconds, "µs")
     } else if microseconds < 1_000_000.0 {

@@ -12,7 +12,7 @@ const LENGTH_MAX: i64 = 1 << 30;
 
 /// RESP with everything constant encoded beforehand.
 #[derive(Debug, Clone)]
-pub struct Resp {
+pub(crate) struct Resp {
     get_prefix: Vec<u8>,
     set_prefix: Vec<u8>,
     greeting: Vec<u8>,
@@ -31,7 +31,12 @@ fn append_command(out: &mut Vec<u8>, words: &[&[u8]]) {
 impl Resp {
     /// Speaks to the bucket (`TORC.USE`) or database (`SELECT`) named, or to what a connection starts with;
     /// `quorums` are r and w (`TORC.QUORUM`).
-    pub fn new(key_prefix: &[u8], bucket: Option<&str>, database: Option<u32>, quorums: Option<(&str, &str)>) -> Resp {
+    pub(crate) fn new(
+        key_prefix: &[u8],
+        bucket: Option<&str>,
+        database: Option<u32>,
+        quorums: Option<(&str, &str)>,
+    ) -> Resp {
         let mut greeting = Vec::new();
         let mut greeting_replies = 0;
         if let Some(database) = database {
@@ -174,7 +179,7 @@ fn length(line: &[u8]) -> Result<Option<u64>, Malformed> {
 }
 
 /// Appends a number in decimal.
-pub fn append_number(out: &mut Vec<u8>, number: usize) {
+pub(crate) fn append_number(out: &mut Vec<u8>, number: usize) {
     let mut digits = [0; 20];
     let mut start = digits.len();
     let mut rest = number;

@@ -5,14 +5,14 @@
 
 /// A permutation of the numbers below a count.
 #[derive(Debug, Clone, Copy)]
-pub struct Scatter {
+pub(crate) struct Scatter {
     count: u64,
     bits: u32,
 }
 
 impl Scatter {
     /// The permutation of the numbers below `count` (at least 1).
-    pub fn new(count: u64) -> Scatter {
+    pub(crate) fn new(count: u64) -> Scatter {
         Scatter {
             count,
             bits: (64 - (count - 1).leading_zeros()).max(2),
@@ -20,7 +20,7 @@ impl Scatter {
     }
 
     /// Where `rank` (below the count) lands.
-    pub fn place(&self, rank: u64) -> u64 {
+    pub(crate) fn place(&self, rank: u64) -> u64 {
         let mut value = rank;
         // The mixing permutes 0..2^bits, less than twice the count: fewer than two rounds on average, and a cycle always returns.
         loop {

@@ -5,7 +5,7 @@
 
 /// When a worker's operations are due.
 #[derive(Debug, Clone, Copy)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     start_ns: u64,
     operations_per_second: f64,
     connections: u64,
@@ -15,7 +15,7 @@ pub struct Schedule {
 
 impl Schedule {
     /// `operations_per_second` (above zero) from `start_ns` on, over so many connections (at least one).
-    pub fn new(start_ns: u64, operations_per_second: f64, connections: usize) -> Schedule {
+    pub(crate) fn new(start_ns: u64, operations_per_second: f64, connections: usize) -> Schedule {
         Schedule {
             start_ns,
             operations_per_second,
@@ -25,12 +25,12 @@ impl Schedule {
     }
 
     /// When the next operation is due.
-    pub fn next_due_ns(&self) -> u64 {
+    pub(crate) fn next_due_ns(&self) -> u64 {
         self.due_ns(self.arrived)
     }
 
     /// The connection whose operation is due now or earlier, if there is one; called until it gives none.
-    pub fn arrive(&mut self, now_ns: u64) -> Option<usize> {
+    pub(crate) fn arrive(&mut self, now_ns: u64) -> Option<usize> {
         if self.next_due_ns() > now_ns {
             return None;
         }
@@ -40,7 +40,7 @@ impl Schedule {
     }
 
     /// When the connection's own `number`th operation was due.
-    pub fn due_of_connection_ns(&self, connection: usize, number: u64) -> u64 {
+    pub(crate) fn due_of_connection_ns(&self, connection: usize, number: u64) -> u64 {
         self.due_ns(number * self.connections + connection as u64)
     }
 

@@ -11,7 +11,7 @@ const CLAIM: u64 = 64;
 
 /// What all workers of one phase share.
 #[derive(Debug)]
-pub struct Shared {
+pub(crate) struct Shared {
     claimed: AtomicU64,
     budget: u64,
     next_insert: AtomicU64,
@@ -21,7 +21,7 @@ pub struct Shared {
 
 impl Shared {
     /// A phase of at most `budget` measured operations over `keys` existing keys.
-    pub fn new(budget: u64, keys: u64) -> Shared {
+    pub(crate) fn new(budget: u64, keys: u64) -> Shared {
         Shared {
             claimed: AtomicU64::new(0),
             budget,
@@ -33,7 +33,7 @@ impl Shared {
 
 /// What a phase does.
 #[derive(Debug, Clone)]
-pub enum Work {
+pub(crate) enum Work {
     /// Insert the keys 0, 1, 2, … once each.
     Fill,
     /// Draw operations from a mix.
@@ -42,7 +42,7 @@ pub enum Work {
 
 /// One worker's operations.
 #[derive(Debug)]
-pub struct Source<'a> {
+pub(crate) struct Source<'a> {
     shared: &'a Shared,
     work: Work,
     /// For keys, kinds and values.
@@ -53,7 +53,7 @@ pub struct Source<'a> {
 
 impl<'a> Source<'a> {
     /// The operations of one worker; `random` must differ between workers.
-    pub fn new(shared: &'a Shared, work: Work, random: Random) -> Source<'a> {
+    pub(crate) fn new(shared: &'a Shared, work: Work, random: Random) -> Source<'a> {
         Source {
             shared,
             work,
@@ -64,7 +64,7 @@ impl<'a> Source<'a> {
     }
 
     /// The next operation, or `None` when the budget is used up. Unmeasured ones (of a warm-up) are not taken from the budget.
-    pub fn next(&mut self, measured: bool) -> Option<(Kind, u64)> {
+    pub(crate) fn next(&mut self, measured: bool) -> Option<(Kind, u64)> {
         if let Some(key) = self.retries.pop() {
             return Some((Kind::Insert, key));
         }
@@ -85,12 +85,12 @@ impl<'a> Source<'a> {
     }
 
     /// An insert was acknowledged: the latest distribution may read the key.
-    pub fn acknowledge(&self, key: u64) {
+    pub(crate) fn acknowledge(&self, key: u64) {
         self.shared.acknowledged.fetch_max(key + 1, Ordering::Relaxed);
     }
 
     /// An insert had no answer; a fill tries it again, so that all keys are there in the end.
-    pub fn give_back(&mut self, kind: Kind, key: u64) {
+    pub(crate) fn give_back(&mut self, kind: Kind, key: u64) {
         match (&self.work, kind) {
             (Work::Fill, Kind::Insert) => self.retries.push(key),
             (Work::Fill | Work::Mixed(..), _) => {}
@@ -98,7 +98,7 @@ impl<'a> Source<'a> {
     }
 
     /// Nothing was given back since the budget was used up.
-    pub fn is_exhausted(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.retries.is_empty()
     }
 

@@ -13,7 +13,7 @@ const DOCUMENTS: usize = 2_048;
 
 /// Where values come from.
 #[derive(Debug, Clone)]
-pub enum Values {
+pub(crate) enum Values {
     /// Slices of `size` bytes of a pool of letters.
     Letters {
         /// The pool.
@@ -27,7 +27,7 @@ pub enum Values {
 
 impl Values {
     /// Values of exactly `size` random letters and digits.
-    pub fn letters(size: usize, random: &mut Random) -> Values {
+    pub(crate) fn letters(size: usize, random: &mut Random) -> Values {
         const ALPHABET: &[u8; 64] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
         let pool = (0..POOL_BYTES + size)
             .map(|_| ALPHABET[random.below(64) as usize])
@@ -36,12 +36,12 @@ impl Values {
     }
 
     /// JSON documents like those of a shop's profile store, of about `size` bytes each.
-    pub fn json(size: usize, random: &mut Random) -> Values {
+    pub(crate) fn json(size: usize, random: &mut Random) -> Values {
         Values::Documents((0..DOCUMENTS).map(|_| document(size, random)).collect())
     }
 
     /// One of the values.
-    pub fn draw(&self, random: &mut Random) -> &[u8] {
+    pub(crate) fn draw(&self, random: &mut Random) -> &[u8] {
         match self {
             Values::Letters { pool, size } => {
                 let start = random.below((pool.len() - size) as u64 + 1) as usize;

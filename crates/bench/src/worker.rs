@@ -33,7 +33,7 @@ const SILENT_TIMEOUTS_MAX: u64 = 3;
 /// What is done so far, for the progress bar: one cache line per worker.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-pub struct Gauge {
+pub(crate) struct Gauge {
     /// Operations completed, warm-up included.
     pub completed: AtomicU64,
     /// Operations failed, warm-up included.
@@ -42,7 +42,7 @@ pub struct Gauge {
 
 /// How one worker runs.
 #[derive(Debug, Clone)]
-pub struct Pace {
+pub(crate) struct Pace {
     /// All times are nanoseconds since this.
     pub epoch: Instant,
     /// When to start sending.
@@ -58,7 +58,7 @@ pub struct Pace {
 }
 
 /// Runs one worker to its end and gives back its measurements. `nodes`: for each connection, those that it may be with.
-pub fn work<P: Protocol>(
+pub(crate) fn work<P: Protocol>(
     protocol: &P,
     nodes: Vec<Vec<SocketAddr>>,
     source: Source<'_>,

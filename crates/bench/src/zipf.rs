@@ -7,7 +7,7 @@ use super::random::Random;
 
 /// Draws ranks below a population that may grow.
 #[derive(Debug, Clone)]
-pub struct Zipf {
+pub(crate) struct Zipf {
     exponent: f64,
     population: u64,
     /// The integral of the hat at 3/2 minus the mass of rank 1, and at population + 1/2: the range that is inverted.
@@ -19,7 +19,7 @@ pub struct Zipf {
 
 impl Zipf {
     /// Ranks of `population` (at least 1) items; `exponent` is positive and not 1.
-    pub fn new(population: u64, exponent: f64) -> Zipf {
+    pub(crate) fn new(population: u64, exponent: f64) -> Zipf {
         assert!(population > 0, "a distribution needs something to draw");
         assert!(
             exponent > 0.0 && (exponent - 1.0).abs() > 1e-9,
@@ -39,7 +39,7 @@ impl Zipf {
     }
 
     /// Draws from `population` items from now on.
-    pub fn grow(&mut self, population: u64) {
+    pub(crate) fn grow(&mut self, population: u64) {
         if population != self.population {
             self.population = population;
             self.integral_last = self.integral(population as f64 + 0.5);
@@ -47,7 +47,7 @@ impl Zipf {
     }
 
     /// A rank from 0 (the most frequent) to population − 1.
-    pub fn draw(&self, random: &mut Random) -> u64 {
+    pub(crate) fn draw(&self, random: &mut Random) -> u64 {
         loop {
             let area = self.integral_last + random.fraction() * (self.integral_first - self.integral_last);
             let point = self.inverse(area);

@@ -7,7 +7,7 @@ use torc_txn::limits::{HELD_BYTES_MAX, KEY_BYTES_MAX};
 use crate::limits::{REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
 use crate::reply::Reply;
 
-pub type Result<T> = std::result::Result<T, Error>;
+pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// The text of an error reply, its code first. The command has written nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,11 +17,11 @@ impl Error {
     pub const SYNTAX: Self = Self::fixed("ERR syntax error");
     pub const WRONG_TYPE: Self = Self::fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
     pub const NOT_AN_INTEGER: Self = Self::fixed("ERR value is not an integer or out of range");
-    pub const NOT_A_FLOAT: Self = Self::fixed("ERR value is not a valid float");
-    pub const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
-    pub const FULL: Self =
+    pub(crate) const NOT_A_FLOAT: Self = Self::fixed("ERR value is not a valid float");
+    pub(crate) const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
+    pub(crate) const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
-    pub const DAMAGED: Self = Self::fixed(
+    pub(crate) const DAMAGED: Self = Self::fixed(
         "IOERR a record has a form that this version of Torc does not know, so nothing was written; check that all nodes \
          run the same version",
     );

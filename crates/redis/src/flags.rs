@@ -7,8 +7,8 @@ pub const READ: u8 = 2;
 /// Redis counts it as fast.
 pub const FAST: u8 = 4;
 /// It adds data, so a full disk refuses it.
-pub const GROWS: u8 = 8;
+pub(crate) const GROWS: u8 = 8;
 /// Scripts may not call it.
-pub const NO_SCRIPT: u8 = 16;
+pub(crate) const NO_SCRIPT: u8 = 16;
 /// It changes no key by itself, but must not run twice: it publishes, or calls other commands.
 pub const MAY_WRITE: u8 = 32;

@@ -29,7 +29,7 @@ pub(crate) struct Matching {
 
 impl Matching {
     /// Looks at about `steps` bytes of the pattern, and counts them off. `None` if they were not enough.
-    pub fn go_on(&mut self, pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
+    pub(crate) fn go_on(&mut self, pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
         while *steps > 0 {
             *steps -= 1;
             if pattern.get(self.at) == Some(&b'*') {

@@ -3,6 +3,7 @@
 //! They are the language [`Redis`] of `torc-txn`, which runs their jobs. A command is an `async fn` that serves as a
 //! coroutine, without a runtime. `docs/internals/transactions.md` shows the records.
 
+#![warn(unreachable_pub)]
 mod backup;
 mod channels;
 mod collection;
@@ -25,7 +26,6 @@ mod word;
 pub use backup::Piece;
 pub use channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 pub use commands::collections::streams::{pin_job, pinned};
-pub use interpreter::Interpreter;
 pub use job::{JobBuilder, RedisJob};
 pub use language::Redis;
 pub use memory::Memory;

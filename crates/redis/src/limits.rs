@@ -1,45 +1,45 @@
 //! The limits of commands, each with its reason. Those of all jobs are in [`torc_txn::limits`].
 
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
-pub const WORDS_MAX: usize = 1 << 20;
+pub(crate) const WORDS_MAX: usize = 1 << 20;
 /// Keys of a blocking command. The leader keeps each in memory while it waits, and reads all of them whenever it runs.
-pub const WAITED_KEYS_MAX: usize = 1024;
+pub(crate) const WAITED_KEYS_MAX: usize = 1024;
 /// A field of a hash and its value together. An import must carry both in one job.
-pub const FIELD_BYTES_MAX: usize = 15 << 20;
+pub(crate) const FIELD_BYTES_MAX: usize = 15 << 20;
 /// Replies within the replies of a job. One byte on the wire takes 40 when it is decoded.
-pub const REPLY_ITEMS_MAX: usize = 1 << 21;
+pub(crate) const REPLY_ITEMS_MAX: usize = 1 << 21;
 /// How deep replies nest. Their codecs are recursive.
 pub const REPLY_DEPTH_MAX: usize = 128;
 
 /// A longer member or value gets a record of its own, and is not written again with its neighbours. Part of the format.
-pub const SHORT_TEXT_BYTES_MAX: usize = 128;
+pub(crate) const SHORT_TEXT_BYTES_MAX: usize = 128;
 /// Entries of a node. Each change writes a node on each level, so small nodes cost fewer bytes and more reads.
 /// Part of the format. Unit tests have tiny nodes, so that few elements make a deep tree.
-pub const NODE_ENTRIES_MAX: usize = if cfg!(test) { 4 } else { 64 };
+pub(crate) const NODE_ENTRIES_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// A leaf is split when its members and values are longer than this.
-pub const LEAF_BYTES: usize = 1024;
+pub(crate) const LEAF_BYTES: usize = 1024;
 /// Nodes that a command keeps decoded for one tree. Each takes up to 20 KB.
-pub const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
+pub(crate) const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest instead, if that is no more than this.
-pub const REBUILD_BYTES_MAX: usize = 4 << 20;
+pub(crate) const REBUILD_BYTES_MAX: usize = 4 << 20;
 /// Up to this size, hashes and sets are listed in a natural order. Redis's compact encodings end here too.
-pub const ORDERED_MEMBERS_MAX: u64 = 512;
+pub(crate) const ORDERED_MEMBERS_MAX: u64 = 512;
 /// Up to this size, HSCAN and its kin ignore COUNT, as they do in Redis.
-pub const ONE_PAGE_MEMBERS_MAX: u64 = 128;
+pub(crate) const ONE_PAGE_MEMBERS_MAX: u64 = 128;
 /// A page of HSCAN and its kin ends here whatever COUNT says, so that every collection can be read.
-pub const MEMBERS_PAGE_BYTES: usize = 4 << 20;
+pub(crate) const MEMBERS_PAGE_BYTES: usize = 4 << 20;
 /// The product of the lengths that LCS compares: two strings of 8 KiB. The bucket's other jobs wait meanwhile.
-pub const LCS_CELLS_MAX: usize = 1 << 26;
+pub(crate) const LCS_CELLS_MAX: usize = 1 << 26;
 /// The text of a script or library. It is one record, which each call reads.
-pub const SCRIPT_BYTES_MAX: usize = 4 << 20;
+pub(crate) const SCRIPT_BYTES_MAX: usize = 4 << 20;
 /// The first line of a script or library, if it begins with `#!`. It is read without a pause.
-pub const SHEBANG_BYTES_MAX: usize = 1024;
+pub(crate) const SHEBANG_BYTES_MAX: usize = 1024;
 /// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
 pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
 /// The libraries of a bucket together: their texts, and what FUNCTION LIST makes of their functions. One job can list or
 /// dump them all, or delete them all and write as many.
-pub const LIBRARIES_BYTES_MAX: usize = 8 << 20;
+pub(crate) const LIBRARIES_BYTES_MAX: usize = 8 << 20;
 /// The name of a library or function is part of the name of a record.
-pub const FUNCTION_NAME_BYTES_MAX: usize = 256;
+pub(crate) const FUNCTION_NAME_BYTES_MAX: usize = 256;
 /// The work that a library may do to register its functions: half a second, as in Redis.
-pub const REGISTER_WORK_MAX: usize = 500_000;
+pub(crate) const REGISTER_WORK_MAX: usize = 500_000;

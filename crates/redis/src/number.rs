@@ -44,7 +44,7 @@ pub fn cursor(text: &[u8]) -> Option<u64> {
 }
 
 /// A float. `inf` is one; `nan` and numbers beyond the range of a double are not.
-pub fn float(text: &[u8]) -> Option<f64> {
+pub(crate) fn float(text: &[u8]) -> Option<f64> {
     if text.len() > FLOAT_BYTES_MAX {
         return None;
     }
@@ -71,7 +71,7 @@ pub fn double_text(value: f64) -> String {
 
 /// The sum that INCRBYFLOAT stores; `None` if it is not finite. Sums below 10^21 are exact to 17 decimal places, so
 /// 0.1 + 0.2 is 0.3, as it is with the long doubles of Redis.
-pub fn float_sum(left: &[u8], right: &[u8]) -> Option<String> {
+pub(crate) fn float_sum(left: &[u8], right: &[u8]) -> Option<String> {
     let rough = float(left)? + float(right)?;
     let exact = || fixed_point(left)?.checked_add(fixed_point(right)?);
     let Some(sum) = exact() else {

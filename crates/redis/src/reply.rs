@@ -129,13 +129,19 @@ pub(crate) struct Encoder {
 
 impl Encoder {
     /// The next `count` replies are an array.
-    pub fn begin_array(&mut self, out: &mut Vec<u8>, count: usize) {
+    pub(crate) fn begin_array(&mut self, out: &mut Vec<u8>, count: usize) {
         self.items += 1;
         push_number(out, b'*', count as u64);
     }
 
     /// After an error the caller must cut off what was appended.
-    pub fn push(&mut self, out: &mut Vec<u8>, reply: &Reply, depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
+    pub(crate) fn push(
+        &mut self,
+        out: &mut Vec<u8>,
+        reply: &Reply,
+        depth: usize,
+        bytes_max: usize,
+    ) -> Result<(), TooLarge> {
         self.items += 1;
         if depth > REPLY_DEPTH_MAX || self.items > REPLY_ITEMS_MAX {
             return Err(TooLarge);
@@ -174,7 +180,7 @@ impl Encoder {
     }
 
     /// It is appended whatever the limits.
-    pub fn push_error(out: &mut Vec<u8>, error: Error) {
+    pub(crate) fn push_error(out: &mut Vec<u8>, error: Error) {
         if let Reply::Error(text) = error.into() {
             push_text(out, b'-', &text);
         }

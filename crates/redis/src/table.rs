@@ -11,11 +11,11 @@ use crate::flags::{MAY_WRITE, WRITE};
 use crate::reply::Reply;
 use crate::tx::Tx;
 
-pub const NONE: (i8, i8, i8) = (0, 0, 0);
-pub const ONE: (i8, i8, i8) = (1, 1, 1);
-pub const TWO: (i8, i8, i8) = (1, 2, 1);
-pub const ALL: (i8, i8, i8) = (1, -1, 1);
-pub const PAIRS: (i8, i8, i8) = (1, -1, 2);
+pub(crate) const NONE: (i8, i8, i8) = (0, 0, 0);
+pub(crate) const ONE: (i8, i8, i8) = (1, 1, 1);
+pub(crate) const TWO: (i8, i8, i8) = (1, 2, 1);
+pub(crate) const ALL: (i8, i8, i8) = (1, -1, 1);
+pub(crate) const PAIRS: (i8, i8, i8) = (1, -1, 2);
 
 /// Several times as many as there are commands, so that few names collide.
 const SLOTS: usize = 1024;

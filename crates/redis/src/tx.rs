@@ -16,7 +16,7 @@ use crate::reply::Reply;
 use crate::table::{Spec, find};
 use crate::word::Word;
 
-pub struct Tx {
+pub(crate) struct Tx {
     records: Rc<torc_txn::Tx>,
     redis: Rc<Redis>,
     /// The job is a pipeline of one command.
@@ -32,7 +32,7 @@ impl Deref for Tx {
 }
 
 impl Tx {
-    pub fn new(records: Rc<torc_txn::Tx>, redis: Rc<Redis>) -> Self {
+    pub(crate) fn new(records: Rc<torc_txn::Tx>, redis: Rc<Redis>) -> Self {
         Self {
             records,
             redis,
@@ -40,12 +40,12 @@ impl Tx {
         }
     }
 
-    pub fn interpreter(&self) -> Option<&dyn Interpreter> {
+    pub(crate) fn interpreter(&self) -> Option<&dyn Interpreter> {
         self.redis.interpreter.as_deref()
     }
 
     /// Runs a command, also from within another one. If the command fails, it has written nothing.
-    pub async fn call(&self, words: &[Bytes]) -> Reply {
+    pub(crate) async fn call(&self, words: &[Bytes]) -> Reply {
         self.work(1 + words.len() / 16).await;
         let spec = match self.admit(words) {
             Ok(spec) => spec,
@@ -57,7 +57,7 @@ impl Tx {
     }
 
     /// The command, if it may run.
-    pub fn admit(&self, words: &[Bytes]) -> Result<&'static Spec> {
+    pub(crate) fn admit(&self, words: &[Bytes]) -> Result<&'static Spec> {
         let name = words.first().map_or(&[][..], |name| name);
         let spec = find(name).ok_or_else(|| Error::new(format!("ERR unknown command '{}'", name.shown())))?;
         if !spec.takes(words.len()) {
@@ -74,12 +74,12 @@ impl Tx {
     }
 
     /// False if the command is part of a pipeline, transaction or script.
-    pub fn can_wait(&self) -> bool {
+    pub(crate) fn can_wait(&self) -> bool {
         self.is_single.get() && !self.is_nested()
     }
 
     /// `glob::matches` with pauses.
-    pub async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
+    pub(crate) async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
         const STEPS_PER_UNIT: usize = 256;
         let mut matching = Matching::default();
         loop {

@@ -3,7 +3,7 @@
 use crate::error::{Error, Result};
 use crate::number;
 
-pub trait Word {
+pub(crate) trait Word {
     /// True if the word is `lower`, in any case.
     fn is(&self, lower: &str) -> bool;
     fn integer(&self) -> Result<i64>;

@@ -16,7 +16,7 @@ use crate::vm::{Result, Vm};
 type Key = (usize, &'static str, Bytes);
 
 #[derive(Default)]
-pub struct Cache(RefCell<Halves>);
+pub(crate) struct Cache(RefCell<Halves>);
 
 /// When the young half is full, it replaces the old one. A tree that is used moves to the young half.
 #[derive(Default)]
@@ -27,7 +27,7 @@ struct Halves {
 }
 
 impl Cache {
-    pub fn compile(&self, vm: &Vm, source: &'static str, text: &Bytes) -> Result<Rc<Chunk>> {
+    pub(crate) fn compile(&self, vm: &Vm, source: &'static str, text: &Bytes) -> Result<Rc<Chunk>> {
         meter::work_on(text.len() / 8);
         let key = (text.len(), source, text.clone());
         if let Some((chunk, _)) = self.0.borrow().young.get(&key) {

@@ -11,7 +11,7 @@ use crate::limits::SLICE_STEPS;
 use crate::meter;
 
 /// Each call of `next` drops one thing.
-pub type Garbage = Vec<Box<dyn Iterator<Item = ()>>>;
+pub(crate) type Garbage = Vec<Box<dyn Iterator<Item = ()>>>;
 
 /// Objects that are dropped within one another. Deeper ones wait until the outermost is done.
 const DEPTH_MAX: usize = 8;
@@ -24,13 +24,13 @@ thread_local! {
 }
 
 /// Names an object in place of its address, which scripts should not learn.
-pub fn new_id() -> u64 {
+pub(crate) fn new_id() -> u64 {
     LAST_ID.set(LAST_ID.get() + 1);
     LAST_ID.get()
 }
 
 /// Runs `action` with ids that follow `last_id`. Each script counts its own, so it learns nothing about other scripts.
-pub fn numbering<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
+pub(crate) fn numbering<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
     let outer = LAST_ID.replace(*last_id);
     let result = action();
     *last_id = LAST_ID.replace(outer);
@@ -38,7 +38,7 @@ pub fn numbering<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
 }
 
 /// Runs `action`, and gives back what it could not free within a slice.
-pub fn in_slice(action: impl FnOnce()) -> Garbage {
+pub(crate) fn in_slice(action: impl FnOnce()) -> Garbage {
     STEPS_MAX.set(SLICE_STEPS);
     action();
     STEPS_MAX.set(usize::MAX);
@@ -46,13 +46,13 @@ pub fn in_slice(action: impl FnOnce()) -> Garbage {
 }
 
 /// Goes on with what a slice has left.
-pub fn free_garbage(garbage: Garbage) {
+pub(crate) fn free_garbage(garbage: Garbage) {
     WAITING.set(garbage);
     free(None::<()>);
 }
 
 /// Drops the contents of an object with a bounded amount of stack.
-pub fn free(contents: impl IntoIterator + 'static) {
+pub(crate) fn free(contents: impl IntoIterator + 'static) {
     let (depth, mut contents) = (DEPTH.get(), contents.into_iter().map(drop));
     DEPTH.set(depth + 1);
     if depth == DEPTH_MAX || !drain(&mut contents) {
@@ -81,17 +81,17 @@ fn drain(contents: &mut impl Iterator<Item = ()>) -> bool {
 }
 
 /// An object that can close a cycle.
-pub trait Holder {
+pub(crate) trait Holder {
     /// Drops all that it refers to.
     fn empty(&self);
 }
 
 /// The objects of one script that may lie on a cycle.
 #[derive(Default)]
-pub struct Suspects(RefCell<Vec<Weak<dyn Holder>>>);
+pub(crate) struct Suspects(RefCell<Vec<Weak<dyn Holder>>>);
 
 impl Suspects {
-    pub fn add<T: Holder + 'static>(&self, holder: &Rc<T>) {
+    pub(crate) fn add<T: Holder + 'static>(&self, holder: &Rc<T>) {
         let mut list = self.0.borrow_mut();
         if list.len() == list.capacity() {
             list.retain(|holder| holder.strong_count() > 0);
@@ -103,7 +103,7 @@ impl Suspects {
         list.push(Rc::<T>::downgrade(holder));
     }
 
-    pub fn empty_all(&self) {
+    pub(crate) fn empty_all(&self) {
         let holders = self.0.take().into_iter();
         free(holders.map(|holder| holder.upgrade().inspect(|holder| holder.empty())));
     }

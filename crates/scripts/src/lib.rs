@@ -4,6 +4,7 @@
 //! A script has a stack of its own, so it can be suspended anywhere: for a command, or because `meter` says so.
 //! Scripts share only what can't change: syntax trees and frozen tables.
 
+#![warn(unreachable_pub)]
 mod cache;
 mod heap;
 mod library;

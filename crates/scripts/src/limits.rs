@@ -1,53 +1,53 @@
 //! The bounds of a script, each with its reason.
 
 /// Its values, its syntax tree and its reply together. A node runs one script at a time for each bucket that it leads.
-pub const MEMORY_BYTES_MAX: usize = 64 << 20;
+pub(crate) const MEMORY_BYTES_MAX: usize = 64 << 20;
 
 /// A step is the work of one node of the syntax tree. The job counts its work in microseconds.
-pub const STEPS_PER_US: usize = 50;
+pub(crate) const STEPS_PER_US: usize = 50;
 
 /// A script reports its work after so many steps, and the job decides whether to pause.
-pub const SLICE_STEPS: usize = 200 * STEPS_PER_US;
+pub(crate) const SLICE_STEPS: usize = 200 * STEPS_PER_US;
 
 /// The stack of a script. The system provides only the pages that are touched.
-pub const STACK_BYTES: usize = 16 << 20;
+pub(crate) const STACK_BYTES: usize = 16 << 20;
 
 /// The stack of a coroutine. It counts as memory in full.
-pub const COROUTINE_STACK_BYTES: usize = 256 << 10;
+pub(crate) const COROUTINE_STACK_BYTES: usize = 256 << 10;
 
 /// What stays free of a stack, for code that does not check it: formatting, allocating, freeing.
-pub const STACK_RESERVE_BYTES: usize = 96 << 10;
+pub(crate) const STACK_RESERVE_BYTES: usize = 96 << 10;
 
 /// Texts and syntax trees that a node keeps for their next use.
-pub const CACHE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// An error is a line for people. The rest of a longer one is cut off.
-pub const ERROR_BYTES_MAX: usize = 64 << 10;
+pub(crate) const ERROR_BYTES_MAX: usize = 64 << 10;
 
 /// A longer string does not count as a number, because reading a number has no pause.
-pub const NUMBER_BYTES_MAX: usize = 128 << 10;
+pub(crate) const NUMBER_BYTES_MAX: usize = 128 << 10;
 
 /// What `redis.log` passes on for one script, so that a loop does not flood the log.
-pub const LOG_LINES_MAX: usize = 100;
-pub const LOG_LINE_BYTES_MAX: usize = 1024;
+pub(crate) const LOG_LINES_MAX: usize = 100;
+pub(crate) const LOG_LINE_BYTES_MAX: usize = 1024;
 
 /// Calls within calls, as in Lua 5.1.
-pub const CALLS_MAX: usize = 20_000;
+pub(crate) const CALLS_MAX: usize = 20_000;
 
 /// Results of `unpack` and its kin, as in Lua 5.1.
-pub const RESULTS_MAX: usize = 8_000;
+pub(crate) const RESULTS_MAX: usize = 8_000;
 
 /// Nested blocks and expressions, as in Lua 5.1.
-pub const SYNTAX_DEPTH_MAX: usize = 200;
+pub(crate) const SYNTAX_DEPTH_MAX: usize = 200;
 
 /// Local variables of a function, as in Lua 5.1.
-pub const LOCALS_MAX: usize = 200;
+pub(crate) const LOCALS_MAX: usize = 200;
 
 /// Outer variables that a function uses, as in Lua 5.1.
-pub const UPVALUES_MAX: usize = 60;
+pub(crate) const UPVALUES_MAX: usize = 60;
 
 /// Tables that `__index` or `__newindex` leads through, as in Lua 5.1.
-pub const DELEGATIONS_MAX: usize = 100;
+pub(crate) const DELEGATIONS_MAX: usize = 100;
 
 /// Captures of a pattern, as in Lua 5.1.
-pub const CAPTURES_MAX: usize = 32;
+pub(crate) const CAPTURES_MAX: usize = 32;

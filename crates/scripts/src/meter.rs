@@ -12,26 +12,26 @@ thread_local! {
     static ROOM: Cell<isize> = const { Cell::new(0) };
 }
 
-pub fn work(steps: usize) {
+pub(crate) fn work(steps: usize) {
     STEPS.set(STEPS.get().saturating_add(steps));
 }
 
-pub fn work_on(bytes: usize) {
+pub(crate) fn work_on(bytes: usize) {
     work(1 + bytes / BYTES_PER_STEP);
 }
 
 /// Steps since the script went on.
-pub fn steps() -> usize {
+pub(crate) fn steps() -> usize {
     STEPS.get()
 }
 
 /// Bytes that the script may still take. It is negative if the script has taken too many.
-pub fn room() -> isize {
+pub(crate) fn room() -> isize {
     ROOM.get()
 }
 
 /// Runs `action`, charges its memory to the budget `room`, and returns how many steps it took.
-pub fn measure<T>(room: &mut isize, action: impl FnOnce() -> T) -> (T, usize) {
+pub(crate) fn measure<T>(room: &mut isize, action: impl FnOnce() -> T) -> (T, usize) {
     let outer = (ROOM.replace(*room), STEPS.replace(0));
     let result = action();
     *room = ROOM.replace(outer.0);
@@ -40,32 +40,32 @@ pub fn measure<T>(room: &mut isize, action: impl FnOnce() -> T) -> (T, usize) {
 
 /// Bytes that count until this is dropped.
 #[derive(Debug, Default)]
-pub struct Held(usize);
+pub(crate) struct Held(usize);
 
 impl Held {
-    pub fn new(bytes: usize) -> Held {
+    pub(crate) fn new(bytes: usize) -> Held {
         let mut held = Held(0);
         held.add(bytes);
         held
     }
 
     /// For memory that is only allocated. Whoever fills it counts the work.
-    pub fn untouched(bytes: usize) -> Held {
+    pub(crate) fn untouched(bytes: usize) -> Held {
         ROOM.set(ROOM.get().wrapping_sub_unsigned(bytes));
         Held(bytes)
     }
 
     /// For a list of `count` items.
-    pub fn list<T>(count: usize) -> Held {
+    pub(crate) fn list<T>(count: usize) -> Held {
         Held::new(count * size_of::<T>())
     }
 
     /// For an `Rc<T>` that owns `more` bytes.
-    pub fn shared<T>(more: usize) -> Held {
+    pub(crate) fn shared<T>(more: usize) -> Held {
         Held::new(size_of::<T>() + 3 * size_of::<usize>() + more)
     }
 
-    pub fn add(&mut self, bytes: usize) {
+    pub(crate) fn add(&mut self, bytes: usize) {
         self.0 += bytes;
         ROOM.set(ROOM.get().wrapping_sub_unsigned(bytes));
         work_on(bytes);

@@ -7,12 +7,12 @@ use crate::meter;
 const DIGIT_STEPS: usize = 8;
 
 /// C's `isspace`.
-pub fn is_space(byte: u8) -> bool {
+pub(crate) fn is_space(byte: u8) -> bool {
     byte == b' ' || (9..=13).contains(&byte)
 }
 
 /// The text without the space around it and without its sign, and the sign as a factor.
-pub fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
+pub(crate) fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
     if text.len() > NUMBER_BYTES_MAX {
         return None;
     }
@@ -25,12 +25,12 @@ pub fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
     (!digits.starts_with(['-', '+'])).then_some((digits, sign))
 }
 
-pub fn without_0x(digits: &str) -> Option<&str> {
+pub(crate) fn without_0x(digits: &str) -> Option<&str> {
     digits.strip_prefix("0x").or(digits.strip_prefix("0X"))
 }
 
 /// `strtod` of the whole text.
-pub fn parse(text: &[u8]) -> Option<f64> {
+pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     let (digits, sign) = unsigned(text)?;
     let Some(digits) = without_0x(digits) else {
         return Some(digits.parse::<f64>().ok()?.copysign(sign));
@@ -42,7 +42,7 @@ pub fn parse(text: &[u8]) -> Option<f64> {
 }
 
 /// One digit or more.
-pub fn in_base(mut digits: impl Iterator<Item = char>, base: u32) -> Option<f64> {
+pub(crate) fn in_base(mut digits: impl Iterator<Item = char>, base: u32) -> Option<f64> {
     // Whole numbers are exact, so the result is rounded once. Digits beyond them only scale it.
     let (mut sum, mut scale) = (u128::from(digits.next()?.to_digit(base)?), 1.0);
     for digit in digits {
@@ -56,7 +56,7 @@ pub fn in_base(mut digits: impl Iterator<Item = char>, base: u32) -> Option<f64>
 }
 
 /// C's cast to `long long` as x86 does it: what does not fit becomes the lowest number.
-pub fn truncated(number: f64) -> i64 {
+pub(crate) fn truncated(number: f64) -> i64 {
     if number < i64::MAX as f64 {
         number as i64
     } else {
@@ -65,7 +65,7 @@ pub fn truncated(number: f64) -> i64 {
 }
 
 /// `%.{precision}g`
-pub fn general(number: f64, precision: usize) -> String {
+pub(crate) fn general(number: f64, precision: usize) -> String {
     let whole = number as i64;
     if (whole as f64).to_bits() == number.to_bits() && whole.unsigned_abs() < 10u64.pow(precision.min(17) as u32) {
         return whole.to_string();
@@ -79,7 +79,7 @@ pub fn general(number: f64, precision: usize) -> String {
 }
 
 /// The same with the zeros at the end.
-pub fn general_with_zeros(number: f64, precision: usize) -> String {
+pub(crate) fn general_with_zeros(number: f64, precision: usize) -> String {
     let decimals = precision.saturating_sub(1);
     let text = scientific(number, decimals);
     match split_exponent(&text) {
@@ -91,7 +91,7 @@ pub fn general_with_zeros(number: f64, precision: usize) -> String {
 }
 
 /// `%.{decimals}e`
-pub fn scientific(number: f64, decimals: usize) -> String {
+pub(crate) fn scientific(number: f64, decimals: usize) -> String {
     meter::work((4 + decimals) * DIGIT_STEPS);
     match split_exponent(&format!("{number:.decimals$e}")) {
         Some((digits, exponent)) => format!("{digits}e{exponent:+03}"),
@@ -100,7 +100,7 @@ pub fn scientific(number: f64, decimals: usize) -> String {
 }
 
 /// `%.{decimals}f`
-pub fn fixed(number: f64, decimals: usize) -> String {
+pub(crate) fn fixed(number: f64, decimals: usize) -> String {
     if number.is_nan() {
         return if number.is_sign_negative() { "-nan" } else { "nan" }.to_owned();
     }

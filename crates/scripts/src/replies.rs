@@ -12,7 +12,7 @@ use crate::table::Table;
 use crate::value::{Text, Value};
 use crate::vm::{Result, Vm};
 
-pub fn to_value(vm: &Vm, reply: Reply) -> Result<Value> {
+pub(crate) fn to_value(vm: &Vm, reply: Reply) -> Result<Value> {
     vm.descend()?;
     let is_resp3 = vm.context.is_resp3.get();
     let tagged = |tag, value: Value| Value::from(Table::of(tag, value));
@@ -59,7 +59,7 @@ fn map(vm: &Vm, pairs: impl Iterator<Item = (Reply, Reply)>) -> Result<Value> {
 }
 
 /// No metamethod runs. The reply counts as memory, because tables that share their parts unfold in it.
-pub fn from_value(vm: &Vm, value: &Value) -> Result<Reply> {
+pub(crate) fn from_value(vm: &Vm, value: &Value) -> Result<Reply> {
     // A transaction puts one more array around it.
     Unfolding {
         vm,

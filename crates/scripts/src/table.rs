@@ -15,7 +15,7 @@ use crate::vm::{Result, Vm};
 const NONE: u32 = u32::MAX;
 
 /// The methods here are raw. Scripts change a table only through `Vm::raw_set`, which minds the two flags.
-pub struct Table {
+pub(crate) struct Table {
     pub id: u64,
     pub is_frozen: Cell<bool>,
     pub is_suspect: Cell<bool>,
@@ -42,16 +42,16 @@ struct Entry {
 }
 
 impl Table {
-    pub fn new() -> Rc<Table> {
+    pub(crate) fn new() -> Rc<Table> {
         Table::list(Vec::new())
     }
 
-    pub fn list(array: Vec<Value>) -> Rc<Table> {
+    pub(crate) fn list(array: Vec<Value>) -> Rc<Table> {
         Table::with_room(array, 0)
     }
 
     /// A list with room for so many other keys.
-    pub fn with_room(array: Vec<Value>, keys: usize) -> Rc<Table> {
+    pub(crate) fn with_room(array: Vec<Value>, keys: usize) -> Rc<Table> {
         let mut parts = Parts {
             array,
             ..Parts::default()
@@ -67,19 +67,19 @@ impl Table {
     }
 
     /// A table with one field.
-    pub fn of(name: &str, value: impl Into<Value>) -> Rc<Table> {
+    pub(crate) fn of(name: &str, value: impl Into<Value>) -> Rc<Table> {
         let table = Table::with_room(Vec::new(), 1);
         table.set(name, value);
         table
     }
 
-    pub fn frozen(self: Rc<Table>) -> Rc<Table> {
+    pub(crate) fn frozen(self: Rc<Table>) -> Rc<Table> {
         self.is_frozen.set(true);
         self
     }
 
     /// Replaces its contents and its metatable by those of `other`.
-    pub fn copy_from(&self, other: &Table) {
+    pub(crate) fn copy_from(&self, other: &Table) {
         let (mut parts, other) = (self.parts.borrow_mut(), other.parts.borrow());
         parts.array.clone_from(&other.array);
         parts.make_room(other.chains.len());
@@ -88,15 +88,15 @@ impl Table {
         parts.meta.clone_from(&other.meta);
     }
 
-    pub fn meta(&self) -> Option<Rc<Table>> {
+    pub(crate) fn meta(&self) -> Option<Rc<Table>> {
         self.parts.borrow().meta.clone()
     }
 
-    pub fn set_meta(&self, meta: Option<Rc<Table>>) {
+    pub(crate) fn set_meta(&self, meta: Option<Rc<Table>>) {
         self.parts.borrow_mut().meta = meta;
     }
 
-    pub fn get(&self, key: &Value) -> Value {
+    pub(crate) fn get(&self, key: &Value) -> Value {
         let parts = self.parts.borrow();
         match parts.in_array(key) {
             Some(index) => parts.array[index].clone(),
@@ -104,11 +104,11 @@ impl Table {
         }
     }
 
-    pub fn at(&self, position: impl Into<Value>) -> Value {
+    pub(crate) fn at(&self, position: impl Into<Value>) -> Value {
         self.get(&position.into())
     }
 
-    pub fn field(&self, name: &str) -> Value {
+    pub(crate) fn field(&self, name: &str) -> Value {
         let (parts, name) = (self.parts.borrow(), name.as_bytes());
         if parts.entries.is_empty() {
             return Value::Nil;
@@ -120,18 +120,18 @@ impl Table {
     }
 
     /// The key is neither nil nor NaN. This has no pause, so the table is small or has room.
-    pub fn set(&self, key: impl Into<Value>, value: impl Into<Value>) {
+    pub(crate) fn set(&self, key: impl Into<Value>, value: impl Into<Value>) {
         let set = self.parts.borrow_mut().set(None, key.into(), value.into());
         assert!(set.is_ok(), "only a script can be stopped");
     }
 
     /// The same for a table of any size. After an error the script is over, and the table is only good to be dropped.
-    pub fn set_in(&self, vm: &Vm, key: Value, value: Value) -> Result<()> {
+    pub(crate) fn set_in(&self, vm: &Vm, key: Value, value: Value) -> Result<()> {
         self.parts.borrow_mut().set(Some(vm), key, value)
     }
 
     /// Lua's `#`: a position that has a value while the next one has none.
-    pub fn border(&self) -> usize {
+    pub(crate) fn border(&self) -> usize {
         let is_set = |position: usize| {
             meter::work(1);
             !self.at(position).is_nil()
@@ -153,12 +153,12 @@ impl Table {
         set
     }
 
-    pub fn pairs(&self) -> Pairs<'_> {
+    pub(crate) fn pairs(&self) -> Pairs<'_> {
         Pairs { table: self, place: 0 }
     }
 
     /// The pairs behind a key, unless the table does not know the key.
-    pub fn pairs_after(&self, key: &Value) -> Option<Pairs<'_>> {
+    pub(crate) fn pairs_after(&self, key: &Value) -> Option<Pairs<'_>> {
         let parts = self.parts.borrow();
         let place = match parts.in_array(key) {
             Some(index) => index + 1,
@@ -187,7 +187,7 @@ impl Drop for Table {
 }
 
 /// Keys with their values. The table may change between two of them.
-pub struct Pairs<'a> {
+pub(crate) struct Pairs<'a> {
     table: &'a Table,
     place: usize,
 }

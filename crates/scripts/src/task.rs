@@ -10,7 +10,7 @@ use crate::table::Table;
 use crate::value::{Code, Function, Value};
 use crate::vm::{Fault, Raised, Result, Vm};
 
-pub fn perform(vm: &Vm, cache: &Cache, task: &Task) -> Result<End> {
+pub(crate) fn perform(vm: &Vm, cache: &Cache, task: &Task) -> Result<End> {
     let (source, kind) = match task.goal {
         Goal::Check | Goal::Eval => ("@user_script", "script (new function)"),
         Goal::Register | Goal::Call => ("@user_function", "function"),

@@ -15,7 +15,7 @@ use crate::table::Table;
 
 #[derive(Clone, Default)]
 #[repr(u64)] // Values then move as two whole words.
-pub enum Value {
+pub(crate) enum Value {
     #[default]
     Nil,
     Bool(bool),
@@ -29,15 +29,15 @@ pub enum Value {
 }
 
 impl Value {
-    pub fn is_nil(&self) -> bool {
+    pub(crate) fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }
 
-    pub fn is_true(&self) -> bool {
+    pub(crate) fn is_true(&self) -> bool {
         !matches!(self, Value::Nil | Value::Bool(false))
     }
 
-    pub fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         match self {
             Value::Nil => "nil",
             Value::Bool(_) => "boolean",
@@ -51,7 +51,7 @@ impl Value {
     }
 
     /// Only values that can refer to others have an id.
-    pub fn id(&self) -> Option<u64> {
+    pub(crate) fn id(&self) -> Option<u64> {
         match self {
             Value::Table(table) => Some(table.id),
             Value::Function(function) => Some(function.id),
@@ -61,7 +61,7 @@ impl Value {
     }
 
     /// A number, or a string that spells one.
-    pub fn to_number(&self) -> Option<f64> {
+    pub(crate) fn to_number(&self) -> Option<f64> {
         match self {
             Value::Number(number) => Some(*number),
             Value::Text(text) => number::parse(text),
@@ -70,7 +70,7 @@ impl Value {
     }
 
     /// A string, or a number as Lua prints it.
-    pub fn to_text(&self) -> Option<Text> {
+    pub(crate) fn to_text(&self) -> Option<Text> {
         match self {
             Value::Text(text) => Some(text.clone()),
             Value::Number(number) => Some(Text::new(number::general(*number, 14))),
@@ -79,7 +79,7 @@ impl Value {
     }
 
     /// A whole number from 1 on.
-    pub fn to_position(&self) -> Option<usize> {
+    pub(crate) fn to_position(&self) -> Option<usize> {
         match *self {
             Value::Number(number) if number >= 1.0 && number as usize as f64 == number => Some(number as usize),
             _ => None,
@@ -126,7 +126,7 @@ conversions! {
 
 /// A string: any bytes.
 #[derive(Clone)]
-pub struct Text(Rc<Letters>);
+pub(crate) struct Text(Rc<Letters>);
 
 struct Letters {
     bytes: Box<[u8]>,
@@ -136,7 +136,7 @@ struct Letters {
 }
 
 impl Text {
-    pub fn new(bytes: impl Into<Vec<u8>>) -> Text {
+    pub(crate) fn new(bytes: impl Into<Vec<u8>>) -> Text {
         let bytes = bytes.into().into_boxed_slice();
         Text(Rc::new(Letters {
             _held: Held::shared::<Letters>(bytes.len()),
@@ -145,7 +145,7 @@ impl Text {
         }))
     }
 
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         if self.0.hash.get() == 0 {
             self.0.hash.set(hash_of(self));
         }
@@ -153,7 +153,7 @@ impl Text {
     }
 }
 
-pub fn hash_of(bytes: &[u8]) -> u64 {
+pub(crate) fn hash_of(bytes: &[u8]) -> u64 {
     meter::work_on(bytes.len());
     twox_hash::XxHash3_64::oneshot(bytes).max(1)
 }
@@ -185,14 +185,14 @@ impl fmt::Display for Text {
     }
 }
 
-pub struct Function {
+pub(crate) struct Function {
     id: u64,
     pub code: Code,
     pub upvalues: Vec<Rc<Upvalue>>,
     _held: Held,
 }
 
-pub enum Code {
+pub(crate) enum Code {
     /// The body with this index.
     Lua(Rc<Chunk>, usize),
     /// Each call gets the value too.
@@ -200,7 +200,7 @@ pub enum Code {
 }
 
 impl Function {
-    pub fn value(code: Code, upvalues: Vec<Rc<Upvalue>>) -> Value {
+    pub(crate) fn value(code: Code, upvalues: Vec<Rc<Upvalue>>) -> Value {
         let _held = Held::shared::<Function>(size_of_val(&upvalues[..]));
         Value::Function(Rc::new(Function {
             id: heap::new_id(),
@@ -210,19 +210,19 @@ impl Function {
         }))
     }
 
-    pub fn native(native: Native, bound: Value) -> Value {
+    pub(crate) fn native(native: Native, bound: Value) -> Value {
         Function::value(Code::Native(native, bound), Vec::new())
     }
 }
 
 /// A local variable that an inner function uses.
-pub struct Upvalue {
+pub(crate) struct Upvalue {
     pub value: RefCell<Value>,
     _held: Held,
 }
 
 impl Upvalue {
-    pub fn new(value: Value) -> Rc<Upvalue> {
+    pub(crate) fn new(value: Value) -> Rc<Upvalue> {
         Rc::new(Upvalue {
             value: RefCell::new(value),
             _held: Held::shared::<Upvalue>(0),

@@ -1,16 +1,17 @@
 //! Deterministic simulation testing: nodes of Torc's core in virtual time, on a faulty network and faulty disks, with clients, and checkers of what the clients were promised. One seed gives one run, always the same.
 
-pub mod checkers;
+#![warn(unreachable_pub)]
+mod checkers;
 pub mod consistent;
 pub mod gossip;
-pub mod history;
+mod history;
 pub mod measure;
 #[cfg(feature = "mutants")]
 pub mod mutants;
-pub mod rng;
+mod rng;
 pub mod run;
 pub mod scenarios;
 pub mod setup;
 pub mod sweep;
 pub mod workloads;
-pub mod world;
+mod world;

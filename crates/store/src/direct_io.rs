@@ -21,7 +21,7 @@ pub(crate) struct DiskReader {
 }
 
 impl DiskReader {
-    pub fn open(path: &Path, offset: u64) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, offset: u64) -> io::Result<Self> {
         let file = File::open(path)?;
         Ok(Self {
             is_direct: set_direct(&file, true).is_ok(),

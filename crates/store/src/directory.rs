@@ -59,7 +59,7 @@ impl Drop for Lock {
 
 impl Directory {
     /// Locks the directory and checks that it is this node's.
-    pub fn claim(options: &StoreOptions) -> Result<Self, OpenError> {
+    pub(crate) fn claim(options: &StoreOptions) -> Result<Self, OpenError> {
         let dir = options.dir.clone();
         std::fs::create_dir_all(&dir).map_err(OpenError::io(&dir))?;
         // Taking the lock writes to its file, and the directory of another release is to stay as it is.
@@ -80,7 +80,7 @@ impl Directory {
     }
 
     /// Marks the new store as complete and durable: from now on it must exist.
-    pub fn complete(&self) -> io::Result<()> {
+    pub(crate) fn complete(&self) -> io::Result<()> {
         if self.is_new {
             File::open(tables_dir(&self.dir))?.sync_all()?;
             File::open(self.dir.join(STORE))?.sync_all()?;
@@ -91,7 +91,7 @@ impl Directory {
     }
 
     /// Undoes [`Self::complete`]: the next start makes the store anew, under any name.
-    pub fn disown(&self) -> io::Result<()> {
+    pub(crate) fn disown(&self) -> io::Result<()> {
         std::fs::rename(self.dir.join(IDENTITY), self.dir.join(UNFINISHED))?;
         File::open(&self.dir)?.sync_all()
     }

@@ -52,7 +52,7 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             look_at: Instant::now() + LOOK_PERIOD,
             calm_at: Instant::now(),
@@ -62,7 +62,7 @@ impl Collector {
     }
 
     /// Looks at the garbage if it is time, and compacts it away if that is due.
-    pub fn go_on(&mut self, shared: &Shared) -> io::Result<()> {
+    pub(crate) fn go_on(&mut self, shared: &Shared) -> io::Result<()> {
         let begun = Instant::now();
         if begun < self.look_at || shared.tables.is_damaged() {
             return Ok(());

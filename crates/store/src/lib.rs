@@ -7,6 +7,7 @@
 //! 5. **Recovery.** At startup: `directory`, `log/recovery`, `boot`. From damage: `scrub`, `disk`, `read_errors`, `prober`, `tables/damage`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
+#![warn(unreachable_pub)]
 mod boot;
 mod cache;
 mod direct_io;
@@ -37,8 +38,8 @@ mod wal;
 
 pub use directory::{FORMAT, check, format_of, set_aside};
 pub use error::OpenError;
-pub use options::{Budget, Faults, FsyncFault, StoreOptions};
+pub use options::{Budget, FsyncFault, StoreOptions};
 pub use salvage::salvage;
-pub use stats::{SYNC_BUCKET_BOUNDS_US, StoreStats, SyncTimes};
+pub use stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
 pub use store::{Completions, Opened, Store};
 pub use tables::{OPEN_FILES_MAX, is_guarded};

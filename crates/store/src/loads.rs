@@ -25,7 +25,7 @@ pub(crate) struct Loads {
 
 impl Loads {
     /// Waits for a record; true if it must be asked for, under this token.
-    pub fn wait(&mut self, token: Token, key: &RecordKey) -> bool {
+    pub(crate) fn wait(&mut self, token: Token, key: &RecordKey) -> bool {
         if let Some(first) = self.newest.get(key)
             && let Some((_, others)) = self.loads.get_mut(first)
         {
@@ -38,19 +38,19 @@ impl Loads {
     }
 
     /// The record was written, so a load of it in flight is stale.
-    pub fn written(&mut self, key: &RecordKey) {
+    pub(crate) fn written(&mut self, key: &RecordKey) {
         if !self.newest.is_empty() {
             self.newest.remove(key);
         }
     }
 
     /// Records were discarded, so all loads in flight are stale.
-    pub fn all_old(&mut self) {
+    pub(crate) fn all_old(&mut self) {
         self.newest.clear();
     }
 
     /// Finishes a load. Returns its key if the record may be cached, and the other waiters. `None` if the token is not a load's.
-    pub fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
+    pub(crate) fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
         let (key, others) = self.loads.remove(&token)?;
         let is_newest = self.newest.get(&key) == Some(&token);
         if is_newest {

@@ -21,12 +21,12 @@ pub(crate) struct MemoryRecords {
 }
 
 impl MemoryRecords {
-    pub fn get(&self, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn get(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         self.records.get(key.as_bytes())
     }
 
     /// Writes a record, or removes it.
-    pub fn put(&mut self, key: &RecordKey, record: Option<&Record>) {
+    pub(crate) fn put(&mut self, key: &RecordKey, record: Option<&Record>) {
         let replaced = match record {
             Some(record) => {
                 let record = Arc::new(copy_record(record));
@@ -38,7 +38,7 @@ impl MemoryRecords {
         self.bytes -= replaced.map_or(0, |record| weight_of(key, Some(&record)));
     }
 
-    pub fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> ScanPage {
+    pub(crate) fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> ScanPage {
         let mut page = ScanPage::default();
         let mut bytes = 0;
         let range = within_bucket(range);

@@ -40,7 +40,7 @@ pub(crate) struct Memtable {
 
 impl Memtable {
     /// Notes what was written last.
-    pub fn insert(&mut self, name: &[u8], place: Spot) {
+    pub(crate) fn insert(&mut self, name: &[u8], place: Spot) {
         self.removals += usize::from(place.is_removal());
         if let Some(before) = self.places.insert(ranked(name), place) {
             self.removals -= usize::from(before.is_removal());
@@ -67,16 +67,16 @@ impl Memtable {
     }
 
     /// Some of the names, and for how many each stands.
-    pub fn sample(&self) -> (Vec<Name>, u64) {
+    pub(crate) fn sample(&self) -> (Vec<Name>, u64) {
         (self.sample.clone(), 1 << self.halvings)
     }
 
-    pub fn get(&self, name: &[u8]) -> Option<Spot> {
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Spot> {
         self.places.get(&ranked(name)).copied()
     }
 
     /// In order, from a name on.
-    pub fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
+    pub(crate) fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
         let places = self.places.range(ranked(name)..);
         places.map(|((_, name), place)| (name, *place))
     }

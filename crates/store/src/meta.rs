@@ -64,7 +64,7 @@ impl Stored {
     }
 
     /// Adds it to a batch of the log.
-    pub fn write(&self, batch: &mut Batch) {
+    pub(crate) fn write(&self, batch: &mut Batch) {
         batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
     }
 }
@@ -156,7 +156,7 @@ pub(crate) struct Facts {
 
 impl Facts {
     /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the facts to store for that.
-    pub fn boot(&mut self, nonce: u64) -> [Stored; 3] {
+    pub(crate) fn boot(&mut self, nonce: u64) -> [Stored; 3] {
         let incarnation = self.state.incarnation.saturating_add(1);
         let earlier = self.boots.iter().sorted().map(|boot| boot.1).tail(LINEAGE_MAX - 1);
         (self.state.incarnation, self.state.lineage) = (incarnation, earlier.chain([nonce]).collect());
@@ -167,7 +167,7 @@ impl Facts {
     }
 
     /// Notes a fact; `None` if it is damaged.
-    pub fn read(&mut self, name: &[u8], value: &[u8]) -> Option<()> {
+    pub(crate) fn read(&mut self, name: &[u8], value: &[u8]) -> Option<()> {
         let (&kind, of_what) = name.strip_prefix(&FACTS)?.split_first()?;
         let number = || Some(u32::from_be_bytes(*of_what.first_chunk()?));
         let (words, rest) = opened(value)?;

@@ -18,14 +18,14 @@ pub(crate) struct ReadPace {
 
 impl ReadPace {
     /// Notes a read's latency. Of two concurrent calls, one may be lost.
-    pub fn note(&self, took: Duration) {
+    pub(crate) fn note(&self, took: Duration) {
         let ns = (took.as_nanos() as u64).min(READ_NS_MAX);
         let mean = self.mean_ns.load(Relaxed);
         self.mean_ns.store(mean - mean / WEIGHT + ns / WEIGHT, Relaxed);
     }
 
     /// True if the next read may be done inline.
-    pub fn is_quick(&self) -> bool {
+    pub(crate) fn is_quick(&self) -> bool {
         self.mean_ns.load(Relaxed) < QUICK_NS
     }
 }

@@ -94,7 +94,7 @@ fn read(found: &Found) -> Result<Bytes, StoreError> {
 
 impl Groups {
     /// Commits a change.
-    pub fn change(&mut self, token: Token, change: &LogChange, shared: &Shared) {
+    pub(crate) fn change(&mut self, token: Token, change: &LogChange, shared: &Shared) {
         let LogChange { group, start, .. } = *change;
         let last = change.after + change.entries.len() as u64;
         let (old_start, old_last) = self.extents.insert(group, (start, last)).unwrap_or_default();
@@ -121,7 +121,7 @@ impl Groups {
     }
 
     /// Must see every answer. A segment's commits are answered before it is flushed.
-    pub fn answered(&mut self, token: Token, reply: &StoreReply, shared: &Shared) {
+    pub(crate) fn answered(&mut self, token: Token, reply: &StoreReply, shared: &Shared) {
         if let Some(commit) = self.on_their_way.pop_front_if(|commit| commit.token == token)
             && *reply == StoreReply::Done
         {
@@ -137,7 +137,7 @@ impl Groups {
     }
 
     /// Notes items that are durable in this segment, in the order in which they were written.
-    pub fn note(&mut self, items: Vec<(Name, Spot)>, segment: &Arc<Segment>) {
+    pub(crate) fn note(&mut self, items: Vec<(Name, Spot)>, segment: &Arc<Segment>) {
         for (name, place) in items {
             match place.is_removal() {
                 true => self.needed.remove(&name),
@@ -185,7 +185,7 @@ impl Groups {
     }
 
     /// The durable entries after one and up to another, as far as they are there.
-    pub fn read_entries(&self, group: GroupId, after: u64, upto: u64) -> StoreReply {
+    pub(crate) fn read_entries(&self, group: GroupId, after: u64, upto: u64) -> StoreReply {
         let found = (after + 1..=upto).map_while(|number| self.needed.get(&name_of(group, ENTRY, number)));
         let batch = one_batch(found, |found| found.place.bytes.into());
         let entries: Result<_, _> = batch.map(read).collect();
@@ -193,7 +193,7 @@ impl Groups {
     }
 
     /// All logs as a start finds them, without the data of applied entries. `Damaged` also if something is missing.
-    pub fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
+    pub(crate) fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
         let (mut logs, mut applied): (Vec<GroupLog>, u64) = (Vec::new(), 0);
         for (name, found) in &self.needed {
             let (group, kind, number) = parts_of(name).ok_or(StoreError::Damaged)?;

@@ -53,7 +53,7 @@ pub(crate) fn is_of_medium(error: &io::Error) -> bool {
 
 impl ReadErrors {
     /// Notes a failed read of the file. Turns the I/O error into damage if the file's errors are known to persist.
-    pub fn note(&self, path: &Path, error: io::Error) -> io::Error {
+    pub(crate) fn note(&self, path: &Path, error: io::Error) -> io::Error {
         if !is_of_medium(&error) {
             return error;
         }
@@ -66,22 +66,22 @@ impl ReadErrors {
     }
 
     /// The file is to be probed.
-    pub fn suspect(&self, path: &Path) {
+    pub(crate) fn suspect(&self, path: &Path) {
         lock(&self.suspects).entry(path.to_owned()).or_default();
     }
 
-    pub fn is_damaged(&self, path: &Path) -> bool {
+    pub(crate) fn is_damaged(&self, path: &Path) -> bool {
         lock(&self.suspects).get(path).is_some_and(|suspect| suspect.is_damaged)
     }
 
     /// How many files are suspect or damaged.
-    pub fn files(&self) -> usize {
+    pub(crate) fn files(&self) -> usize {
         lock(&self.suspects).len()
     }
 
     /// Reads each of these files again, and gives the damaged ones. `control` is another file on the same disk: if that fails too,
     /// the disk is away, and nothing is known of the files.
-    pub fn probe(&self, control: &Path, now: Instant) -> Vec<PathBuf> {
+    pub(crate) fn probe(&self, control: &Path, now: Instant) -> Vec<PathBuf> {
         let (suspects, mut damaged) = (lock(&self.suspects).clone(), Vec::new());
         for (path, mut suspect) in suspects {
             match read_on(&path, suspect.offset) {

@@ -32,7 +32,11 @@ pub(crate) struct Readers {
 
 impl Readers {
     /// Answers `token` with what is read.
-    pub fn push(&self, token: Token, read: impl FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send + 'static) {
+    pub(crate) fn push(
+        &self,
+        token: Token,
+        read: impl FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send + 'static,
+    ) {
         let mut state = lock(&self.state);
         state.waiting.push_back((token, Box::new(read)));
         let awake = state.threads.saturating_sub(state.idle);
@@ -44,13 +48,13 @@ impl Readers {
     }
 
     /// Nobody asks any more; what waits is still read.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         lock(&self.state).is_closed = true;
         self.arrived.notify_all();
     }
 
     /// What one thread does until the end.
-    pub fn run(&self, shared: &Shared) {
+    pub(crate) fn run(&self, shared: &Shared) {
         lock(&self.state).threads += 1;
         let mut answers = Vec::new();
         while let Some((token, read)) = self.take() {

@@ -30,7 +30,7 @@ pub(crate) struct Scan {
 
 impl Scan {
     /// Reads nothing from the disk yet.
-    pub fn new(range: Range, records_max: usize, shared: &Shared) -> Self {
+    pub(crate) fn new(range: Range, records_max: usize, shared: &Shared) -> Self {
         let (range, unflushed) = (within_bucket(range), lock(&shared.unflushed));
         let newest = unflushed.newest_number();
         let names = unflushed.from(&range.start);
@@ -66,7 +66,7 @@ impl Scan {
     }
 
     /// Reads a page. A damaged record does not end it. Adds the tombstones that it has passed to `passed`.
-    pub fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+    pub(crate) fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
         let (mut page, mut bytes, mut tombstones) = (ScanPage::default(), 0, 0);
         page.next = self.rest;
         for item in self.items {

@@ -41,7 +41,13 @@ pub(crate) struct Scrubber {
 
 impl Scrubber {
     /// Reads about `bytes_max` bytes from a position on.
-    pub fn part(&mut self, log: &Log, tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
+    pub(crate) fn part(
+        &mut self,
+        log: &Log,
+        tables: &Tables,
+        from: &[u8],
+        bytes_max: u64,
+    ) -> Result<Scrubbed, StoreError> {
         let mut part = match from.split_first() {
             Some((&RECORDS, name)) => records(tables, name, bytes_max)?,
             Some((&LOG, position)) => batches(log, position, bytes_max)?,
@@ -90,7 +96,7 @@ impl Scrubber {
     }
 
     /// The tables that depend on the first damaged file. `must_stop` is asked before each read.
-    pub fn first_corruption(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Corruption> {
+    pub(crate) fn first_corruption(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Corruption> {
         for (number, file) in tables.files() {
             while !must_stop() {
                 match self.read_on(tables, number, &file) {

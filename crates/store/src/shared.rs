@@ -43,7 +43,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub fn new(log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
+    pub(crate) fn new(log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
         Self {
             log,
             queue: Queue::default(),
@@ -64,7 +64,7 @@ impl Shared {
         }
     }
 
-    pub fn is_out_of_service(&self) -> bool {
+    pub(crate) fn is_out_of_service(&self) -> bool {
         self.out_of_service.load(Ordering::Acquire)
     }
 }
@@ -85,7 +85,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::wal::{Writer, recover};
 
-    pub const SALT: u64 = 0x5a17_5a17_5a17_5a17;
+    pub(crate) const SALT: u64 = 0x5a17_5a17_5a17_5a17;
 
     struct Nobody;
 
@@ -95,17 +95,17 @@ pub(crate) mod tests {
     }
 
     /// In memory if there is such a place: a start syncs, and tests start often.
-    pub fn directory() -> TempDir {
+    pub(crate) fn directory() -> TempDir {
         let in_memory = tempfile::tempdir_in("/dev/shm");
         in_memory.or_else(|_| tempfile::tempdir()).expect("writable")
     }
 
     /// A log and tables that nobody has written to, without threads.
-    pub fn new_log() -> (TempDir, Arc<Shared>, Writer) {
+    pub(crate) fn new_log() -> (TempDir, Arc<Shared>, Writer) {
         new_log_in(directory())
     }
 
-    pub fn new_log_in(dir: TempDir) -> (TempDir, Arc<Shared>, Writer) {
+    pub(crate) fn new_log_in(dir: TempDir) -> (TempDir, Arc<Shared>, Writer) {
         let found = recover(&dir.path().join("log"), SALT).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
         let shared = Arc::new(Shared::new(found.log, tables, Arc::new(Nobody)));

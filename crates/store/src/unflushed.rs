@@ -28,13 +28,13 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    pub fn new(segment: &Arc<Segment>, place: Spot) -> Self {
+    pub(crate) fn new(segment: &Arc<Segment>, place: Spot) -> Self {
         let segment = Arc::clone(segment);
         Self { segment, place }
     }
 
     /// Reads it; `None` if the name was removed.
-    pub fn read(&self) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) fn read(&self) -> Result<Option<Bytes>, StoreError> {
         self.segment.read(self.place).map_err(|error| {
             tracing::error!(%error, at = ?self.place.at, "the log can't be read");
             StoreError::Unreadable
@@ -52,7 +52,7 @@ pub(crate) struct Unflushed {
 
 impl Unflushed {
     /// The log goes on with this part. The one before it is complete, and waits for its flush.
-    pub fn begin(&mut self, part: Part) {
+    pub(crate) fn begin(&mut self, part: Part) {
         if let Some((flusher, complete)) = self.flusher.as_ref().zip(self.parts.back()) {
             // A flusher that has ended leaves it in the log.
             let _ = flusher.send(Arc::clone(complete));
@@ -61,23 +61,23 @@ impl Unflushed {
     }
 
     /// The names of the segment that is being written.
-    pub fn newest(&mut self) -> &mut Memtable {
+    pub(crate) fn newest(&mut self) -> &mut Memtable {
         let part = self.parts.back_mut().and_then(Arc::get_mut);
         &mut part.expect("the flusher gets only complete parts").names
     }
 
-    pub fn newest_number(&self) -> u32 {
+    pub(crate) fn newest_number(&self) -> u32 {
         self.parts.back().map_or(0, |part| part.segment.number)
     }
 
     /// What the log holds of a name; `None`: the tables say.
-    pub fn find(&self, name: &[u8]) -> Option<Found> {
+    pub(crate) fn find(&self, name: &[u8]) -> Option<Found> {
         let mut newest_first = self.parts.iter().rev();
         newest_first.find_map(|part| Some(Found::new(&part.segment, part.names.get(name)?)))
     }
 
     /// Everything from a name on, in order, each name once.
-    pub fn from<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
+    pub(crate) fn from<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
         let of_part =
             |Part { segment, names }: &'a Part| names.from(name).map(|(name, at)| (name, Found::new(segment, at)));
         let all = self.parts.iter().map(|part| of_part(part));
@@ -87,7 +87,7 @@ impl Unflushed {
     }
 
     /// What the names take in memory, about.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.parts.iter().map(|part| part.names.bytes).sum()
     }
 }

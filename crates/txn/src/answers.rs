@@ -21,7 +21,7 @@ pub struct CallId {
     pub number: u64,
 }
 
-pub struct Answer {
+pub(crate) struct Answer {
     pub number: u64,
     pub time_ms: u64,
     pub is_timed_out: bool,
@@ -29,7 +29,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    pub fn ending(self) -> Ending {
+    pub(crate) fn ending(self) -> Ending {
         if self.is_timed_out {
             Ending::TimedOut(self.replies)
         } else {
@@ -37,7 +37,7 @@ impl Answer {
         }
     }
 
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(21 + self.replies.0.len());
         put_number(&mut out, self.number);
         put_number(&mut out, self.time_ms);
@@ -46,7 +46,7 @@ impl Answer {
         out.into()
     }
 
-    pub fn decode(record: &Bytes) -> Option<Self> {
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
         Some(Self {
             number: reader.number()?,

@@ -24,7 +24,7 @@ use crate::tx::Tx;
 const NUMBERS_MAX: usize = 1 << 16;
 
 /// It ends with `None` if the replies are in the draft. An error aborts the job.
-pub type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
+pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 
 /// Runs the jobs of one group, for one term of its leader. It remembers what it has written: the driver must log every
 /// [`Done`], or drop the database.
@@ -180,7 +180,7 @@ async fn sweep(tx: Rc<Tx>) -> Result<Option<Ending>> {
     Ok(Some(Ending::Swept { is_more }))
 }
 
-pub async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
+pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
     if !tx.state().draft.is_new {
         if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
             match Answer::decode(&record) {

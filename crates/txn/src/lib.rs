@@ -5,6 +5,7 @@
 //! is an `async fn` over a [`Tx`], which serves as a coroutine without a runtime. `docs/internals/transactions.md`
 //! shows the records.
 
+#![warn(unreachable_pub)]
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
@@ -38,6 +39,5 @@ pub use limits::JobLimits;
 pub use memory::Memory;
 pub use names::{BucketIndex, Name};
 pub use page::{Page, Range};
-pub use statistics::Statistics;
 pub use step::{Done, Ending, Given, Moment, Step};
 pub use tx::{Heads, Tx, Walk};

@@ -14,7 +14,6 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    /// All of them.
     pub const ALL: [Self; 4] = [
         Self::ForgottenRunsAgain,
         Self::OldTokenUnlocks,

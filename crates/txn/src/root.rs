@@ -9,10 +9,10 @@ use crate::names;
 
 const VERSION: u8 = 1;
 /// Generations are used in turn. The expiry sweep empties one before it is used again.
-pub const GENERATIONS: u64 = 0xfe00;
+pub(crate) const GENERATIONS: u64 = 0xfe00;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Root {
+pub(crate) struct Root {
     /// Seeds the hash of keys, so that no list of keys collides in every bucket.
     pub salt: u64,
     /// The last revision that was given out.
@@ -29,19 +29,19 @@ pub struct Root {
 }
 
 impl Root {
-    pub fn generation(&self) -> u16 {
+    pub(crate) fn generation(&self) -> u16 {
         (self.flushes % GENERATIONS) as u16 + 1
     }
 
-    pub fn hash(&self, key: &[u8]) -> u64 {
+    pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         XxHash3_64::oneshot_with_seed(self.salt, key)
     }
 
-    pub fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
+    pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
         names::head(self.generation(), self.hash(key), key)
     }
 
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(48);
         out.push(VERSION);
         for number in [
@@ -59,7 +59,7 @@ impl Root {
         out.into()
     }
 
-    pub fn decode(record: &Bytes) -> Option<Self> {
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
         reader.byte().filter(|&version| version == VERSION)?;
         Some(Self {

@@ -27,7 +27,7 @@ pub struct Statistics {
 
 /// The keys that expire, as they were counted last.
 #[derive(Clone, Copy)]
-pub struct Expiring {
+pub(crate) struct Expiring {
     root: Root,
     counted_at_ms: u64,
     is_costly: bool,

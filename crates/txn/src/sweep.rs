@@ -19,7 +19,7 @@ const LOOK_AHEAD_MS: u64 = 10_000;
 
 /// Where the expiry sweep stands. A new leader begins at the start.
 #[derive(Clone, Default)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// The index of expiries has nothing below this time and key.
     expiries_from: (u64, Bytes),
     /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
@@ -29,7 +29,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    pub fn on_expiry(&mut self, at_ms: u64) {
+    pub(crate) fn on_expiry(&mut self, at_ms: u64) {
         self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_PIECE);
         if at_ms <= self.expiries_from.0 {
             self.expiries_from = (at_ms, Bytes::new());
@@ -38,14 +38,14 @@ impl Progress {
 }
 
 /// Names records that belong to no key: `generation | id, or 0 for the whole generation | name to go on from`.
-pub struct Note {
+pub(crate) struct Note {
     generation: u16,
     id: Option<u64>,
     from: Bytes,
 }
 
 impl Note {
-    pub fn new(generation: u16, id: Option<u64>) -> Self {
+    pub(crate) fn new(generation: u16, id: Option<u64>) -> Self {
         Self {
             generation,
             id,
@@ -53,7 +53,7 @@ impl Note {
         }
     }
 
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         put_number(&mut out, self.generation.into());
         put_number(&mut out, self.id.unwrap_or(0));
@@ -79,7 +79,7 @@ impl Note {
 }
 
 /// Does one piece; true if more is due.
-pub async fn sweep(tx: &Tx) -> bool {
+pub(crate) async fn sweep(tx: &Tx) -> bool {
     let now_ms = tx.moment().time_ms;
     let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().sweep.expiries_added);
     // An abort takes the deletions back, so the progress counts only at the end.

@@ -10,14 +10,14 @@ const CLASSES: usize = 1 << 14;
 
 /// The revisions at which keys were last deleted.
 #[derive(Default)]
-pub struct Deletions {
+pub(crate) struct Deletions {
     /// Any key may have been deleted up to this revision: by an earlier leader, or by a flush.
     pub any: u64,
     classes: Vec<u64>,
 }
 
 impl Deletions {
-    pub fn note(&mut self, hash: u64, revision: u64) {
+    pub(crate) fn note(&mut self, hash: u64, revision: u64) {
         self.classes.resize(CLASSES, 0);
         self.classes[hash as usize % CLASSES] = revision;
     }

@@ -18,7 +18,7 @@ use crate::site::actor::Lineage;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 
 /// Applies one change to the current record.
-pub fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
     match change {
         Change::Merge(incoming) => {
             let changed = merged(current, &incoming, None);
@@ -155,7 +155,7 @@ fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&A
 }
 
 /// Stamps a put on the current record, or on the hint for a replica.
-pub fn stamped(
+pub(crate) fn stamped(
     key: &RecordKey,
     put: PutToStamp,
     current: Option<&Arc<Record>>,

@@ -29,7 +29,7 @@ const RETRY_MS: u64 = 1_000;
 
 /// How much of a place must go.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Extent {
+pub(crate) enum Extent {
     /// All records except the partition's clear, which only rises, and without which cleared records would show.
     Records,
     /// All there is: this node is no replica any more.
@@ -37,7 +37,7 @@ pub enum Extent {
 }
 
 #[derive(Debug, Default)]
-pub struct Cleanup {
+pub(crate) struct Cleanup {
     left: BTreeMap<Place, Extent>,
     /// Where the scan of the first place continues; `None`: at its beginning.
     next: Option<Bytes>,
@@ -50,7 +50,7 @@ pub struct Cleanup {
 
 impl Cleanup {
     /// Schedules the cleanup of a place.
-    pub fn add(&mut self, place: Place, extent: Extent) {
+    pub(crate) fn add(&mut self, place: Place, extent: Extent) {
         let known = self.left.entry(place).or_insert(extent);
         *known = extent.max(*known);
         if self.left.keys().next() == Some(&place) {
@@ -60,18 +60,18 @@ impl Cleanup {
 
     /// True if nothing is left of a place.
     #[must_use]
-    pub fn is_clear(&self, place: Place) -> bool {
+    pub(crate) fn is_clear(&self, place: Place) -> bool {
         !self.left.contains_key(&place)
     }
 
     #[must_use]
-    pub fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         let is_waiting = self.reading.is_some() || self.left.is_empty();
         if is_waiting { Time::NEVER } else { self.due }
     }
 
     /// Asks for the next page if it is time for it.
-    pub fn go_on(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
         let Some(&place) = self.left.keys().next() else {
             return;
         };
@@ -104,7 +104,7 @@ impl Cleanup {
     }
 
     /// Handles a store reply, or returns it if it is not for cleanup.
-    pub fn on_stored(
+    pub(crate) fn on_stored(
         &mut self,
         token: Token,
         reply: StoreReply,

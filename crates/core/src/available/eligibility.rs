@@ -11,7 +11,7 @@ use crate::site::local::Origin;
 
 /// What may keep a command waiting at a node that could run it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Drawback {
+pub(crate) enum Drawback {
     /// No known drawback.
     Nothing,
     /// It reports slow syncs.
@@ -21,7 +21,7 @@ pub enum Drawback {
 }
 
 #[must_use]
-pub fn drawback_of(node: NodeId, site: &Site) -> Drawback {
+pub(crate) fn drawback_of(node: NodeId, site: &Site) -> Drawback {
     let is_slow = if node == site.id {
         site.health.slow
     } else {
@@ -37,19 +37,19 @@ pub fn drawback_of(node: NodeId, site: &Site) -> Drawback {
 /// True if this node may stamp what the command writes: its store takes it and its clock is near its peers'. On a full
 /// disk deletes pass.
 #[must_use]
-pub fn can_stamp_promptly(command: &Command, site: &Site) -> bool {
+pub(crate) fn can_stamp_promptly(command: &Command, site: &Site) -> bool {
     !site.health.slow && is_able_to_stamp(command, site)
 }
 
 /// True if this node, one of these replicas, may stamp the command. A node with slow syncs stamps if no other replica is known to be better: a write is refused only if too few can take it.
 #[must_use]
-pub fn can_stamp(command: &Command, replicas: &[Replica], site: &Site) -> bool {
+pub(crate) fn can_stamp(command: &Command, replicas: &[Replica], site: &Site) -> bool {
     is_able_to_stamp(command, site) && is_fast_enough(replicas, site)
 }
 
 /// True unless this node's syncs are slow, and another of these replicas is known to be better.
 #[must_use]
-pub fn is_fast_enough(replicas: &[Replica], site: &Site) -> bool {
+pub(crate) fn is_fast_enough(replicas: &[Replica], site: &Site) -> bool {
     let is_better = |replica: &Replica| {
         replica.node != site.id
             && site.peers.is_up(replica.node)
@@ -60,13 +60,13 @@ pub fn is_fast_enough(replicas: &[Replica], site: &Site) -> bool {
 
 /// True if nothing but slow syncs keeps this node from stamping.
 #[must_use]
-pub fn is_merely_slow(command: &Command, site: &Site) -> bool {
+pub(crate) fn is_merely_slow(command: &Command, site: &Site) -> bool {
     site.health.slow && is_able_to_stamp(command, site)
 }
 
 /// True if this node may stamp what the command writes, be its syncs slow or not.
 #[must_use]
-pub fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
+pub(crate) fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
     let has_space = site.health.space.takes(Space::of_write(command.frees_space()));
     has_space
         && !site.out_of_service
@@ -77,7 +77,7 @@ pub fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
 
 /// True if what the command changes is known to be damaged on this node, and other replicas have copies.
 #[must_use]
-pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
+pub(crate) fn is_unreadable_here(command: &Command, site: &Site) -> bool {
     if site.damage.is_empty() {
         return false;
     }
@@ -103,7 +103,7 @@ pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
 }
 
 /// Hands a command that has had no effect here to another replica. False if none is known to be better.
-pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
+pub(crate) fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
     let is_better_elsewhere = !site.is_clock_sound() || is_unreadable_here(&command, site);
     if is_better_elsewhere {
         site.plan_anew(Refusal::CannotStamp, origin, command, deadline);
@@ -113,6 +113,6 @@ pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Si
 
 /// True if this node may stamp a put as a fallback: slow syncs are better than no write.
 #[must_use]
-pub fn can_be_fallback(command: &Command, site: &Site) -> bool {
+pub(crate) fn can_be_fallback(command: &Command, site: &Site) -> bool {
     is_able_to_stamp(command, site)
 }

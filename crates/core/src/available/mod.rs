@@ -1,7 +1,7 @@
 //! Available buckets, after Dynamo (DeCandia et al., 2007): quorum reads and writes, read repair, hinted handoff,
 //! anti-entropy and tombstone GC. These protocols do not import one another; they meet in `node`.
 
-pub mod anti_entropy;
+pub(crate) mod anti_entropy;
 mod apply;
 pub(crate) mod cleanup;
 pub(crate) mod coordinator;

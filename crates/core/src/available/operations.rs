@@ -11,7 +11,7 @@ const SLOT_MASK: u64 = (1 << SLOT_BITS) - 1;
 
 /// A slab of operations.
 #[derive(Debug)]
-pub struct Operations {
+pub(crate) struct Operations {
     slots: Vec<(u64, Option<Operation>)>,
     free: Vec<u32>,
     generation: u64,
@@ -20,7 +20,7 @@ pub struct Operations {
 impl Operations {
     /// No operations; ids start at a random generation.
     #[must_use]
-    pub fn new(random: &mut Random) -> Self {
+    pub(crate) fn new(random: &mut Random) -> Self {
         let start = random.next_u64() >> SLOT_BITS;
         let generation = if active(Mutant::OperationIdsRestart) { 0 } else { start };
         Self {
@@ -31,7 +31,7 @@ impl Operations {
     }
 
     /// Reserves an id; `None` if there are `operations_max` operations already, or as many as ids can tell apart.
-    pub fn reserve(&mut self, operations_max: usize) -> Option<OpId> {
+    pub(crate) fn reserve(&mut self, operations_max: usize) -> Option<OpId> {
         if self.len() >= operations_max.min(PARTS_MAX) {
             return None;
         }
@@ -45,12 +45,12 @@ impl Operations {
     }
 
     /// Puts an operation under its reserved id.
-    pub fn insert(&mut self, id: OpId, operation: Operation) {
+    pub(crate) fn insert(&mut self, id: OpId, operation: Operation) {
         self.slots[(id.0 & SLOT_MASK) as usize].1 = Some(operation);
     }
 
     /// The operation of this id, if it is still there.
-    pub fn find(&mut self, id: OpId) -> Option<&mut Operation> {
+    pub(crate) fn find(&mut self, id: OpId) -> Option<&mut Operation> {
         let slot = self.slots.get_mut((id.0 & SLOT_MASK) as usize)?;
         if slot.0 != id.0 >> SLOT_BITS {
             return None;
@@ -59,7 +59,7 @@ impl Operations {
     }
 
     /// Forgets an operation and frees its id.
-    pub fn remove(&mut self, id: OpId) {
+    pub(crate) fn remove(&mut self, id: OpId) {
         let index = (id.0 & SLOT_MASK) as usize;
         if let Some(slot) = self.slots.get_mut(index)
             && slot.0 == id.0 >> SLOT_BITS
@@ -72,18 +72,18 @@ impl Operations {
 
     /// Ids of all operations, for events that concern every one.
     #[must_use]
-    pub fn ids(&self) -> Vec<OpId> {
+    pub(crate) fn ids(&self) -> Vec<OpId> {
         let live = self.slots.iter().enumerate().filter(|(_, slot)| slot.1.is_some());
         live.map(|(index, slot)| OpId((slot.0 << SLOT_BITS) | index as u64))
             .collect()
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Operation> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Operation> {
         self.slots.iter().filter_map(|slot| slot.1.as_ref())
     }
 
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
 }

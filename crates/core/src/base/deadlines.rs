@@ -32,7 +32,7 @@ impl Deadlines {
     }
 
     /// Takes the earliest slot if it is due.
-    pub fn pop_due(&mut self, now: Time) -> Option<Vec<OpId>> {
+    pub(crate) fn pop_due(&mut self, now: Time) -> Option<Vec<OpId>> {
         let entry = self.slots.first_entry()?;
         (entry.key() * SLOT_US <= now.0).then(|| entry.remove())
     }

@@ -3,7 +3,7 @@
 /// Redis databases 2 to 15 have buckets of their own (`cluster/databases.rs`).
 pub const DATABASES: u64 = 1;
 /// Jobs of consistent buckets, their entries and their replies may be longer than a usual frame.
-pub const LARGE_JOBS: u64 = 1 << 1;
+pub(crate) const LARGE_JOBS: u64 = 1 << 1;
 /// Cursors of SCAN fit into a double in available buckets too.
 pub const SHORT_CURSORS: u64 = 1 << 2;
 

@@ -84,7 +84,7 @@ pub struct ClientRequestId(Box<str>);
 
 impl ClientRequestId {
     /// The longest id accepted, in bytes.
-    pub const LENGTH_MAX: usize = 64;
+    pub(crate) const LENGTH_MAX: usize = 64;
 
     /// `None` if `text` is empty, too long or has another character.
     #[must_use]

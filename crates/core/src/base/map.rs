@@ -8,7 +8,7 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 pub type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FoldHasher>>;
 
 /// Releases the capacity that a burst has left. A few entries in a wide table always miss the processor's cache.
-pub fn tighten<K: Eq + Hash, V>(map: &mut FastMap<K, V>) {
+pub(crate) fn tighten<K: Eq + Hash, V>(map: &mut FastMap<K, V>) {
     map.shrink_to(2 * map.len());
 }
 

@@ -470,7 +470,7 @@ pub fn plant(mutant: Option<Mutant>) {
 /// True if the bug is turned on.
 #[cfg(any(test, feature = "mutants"))]
 #[must_use]
-pub fn active(mutant: Mutant) -> bool {
+pub(crate) fn active(mutant: Mutant) -> bool {
     ACTIVE.with(|active| active.get() == Some(mutant))
 }
 
@@ -478,6 +478,6 @@ pub fn active(mutant: Mutant) -> bool {
 #[cfg(not(any(test, feature = "mutants")))]
 #[inline(always)]
 #[must_use]
-pub const fn active(_: Mutant) -> bool {
+pub(crate) const fn active(_: Mutant) -> bool {
     false
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
-pub struct Numbers {
+pub(crate) struct Numbers {
     /// First and last of each range; ranges neither meet nor touch.
     ranges: BTreeMap<u64, u64>,
 }
 
 impl Numbers {
     /// Adds one; false if it was there.
-    pub fn insert(&mut self, number: u64) -> bool {
+    pub(crate) fn insert(&mut self, number: u64) -> bool {
         if self.contains(number) {
             return false;
         }
@@ -28,7 +28,7 @@ impl Numbers {
     }
 
     /// Adds what is missing in the lowest gap of fewer than `width_max` numbers, or in the lowest of all if none is so narrow.
-    pub fn close_lowest_gap(&mut self, width_max: u64) {
+    pub(crate) fn close_lowest_gap(&mut self, width_max: u64) {
         let gaps = || self.ranges.iter().zip(self.ranges.iter().skip(1));
         let narrow = gaps().find(|(below, above)| above.0 - below.1 <= width_max);
         if let Some(((&first, _), (&second, &last))) = narrow.or_else(|| gaps().next()) {
@@ -38,19 +38,19 @@ impl Numbers {
     }
 
     #[must_use]
-    pub fn contains(&self, number: u64) -> bool {
+    pub(crate) fn contains(&self, number: u64) -> bool {
         let below = self.ranges.range(..=number).next_back();
         below.is_some_and(|range| *range.1 >= number)
     }
 
     /// How many ranges it takes to write the set down.
     #[must_use]
-    pub fn ranges(&self) -> usize {
+    pub(crate) fn ranges(&self) -> usize {
         self.ranges.len()
     }
 
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
 }

@@ -29,7 +29,7 @@ impl Random {
     }
 
     /// True with probability `parts` in `of`.
-    pub fn chance(&mut self, parts: u64, of: u64) -> bool {
+    pub(crate) fn chance(&mut self, parts: u64, of: u64) -> bool {
         self.below(of) < parts
     }
 }

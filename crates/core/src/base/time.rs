@@ -46,7 +46,7 @@ impl Hlc {
     /// Before every write.
     pub const ZERO: Self = Self(0);
     /// No sound clock gets here: it is the year 6429. Stamping above any lower reading never overflows.
-    pub const IMPOSSIBLE: Self = Self(1 << 63);
+    pub(crate) const IMPOSSIBLE: Self = Self(1 << 63);
 
     /// The first reading of a millisecond.
     #[must_use]
@@ -115,7 +115,7 @@ impl HlcClock {
     }
 
     /// Merges a reading from elsewhere.
-    pub fn observe(&mut self, wall: Wall, seen: Hlc) {
+    pub(crate) fn observe(&mut self, wall: Wall, seen: Hlc) {
         if seen.is_near(wall) {
             self.last = self.last.max(seen);
         }

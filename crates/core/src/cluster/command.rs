@@ -102,7 +102,7 @@ pub enum Command {
 impl Command {
     /// Changes nothing, and is refused if what is wanted is not what it was at this epoch. Every release judges it so.
     #[must_use]
-    pub fn confirming(expected: u64) -> Self {
+    pub(crate) fn confirming(expected: u64) -> Self {
         let databases = Databases::new();
         Self::SetDatabases { expected, databases }
     }

@@ -17,7 +17,7 @@ const RESERVED_IDS: u32 = 1 << 31;
 
 impl Cluster {
     /// The buckets that their first use will create.
-    pub fn unused_buckets(&self) -> impl Iterator<Item = Bucket> {
+    pub(crate) fn unused_buckets(&self) -> impl Iterator<Item = Bucket> {
         DATABASES_WITH_OWN_BUCKET.filter_map(|number| self.unused_bucket(number))
     }
 
@@ -29,7 +29,7 @@ impl Cluster {
 
     /// The placement that they will share: that of database 1, else that of any bucket.
     #[must_use]
-    pub fn placement_of_unused(&self) -> Option<PlacementId> {
+    pub(crate) fn placement_of_unused(&self) -> Option<PlacementId> {
         let name = self.databases.get(&1).map_or("strong", |name| name);
         let model = self.buckets().find(|(bucket, _)| *bucket.name == *name);
         model.or(self.buckets().next()).map(|(_, placement)| *placement)

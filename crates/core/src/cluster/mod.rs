@@ -40,7 +40,7 @@ pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
-pub use crate::cluster::descriptors::GroupDescriptor;
+pub(crate) use crate::cluster::descriptors::GroupDescriptor;
 pub use crate::cluster::members::{Arrival, Member};
 pub use crate::cluster::pairs::Move;
 pub use crate::cluster::part::{Change, Part, Replicas, Stage};

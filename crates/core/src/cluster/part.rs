@@ -234,7 +234,7 @@ impl Part {
 
     /// True if the replicas are those of the goal, and only their order is still to change.
     #[must_use]
-    pub fn lacks_only_order(&self) -> bool {
+    pub(crate) fn lacks_only_order(&self) -> bool {
         let is_same = |goal: &Replicas| {
             goal.len() == self.replicas.len() && goal.iter().all(|replica| self.replicas.contains(replica))
         };
@@ -243,7 +243,7 @@ impl Part {
 
     /// The primary replica, if `Switch` is next and makes another replica the primary.
     #[must_use]
-    pub fn outgoing_first(&self) -> Option<NodeId> {
+    pub(crate) fn outgoing_first(&self) -> Option<NodeId> {
         let goes = |first| {
             self.change
                 .is_some_and(|change| change.stage == Stage::Joining && change.source == Some(first))

@@ -39,7 +39,7 @@ impl Cluster {
 
     /// True if all replicas of a partition were removed. What its targets have copied is all that is left, so its goal stands.
     #[must_use]
-    pub fn is_orphan(&self, part: &Part) -> bool {
+    pub(crate) fn is_orphan(&self, part: &Part) -> bool {
         part.replicas.iter().all(|replica| self.was_removed(*replica)) && !active(Mutant::LastCopyCalledOff)
     }
 

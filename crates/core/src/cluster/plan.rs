@@ -147,7 +147,7 @@ fn before(part: &Part, conditions: &Conditions) -> Before {
 impl Cluster {
     /// Where the partitions of a bucket with this replication would be, if no other bucket has the same.
     #[must_use]
-    pub fn place_new(&self, wanted: &Wanted) -> Vec<Copies> {
+    pub(crate) fn place_new(&self, wanted: &Wanted) -> Vec<Copies> {
         self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
     }
 

@@ -4,7 +4,7 @@ use crate::base::id::NodeId;
 use crate::cluster::{Part, Stage};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Role {
+pub(crate) enum Role {
     /// It is to be a replica, and takes no part in anything yet.
     Target,
     /// It takes writes like a replica, and reads don't ask it yet.
@@ -20,7 +20,7 @@ pub enum Role {
 }
 
 #[must_use]
-pub fn role_of(node: NodeId, part: &Part) -> Role {
+pub(crate) fn role_of(node: NodeId, part: &Part) -> Role {
     let is_named = |named: Option<NodeId>| named == Some(node);
     match part.change {
         Some(change) if is_named(change.target) && change.stage == Stage::Joining => Role::Joining,

@@ -40,7 +40,7 @@ impl Routing {
     }
 
     /// Notes a newer cluster state. Until this node acts on it, it serves none of the partitions that change. False if nothing has changed.
-    pub fn hear(&mut self, cluster: &Cluster) -> bool {
+    pub(crate) fn hear(&mut self, cluster: &Cluster) -> bool {
         let is_newer = cluster.epoch() > self.coming.as_ref().unwrap_or(&self.ring).epoch().number;
         if is_newer {
             self.coming = Some(Arc::new(Ring::of(Arc::new(cluster.clone()))));
@@ -68,7 +68,7 @@ impl Routing {
 
     /// The same for a read.
     #[must_use]
-    pub fn is_question_in_time(&self, planned: Epoch, want: &ReadWant) -> bool {
+    pub(crate) fn is_question_in_time(&self, planned: Epoch, want: &ReadWant) -> bool {
         self.is_of_now(planned, |ring| self.epoch_of_in(ring, want))
     }
 
@@ -99,7 +99,7 @@ impl Routing {
 
     /// The data centre of this node.
     #[must_use]
-    pub fn own_dc(&self) -> DcId {
+    pub(crate) fn own_dc(&self) -> DcId {
         self.ring.dc_of(self.own)
     }
 
@@ -157,19 +157,19 @@ impl Routing {
 
     /// The replicas of a record, in order.
     #[must_use]
-    pub fn replicas_of(&self, key: &RecordKey) -> Replicas {
+    pub(crate) fn replicas_of(&self, key: &RecordKey) -> Replicas {
         self.replicas(self.place_of(key))
     }
 
     /// The replicas of a hash in a bucket, without cloning.
     #[must_use]
-    pub fn replicas_at(&self, hash: u64, bucket: &Bucket) -> &[Replica] {
+    pub(crate) fn replicas_at(&self, hash: u64, bucket: &Bucket) -> &[Replica] {
         self.ring.replica_slice((self.partitions().of_hash(hash), bucket.id))
     }
 
     /// The only replica of a hash in a bucket; none if there are several, or if that changes.
     #[must_use]
-    pub fn only_replica(&self, hash: u64, bucket: &Bucket) -> Option<&[Replica]> {
+    pub(crate) fn only_replica(&self, hash: u64, bucket: &Bucket) -> Option<&[Replica]> {
         let place = (self.partitions().of_hash(hash), bucket.id);
         let replicas = self.ring.replica_slice(place);
         let is_resting = || {
@@ -182,7 +182,7 @@ impl Routing {
 
     /// The replicas of what a read asks for. One read never spans different replica sets.
     #[must_use]
-    pub fn replicas_of_want(&self, want: &ReadWant) -> Replicas {
+    pub(crate) fn replicas_of_want(&self, want: &ReadWant) -> Replicas {
         let first = match want {
             ReadWant::Records { keys, .. } => keys.first().map(|key| self.place_of(key)),
             ReadWant::Range { range, .. } => {
@@ -195,13 +195,13 @@ impl Routing {
 
     /// The last ring change that affected the partition.
     #[must_use]
-    pub fn epoch_at(&self, place: Place) -> Epoch {
+    pub(crate) fn epoch_at(&self, place: Place) -> Epoch {
         self.ring.epoch_of(place).unwrap_or_default()
     }
 
     /// The same for what a read asks for. For a range it is the sum, which grows with each change of any of its partitions.
     #[must_use]
-    pub fn epoch_of(&self, want: &ReadWant) -> Epoch {
+    pub(crate) fn epoch_of(&self, want: &ReadWant) -> Epoch {
         self.epoch_of_in(&self.ring, want).unwrap_or_default()
     }
 
@@ -222,7 +222,7 @@ impl Routing {
 
     /// True if this node is to hold the partition: it is a replica, or copies it to become one.
     #[must_use]
-    pub fn is_to_hold(&self, place: Place) -> bool {
+    pub(crate) fn is_to_hold(&self, place: Place) -> bool {
         let role = self.part(place).map(|part| role_of(self.own, part));
         !matches!(role, None | Some(Role::Former | Role::Nobody))
     }
@@ -235,7 +235,7 @@ impl Routing {
 
     /// True if this node is a replica of all partitions that a range touches.
     #[must_use]
-    pub fn is_own_range(&self, range: &Range) -> bool {
+    pub(crate) fn is_own_range(&self, range: &Range) -> bool {
         self.partitions()
             .places(range)
             .all(|place| self.is_replica(self.own, place))
@@ -255,7 +255,7 @@ impl Routing {
 
     /// True if this node is one of those.
     #[must_use]
-    pub fn is_fallback(&self, place: Place) -> bool {
+    pub(crate) fn is_fallback(&self, place: Place) -> bool {
         self.fallbacks(place).contains(&self.own)
     }
 }

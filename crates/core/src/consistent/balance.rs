@@ -15,7 +15,7 @@ use crate::site::Site;
 const STEP_GROUPS_MAX: usize = 4;
 
 #[derive(Debug, Default)]
-pub struct Balance {
+pub(crate) struct Balance {
     preferred: BTreeMap<GroupId, NodeId>,
     /// How many groups this node may lead. Transferring its only group would even out nothing.
     share: usize,
@@ -24,7 +24,7 @@ pub struct Balance {
 
 impl Balance {
     /// Each group in turn prefers the replica that has been assigned the fewest groups so far.
-    pub fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
+    pub(crate) fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let choose = |group| {
             let replicas = cluster.part(cluster.place_of_group(group)?)?.next_replicas();
@@ -37,7 +37,7 @@ impl Balance {
     }
 
     /// The groups whose leadership is to be transferred now, and to whom.
-    pub fn next_step(&mut self, groups: &BTreeMap<GroupId, BucketGroup>, site: &Site) -> Vec<(GroupId, NodeId)> {
+    pub(crate) fn next_step(&mut self, groups: &BTreeMap<GroupId, BucketGroup>, site: &Site) -> Vec<(GroupId, NodeId)> {
         let now = site.now.time;
         if now < self.next_at {
             return Vec::new();

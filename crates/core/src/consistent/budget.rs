@@ -53,8 +53,7 @@ impl Default for Budget {
 
 /// What one group holds in memory, or all of them, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Held {
-    /// The log.
+pub(crate) struct Held {
     pub log: u64,
     /// The part of the log that is metadata of unloaded entries, whose data is only on disk.
     pub unloaded: u64,
@@ -71,11 +70,11 @@ pub struct Held {
 }
 
 impl Held {
-    pub fn plus(self, other: Self) -> Self {
+    pub(crate) fn plus(self, other: Self) -> Self {
         self.zip(other, u64::saturating_add)
     }
 
-    pub fn minus(self, other: Self) -> Self {
+    pub(crate) fn minus(self, other: Self) -> Self {
         self.zip(other, u64::saturating_sub)
     }
 
@@ -92,14 +91,14 @@ impl Held {
     }
 
     /// The total. A leader holds the records of its uncommitted entries twice: in the log and in the overlay.
-    pub fn bytes(self) -> u64 {
+    pub(crate) fn bytes(self) -> u64 {
         self.log + self.undecided + self.pages + self.queued + self.waiters
     }
 }
 
 /// The budget as one group sees it during an event.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Share {
+pub(crate) struct Share {
     pub budget: Budget,
     /// What the other groups hold.
     pub others: Held,
@@ -111,51 +110,51 @@ pub struct Share {
 
 impl Share {
     /// For the entries of a follower. Undecided ones don't count here, or two leaders could each wait for the other's answer.
-    pub fn for_entries(&self) -> MemoryBudget {
+    pub(crate) fn for_entries(&self) -> MemoryBudget {
         MemoryBudget::new(self.budget.backlog, self.others.unstored)
     }
 
     /// For the writes of a leader.
-    pub fn for_writes(&self) -> MemoryBudget {
+    pub(crate) fn for_writes(&self) -> MemoryBudget {
         MemoryBudget {
             must_yield: self.must_yield,
             ..MemoryBudget::new(self.budget.backlog, self.others.unstored + self.others.undecided)
         }
     }
 
-    pub fn for_pages(&self) -> MemoryBudget {
+    pub(crate) fn for_pages(&self) -> MemoryBudget {
         MemoryBudget::new(self.budget.backlog / 2, self.others.pages)
     }
 
-    pub fn for_jobs(&self) -> MemoryBudget {
+    pub(crate) fn for_jobs(&self) -> MemoryBudget {
         MemoryBudget::new(self.budget.jobs, self.others.queued)
     }
 
     /// Bytes that this group may keep for lagging members: what the other groups leave, and at least an equal share.
-    pub fn log_bytes_max(&self) -> u64 {
+    pub(crate) fn log_bytes_max(&self) -> u64 {
         let left = self.budget.log.saturating_sub(self.others.log);
         left.max(self.budget.log / self.logs.max(1))
     }
 
     /// True if unloaded entries take so much that the log must grow more slowly: with fewer entries, each for more commands.
-    pub fn is_long(&self, own: u64) -> bool {
+    pub(crate) fn is_long(&self, own: u64) -> bool {
         own > 0 && own + self.others.unloaded > self.budget.backlog / 2
     }
 
     /// True if they take so much that it must not grow.
-    pub fn is_overlong(&self, own: u64) -> bool {
+    pub(crate) fn is_overlong(&self, own: u64) -> bool {
         own > self.window_bytes() && own + self.others.unloaded > 2 * self.budget.backlog
     }
 
     /// Bytes of entries that may be in flight to one member.
-    pub fn window_bytes(&self) -> u64 {
+    pub(crate) fn window_bytes(&self) -> u64 {
         self.budget.backlog / self.logs.max(1)
     }
 }
 
 /// One limit, and what the other groups have taken of it.
 #[derive(Clone, Copy, Debug)]
-pub struct MemoryBudget {
+pub(crate) struct MemoryBudget {
     bytes_max: u64,
     others: u64,
     must_yield: bool,
@@ -171,17 +170,17 @@ impl MemoryBudget {
     }
 
     /// True if a group that holds `own` bytes may take more.
-    pub fn admits(self, own: u64) -> bool {
+    pub(crate) fn admits(self, own: u64) -> bool {
         self.others + own <= self.bytes_max / 2 || (self.is_little(own) && !self.must_yield && !self.is_full(own))
     }
 
     /// True if not even what is already in flight can be accepted.
-    pub fn is_full(self, own: u64) -> bool {
+    pub(crate) fn is_full(self, own: u64) -> bool {
         self.others + own > self.bytes_max
     }
 
     /// True if a group that holds `own` bytes is held up by other groups, not by its own use.
-    pub fn is_little(self, own: u64) -> bool {
+    pub(crate) fn is_little(self, own: u64) -> bool {
         own <= self.bytes_max / LITTLE_PARTS
     }
 }

@@ -24,12 +24,12 @@ const AGAIN_BYTES: usize = 4 << 20;
 /// The delay grows with each retry, up to this.
 const AGAIN_MS_MAX: u64 = 2_000;
 /// A node that is silent for this long therefore has no pending call.
-pub const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
+pub(crate) const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
 /// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a waiter whose node has forgotten it.
-pub const WAIT_MS_MAX: u64 = 10_000;
+pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 
 /// A leader: its era, its term and its node. The greater one is the later one.
-pub type Leader = (u64, u64, NodeId);
+pub(crate) type Leader = (u64, u64, NodeId);
 
 #[derive(Debug)]
 struct Pending {
@@ -62,7 +62,7 @@ enum Route {
 }
 
 #[derive(Debug, Default)]
-pub struct Calls {
+pub(crate) struct Calls {
     /// Drawn anew at each boot.
     caller: u64,
     last_number: u64,
@@ -81,24 +81,24 @@ pub struct Calls {
 }
 
 impl Calls {
-    pub fn new(caller: u64) -> Self {
+    pub(crate) fn new(caller: u64) -> Self {
         Self {
             caller,
             ..Self::default()
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.lanes.len() - self.free.len()
     }
 
     /// True if this request may wait for an element, and has no outcome yet.
-    pub fn is_blocking(&self, request: RequestId) -> bool {
+    pub(crate) fn is_blocking(&self, request: RequestId) -> bool {
         self.blocking.contains_key(&request)
     }
 
     /// Starts a client's call. `serves_stale` says whether this node can run a stale read now.
-    pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, serves_stale: bool, site: &mut Site) {
+    pub(crate) fn begin(&mut self, origin: Origin, call: Call, deadline: Time, serves_stale: bool, site: &mut Site) {
         let is_full = match call.wait_ms {
             0 => self.len() - self.blocking.len() >= CALLS_MAX,
             _ => self.blocking.len() >= WAITERS_MAX,
@@ -148,13 +148,13 @@ impl Calls {
     }
 
     /// This node can run the stale reads that wait for a leader.
-    pub fn take_back_stale(&mut self) {
+    pub(crate) fn take_back_stale(&mut self) {
         (0..self.lanes.len() as u32).for_each(|lane| self.keep_local(lane));
     }
 
     /// The next stale read for this node. It stays the next one until it ends or goes to the leader, so it is not lost
     /// with the member that runs it.
-    pub fn next_local(&mut self) -> Option<(CallId, &Job)> {
+    pub(crate) fn next_local(&mut self) -> Option<(CallId, &Job)> {
         loop {
             let call = *self.local.front()?;
             if self.local_pending(call).is_some() {
@@ -165,12 +165,12 @@ impl Calls {
     }
 
     /// This node has failed at a stale read, and does not try it again.
-    pub fn send_to_leader(&mut self, call: CallId) {
+    pub(crate) fn send_to_leader(&mut self, call: CallId) {
         self.reroute(call, Route::Leader);
     }
 
     /// This node can run no stale reads for now.
-    pub fn send_local_to_leader(&mut self) {
+    pub(crate) fn send_local_to_leader(&mut self) {
         while let Some(call) = self.local.pop_front() {
             self.reroute(call, Route::Anyone);
         }
@@ -201,12 +201,12 @@ impl Calls {
     }
 
     /// True if `take_asks` has something to send.
-    pub fn has_asks(&self, leader: Leader) -> bool {
+    pub(crate) fn has_asks(&self, leader: Leader) -> bool {
         self.len() > 0 && (!self.unsent.is_empty() || self.sent_to != Some(leader))
     }
 
     /// What is to be sent to the leader now.
-    pub fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
+    pub(crate) fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
         if self.sent_to.replace(leader) != Some(leader) {
             self.lanes
                 .iter_mut()
@@ -240,7 +240,7 @@ impl Calls {
     }
 
     /// The leader has answered.
-    pub fn on_answer(&mut self, call: CallId, answer: Answer, answered: Answered, site: &mut Site) {
+    pub(crate) fn on_answer(&mut self, call: CallId, answer: Answer, answered: Answered, site: &mut Site) {
         let pending = self.lanes.get(call.lane as usize).and_then(Option::as_ref);
         let Some(pending) = pending.filter(|pending| {
             (pending.number == call.number || active(Mutant::EarlierCallCounts)) && call.caller == self.caller
@@ -261,12 +261,12 @@ impl Calls {
     }
 
     /// The connection to a node broke: what was sent there may be lost.
-    pub fn on_broken(&mut self, node: NodeId) {
+    pub(crate) fn on_broken(&mut self, node: NodeId) {
         self.sent_to.take_if(|leader| leader.2 == node);
     }
 
     /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the replicas. Returns true if some call must be resent.
-    pub fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
+    pub(crate) fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);
         let Answered { answered, n, .. } = reachable;
         let needed = n / 2 + 1;
@@ -299,7 +299,7 @@ impl Calls {
     ///
     /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets the stored
     /// answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
-    pub fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
+    pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
         let lane = *self.blocking.get(&request)?;
         let pending = self.lanes[lane as usize].as_mut()?;
         let (caller, number) = (self.caller, pending.number);
@@ -315,7 +315,7 @@ impl Calls {
     }
 
     /// The bucket was dropped.
-    pub fn end_all(&mut self, site: &mut Site) {
+    pub(crate) fn end_all(&mut self, site: &mut Site) {
         (0..self.lanes.len() as u32).for_each(|lane| self.fail(lane, Cause::NoSuchBucket, site));
     }
 
@@ -358,7 +358,7 @@ fn given_up() -> Outcome {
 }
 
 /// Ends a call that had no effect.
-pub fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
+pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
     finish(origin, Outcome::Failed(Failure::refused(cause)), site);
 }
 

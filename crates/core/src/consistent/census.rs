@@ -39,12 +39,12 @@ pub enum NoRescue {
 }
 
 #[derive(Debug, Default)]
-pub struct Census {
+pub(crate) struct Census {
     heard: BTreeMap<NodeId, (Status, Time)>,
 }
 
 /// The cluster members that may have a log of this partition's group.
-pub fn holders(part: &Part, site: &Site) -> Replicas {
+pub(crate) fn holders(part: &Part, site: &Site) -> Replicas {
     let mut nodes: Replicas = [
         part.replicas.clone(),
         part.next_replicas(),
@@ -61,16 +61,16 @@ pub fn holders(part: &Part, site: &Site) -> Replicas {
 }
 
 impl Census {
-    pub fn note(&mut self, node: NodeId, status: Status, now: Time) {
+    pub(crate) fn note(&mut self, node: NodeId, status: Status, now: Time) {
         self.heard.insert(node, (status, now));
     }
 
-    pub fn forget(&mut self, node: NodeId) {
+    pub(crate) fn forget(&mut self, node: NodeId) {
         self.heard.remove(&node);
     }
 
     /// The most recent leader among the other nodes that claim to lead.
-    pub fn leader(&self, own: NodeId) -> Option<Leader> {
+    pub(crate) fn leader(&self, own: NodeId) -> Option<Leader> {
         let leaders = self
             .heard
             .iter()
@@ -81,13 +81,13 @@ impl Census {
     }
 
     /// The voters according to the longest log.
-    pub fn voters(&self) -> &[MemberId] {
+    pub(crate) fn voters(&self) -> &[MemberId] {
         let longest = self.heard.values().max_by_key(|(status, _)| (status.era, status.last));
         longest.map_or(&[], |(status, _)| &status.voters)
     }
 
     /// True if a node has just reported that it leads but lacks records, and so cannot serve.
-    pub fn leads_in_vain(&self, node: NodeId, now: Time) -> bool {
+    pub(crate) fn leads_in_vain(&self, node: NodeId, now: Time) -> bool {
         self.fresh(node, now)
             .is_some_and(|status| status.is_leading && status.start.is_none())
     }
@@ -98,7 +98,7 @@ impl Census {
     }
 
     /// The command that founds the group, once the replicas have member ids: all of them, or a majority if `is_late`.
-    pub fn founding(&self, group: GroupId, is_late: bool, site: &Site) -> Option<cluster::Command> {
+    pub(crate) fn founding(&self, group: GroupId, is_late: bool, site: &Site) -> Option<cluster::Command> {
         let mut replicas = part_of(group, site)?.replicas.clone();
         replicas.retain(|node| *node == site.id || site.peers.is_known(*node));
         let voters: Vec<MemberId> = replicas
@@ -117,7 +117,7 @@ impl Census {
         })
     }
 
-    pub fn rescue(&self, group: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
+    pub(crate) fn rescue(&self, group: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
         let descriptor = site.routing.ring().cluster().descriptor(group);
         let (descriptor, part) = descriptor.zip(part_of(group, site)).ok_or(NoRescue::NotNeeded)?;
         let holders = holders(part, site);

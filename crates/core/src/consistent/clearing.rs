@@ -9,10 +9,10 @@ use crate::model::storage::{LogChange, StoreOp, StoreReply};
 use crate::site::Site;
 
 /// The log's head during the removal.
-pub const CLEARING: &[u8] = &[0];
+pub(crate) const CLEARING: &[u8] = &[0];
 
 #[derive(Debug)]
-pub struct Clearing {
+pub(crate) struct Clearing {
     group: GroupId,
     /// The pending store request; `None` after it has failed.
     pub token: Option<Token>,
@@ -22,7 +22,7 @@ pub struct Clearing {
 }
 
 impl Clearing {
-    pub fn begin(group: GroupId, site: &mut Site) -> Self {
+    pub(crate) fn begin(group: GroupId, site: &mut Site) -> Self {
         Self {
             group,
             token: Some(drop_log(group, CLEARING, site)),
@@ -32,7 +32,7 @@ impl Clearing {
     }
 
     /// Takes the next step, unless one is under way.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, site: &mut Site) {
         if self.token.is_some() {
             return;
         }
@@ -49,7 +49,7 @@ impl Clearing {
     }
 
     /// The store has answered; true if nothing is left.
-    pub fn on_stored(&mut self, reply: StoreReply, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) -> bool {
         self.token = None;
         if reply == StoreReply::Done {
             if self.is_ending {

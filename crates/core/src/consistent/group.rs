@@ -35,7 +35,7 @@ const CREATION_MS: u64 = LOOK_MS;
 const HOPELESS_MS: u64 = 3_000;
 
 #[derive(Debug)]
-pub struct BucketGroup {
+pub(crate) struct BucketGroup {
     id: GroupId,
     pub calls: Calls,
     pub census: Census,
@@ -61,7 +61,7 @@ pub struct BucketGroup {
 
 impl BucketGroup {
     /// Starts from the log on disk, if there is one.
-    pub fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
+    pub(crate) fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
         let member = log.and_then(|log| Journal::open(id, log, site)).map(GroupMember::new);
         let mut group = Self {
             id,
@@ -97,7 +97,7 @@ impl BucketGroup {
     }
 
     /// Becomes a member, or stops being one, as ring and group descriptor say.
-    pub fn follow_ring(&mut self, site: &mut Site) {
+    pub(crate) fn follow_ring(&mut self, site: &mut Site) {
         self.look_at = site.now.time;
         let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
         // Calls to a bucket that is created on first use wait for its creation.
@@ -139,12 +139,12 @@ impl BucketGroup {
     }
 
     /// True if this node has nothing of the bucket on its disk.
-    pub fn is_clear(&self) -> bool {
+    pub(crate) fn is_clear(&self) -> bool {
         self.member.is_none() && self.clearing.is_none()
     }
 
     /// The leader, if this node knows one and can reach it.
-    pub fn leader(&self, site: &Site) -> Option<Leader> {
+    pub(crate) fn leader(&self, site: &Site) -> Option<Leader> {
         let journal = self.member.as_ref().map(|member| &member.journal);
         let known = journal.map_or((0, 0), |journal| (journal.era, journal.raft.term()));
         let followed = journal
@@ -171,13 +171,13 @@ impl BucketGroup {
             .is_some_and(|member| member.stale_reader.serves(&member.journal, now))
     }
 
-    pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+    pub(crate) fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let serves_stale = call.options.stale && self.serves_stale_reads(site.now.time);
         self.calls.begin(origin, call, deadline, serves_stale, site);
     }
 
     /// Does what follows from the last event.
-    pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, settings: &Settings, site: &mut Site) {
         let now = site.now.time;
         if site.out_of_service {
             // The member could not make its promises durable. To the others it is down until it is restarted.
@@ -218,7 +218,7 @@ impl BucketGroup {
     }
 
     /// Ends the node's turn: sends what was batched, and acts on timers.
-    pub fn end_turn(&mut self, site: &mut Site) {
+    pub(crate) fn end_turn(&mut self, site: &mut Site) {
         if site.now.time >= self.look_at {
             self.look(site);
         }
@@ -331,7 +331,7 @@ impl BucketGroup {
     }
 
     /// Requests the status of every node that may have a log.
-    pub fn ask_around(&mut self, site: &mut Site) {
+    pub(crate) fn ask_around(&mut self, site: &mut Site) {
         let Some(part) = part_of(self.id, site) else { return };
         let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
         nodes.retain(|node| site.peers.is_up(*node));
@@ -368,7 +368,7 @@ impl BucketGroup {
         }
     }
 
-    pub fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
+    pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
         match (message, &mut self.member) {
             (
                 GroupMessage::Calls(asks),
@@ -416,14 +416,14 @@ impl BucketGroup {
     }
 
     /// Transfers leadership to `node` for balance.
-    pub fn pass_to(&mut self, node: NodeId, site: &mut Site) {
+    pub(crate) fn pass_to(&mut self, node: NodeId, site: &mut Site) {
         if let Some(member) = &mut self.member {
             member.handover.pass_to(node, &mut member.journal, site);
         }
     }
 
     /// The client of a blocking request has gone.
-    pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
+    pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
         match (self.calls.abandon(request, site), self.service()) {
             (Some((node, call)), _) if node != site.id => say(&[node], self.id, GroupMessage::Cancel(call), site),
             (Some((_, call)), Some(service)) => service.queue.close(call),
@@ -432,7 +432,7 @@ impl BucketGroup {
     }
 
     /// The connection to a node broke.
-    pub fn on_broken(&mut self, node: NodeId, now: Time) {
+    pub(crate) fn on_broken(&mut self, node: NodeId, now: Time) {
         self.calls.on_broken(node);
         self.census.forget(node);
         if let Some(member) = &mut self.member {
@@ -444,7 +444,7 @@ impl BucketGroup {
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         if let Some(member) = &mut self.member {
             return member.on_stored(token, reply, site);
         }

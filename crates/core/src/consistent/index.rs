@@ -9,7 +9,7 @@ use crate::consistent::group::BucketGroup;
 
 /// What the index knows of one group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// When its next turn is to end.
     pub due: Time,
     pub has_log: bool,
@@ -19,7 +19,7 @@ pub struct Entry {
 
 impl Entry {
     /// The entry of a group that is not in the index.
-    pub const ABSENT: Self = Self {
+    pub(crate) const ABSENT: Self = Self {
         due: Time::NEVER,
         has_log: false,
         calls: 0,
@@ -27,7 +27,7 @@ impl Entry {
 }
 
 #[derive(Debug, Default)]
-pub struct Index {
+pub(crate) struct Index {
     /// Who waits for which answer of the store.
     pub tokens: FastMap<Token, GroupId>,
     /// The group of each blocking request.
@@ -39,13 +39,13 @@ pub struct Index {
 
 impl Index {
     /// A group has made the store requests with the tokens after `before`, up to `last`.
-    pub fn note_tokens(&mut self, group: GroupId, before: Token, last: Token) {
+    pub(crate) fn note_tokens(&mut self, group: GroupId, before: Token, last: Token) {
         self.tokens
             .extend((before.0 + 1..=last.0).map(|token| (Token(token), group)));
     }
 
     /// Updates the index after an event in a group.
-    pub fn follow(&mut self, id: GroupId, group: &mut BucketGroup) {
+    pub(crate) fn follow(&mut self, id: GroupId, group: &mut BucketGroup) {
         let new = Entry {
             due: group.due,
             has_log: group.member.is_some(),
@@ -58,7 +58,7 @@ impl Index {
     }
 
     /// Replaces what is known of a group.
-    pub fn update(&mut self, group: GroupId, old: Entry, new: Entry) {
+    pub(crate) fn update(&mut self, group: GroupId, old: Entry, new: Entry) {
         if old.due != new.due {
             self.schedule.remove(&(old.due, group));
             if new.due != Time::NEVER {
@@ -70,24 +70,24 @@ impl Index {
     }
 
     /// The groups whose turn is to end, by id.
-    pub fn due_at(&self, now: Time) -> Vec<GroupId> {
+    pub(crate) fn due_at(&self, now: Time) -> Vec<GroupId> {
         let due = self.schedule.iter().take_while(|(due, _)| *due <= now);
         let mut groups: Vec<GroupId> = due.map(|(_, group)| *group).collect();
         groups.sort_unstable();
         groups
     }
 
-    pub fn next_due(&self) -> Time {
+    pub(crate) fn next_due(&self) -> Time {
         self.schedule.first().map_or(Time::NEVER, |(due, _)| *due)
     }
 
     /// How many groups have a log at this node.
-    pub fn logs(&self) -> u64 {
+    pub(crate) fn logs(&self) -> u64 {
         self.logs
     }
 
     /// The calls of all groups together.
-    pub fn calls(&self) -> usize {
+    pub(crate) fn calls(&self) -> usize {
         self.calls
     }
 }

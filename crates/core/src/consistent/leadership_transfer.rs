@@ -17,7 +17,7 @@ const AGAIN_MS: u64 = 60_000;
 const NEARLY_SLOW_MS: u64 = 250;
 
 #[derive(Debug, Default)]
-pub struct LeadershipTransfer {
+pub(crate) struct LeadershipTransfer {
     timing: Timing,
     /// The members that report themselves fit to lead, and since when.
     fit: BTreeMap<NodeId, Time>,
@@ -29,7 +29,7 @@ pub struct LeadershipTransfer {
 
 impl LeadershipTransfer {
     /// A member reports whether it is fit to lead.
-    pub fn on_group_message(&mut self, from: NodeId, is_fit: bool, now: Time) {
+    pub(crate) fn on_group_message(&mut self, from: NodeId, is_fit: bool, now: Time) {
         if is_fit {
             self.fit.entry(from).or_insert(now);
         } else {
@@ -38,12 +38,12 @@ impl LeadershipTransfer {
     }
 
     /// To be called after each event.
-    pub fn observe(&mut self, journal: &Journal, now: Time) {
+    pub(crate) fn observe(&mut self, journal: &Journal, now: Time) {
         self.timing.observe(&journal.raft, now);
     }
 
     /// Runs a few times a second. A leader that is unfit, or much slower than another member, hands over.
-    pub fn look(&mut self, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn look(&mut self, journal: &mut Journal, site: &mut Site) {
         self.fit.retain(|node, _| site.peers.is_up(*node));
         if !journal.is_leading() {
             return;
@@ -70,7 +70,7 @@ impl LeadershipTransfer {
     }
 
     /// The member id of a node that could take over now without harm.
-    pub fn steady_successor(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
+    pub(crate) fn steady_successor(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
         let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;
         let has_failed = self.passed.0 == journal.raft.term() && now < self.passed.1;
         let successor = journal.raft.successors(now).find(|member_id| member_id.node == node)?;
@@ -78,7 +78,7 @@ impl LeadershipTransfer {
     }
 
     /// Transfers leadership to `node` for balance.
-    pub fn pass_to(&mut self, node: NodeId, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn pass_to(&mut self, node: NodeId, journal: &mut Journal, site: &mut Site) {
         if let Some(successor) = self.steady_successor(node, journal, site.now.time) {
             self.passed = (journal.raft.term(), site.now.time.plus_ms(AGAIN_MS));
             journal.act(site, |raft, now, out| raft.hand_over(now, successor, out));

@@ -8,7 +8,7 @@ use crate::raft::{Entry, HEARTBEAT_MS};
 use crate::site::Site;
 
 #[derive(Debug, Default)]
-pub struct Loader {
+pub(crate) struct Loader {
     /// The read that is under way, and after which entry it begins.
     reading: Option<(Token, u64)>,
     /// After a read has failed, the next one waits until then.
@@ -17,7 +17,7 @@ pub struct Loader {
 
 impl Loader {
     /// Asks the store for the entries that a member is to get next.
-    pub fn go_on(&mut self, journal: &Journal, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, journal: &Journal, site: &mut Site) {
         if self.reading.is_none()
             && self.next_at <= site.now.time
             && let Some((after, upto)) = journal.raft.to_load()
@@ -28,12 +28,12 @@ impl Loader {
     }
 
     /// True if this answer of the store is for the loader.
-    pub fn awaits(&self, token: Token) -> bool {
+    pub(crate) fn awaits(&self, token: Token) -> bool {
         self.reading.is_some_and(|reading| reading.0 == token)
     }
 
     /// The store has answered.
-    pub fn on_stored(&mut self, reply: StoreReply, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, journal: &mut Journal, site: &mut Site) {
         let Some((_, after)) = self.reading.take() else { return };
         let entries = match reply {
             StoreReply::Entries(entries) => entries.iter().map_while(Entry::from_bytes).collect(),

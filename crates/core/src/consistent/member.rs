@@ -30,7 +30,7 @@ const ELECTION_MS: u64 = 1_000;
 const PRE_VOTE_MS: u64 = 400;
 
 #[derive(Debug)]
-pub struct GroupMember {
+pub(crate) struct GroupMember {
     pub journal: Journal,
     pub transfer: SnapshotTransfer,
     pub service: Option<Service>,
@@ -46,7 +46,7 @@ pub struct GroupMember {
 }
 
 impl GroupMember {
-    pub fn new(mut journal: Journal) -> Self {
+    pub(crate) fn new(mut journal: Journal) -> Self {
         Self {
             transfer: SnapshotTransfer::new(&mut journal),
             stale_reader: StaleReader::new(&mut journal),
@@ -61,7 +61,7 @@ impl GroupMember {
     }
 
     /// Does what follows from the last event.
-    pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, settings: &Settings, site: &mut Site) {
         if !self.journal.is_member() {
             return;
         }
@@ -83,14 +83,14 @@ impl GroupMember {
     }
 
     /// What it holds in memory.
-    pub fn held(&self) -> Held {
+    pub(crate) fn held(&self) -> Held {
         let pages = self.transfer.bytes();
         let service = self.service.as_ref().map(Service::held).unwrap_or_default();
         Held { pages, ..service }.plus(self.journal.held())
     }
 
     /// True if it waits for other groups to free some of the backlog budget.
-    pub fn is_starved(&self) -> bool {
+    pub(crate) fn is_starved(&self) -> bool {
         match &self.service {
             Some(service) => service.is_starved(&self.journal),
             None => self.journal.is_starved(),
@@ -98,7 +98,7 @@ impl GroupMember {
     }
 
     /// True if this member leads, and could hand over to that node now without harm.
-    pub fn may_pass_to(&self, node: NodeId, now: Time) -> bool {
+    pub(crate) fn may_pass_to(&self, node: NodeId, now: Time) -> bool {
         let is_calm = self
             .service
             .as_ref()
@@ -159,7 +159,7 @@ impl GroupMember {
     }
 
     /// Runs a few times a second.
-    pub fn look(&mut self, site: &mut Site) {
+    pub(crate) fn look(&mut self, site: &mut Site) {
         let now = site.now.time;
         if self.journal.raft.leader().is_none() && now >= self.election.1 {
             self.journal.raft.hurry(now.plus_ms(site.random.below(PRE_VOTE_MS)));
@@ -213,7 +213,7 @@ impl GroupMember {
         self.journal.act(site, |raft, now, out| raft.change(now, goal, out));
     }
 
-    pub fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
+    pub(crate) fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
         let journal = &mut self.journal;
         let is_for_this = header.era == journal.era && message.from.node == from && message.to.node == site.id;
         if !is_for_this || !journal.is_member() {
@@ -232,7 +232,7 @@ impl GroupMember {
     }
 
     /// This member's reply to a status request.
-    pub fn status(&self, asker: NodeId, site: &Site) -> Status {
+    pub(crate) fn status(&self, asker: NodeId, site: &Site) -> Status {
         let (journal, raft) = (&self.journal, &self.journal.raft);
         let is_out = raft
             .settled_voters()
@@ -255,12 +255,12 @@ impl GroupMember {
     }
 
     /// True if a status comes from a leader that is no older than any that this member has heard of.
-    pub fn follows(&self, status: &Status) -> bool {
+    pub(crate) fn follows(&self, status: &Status) -> bool {
         status.is_leading && status.era == self.journal.era && status.term >= self.journal.raft.term()
     }
 
     /// A member that is behind gives up its records only for those of a leader that has them all.
-    pub fn on_status(&mut self, status: &Status, site: &mut Site) {
+    pub(crate) fn on_status(&mut self, status: &Status, site: &mut Site) {
         if let Some(leader) = status
             .member_id
             .filter(|_| status.is_leading && status.era == self.journal.era)
@@ -280,13 +280,13 @@ impl GroupMember {
     }
 
     /// The records between two names of the store are damaged. The token names the write that notes it.
-    pub fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
+    pub(crate) fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
         (self.transfer, self.service) = (SnapshotTransfer::new(&mut self.journal), None);
         self.journal.begin_lack(range, site)
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
             service.on_stored(reply, site);
             None
@@ -304,7 +304,7 @@ impl GroupMember {
     }
 
     /// True if a move need not wait for this member, which has this role in it.
-    pub fn has_done_its_share(&self, role: Role) -> bool {
+    pub(crate) fn has_done_its_share(&self, role: Role) -> bool {
         let (raft, member_id) = (&self.journal.raft, self.journal.member_id());
         let is_caught_up = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
@@ -317,7 +317,7 @@ impl GroupMember {
     }
 
     /// When the next turn is to end.
-    pub fn due(&self, settings: &Settings, now: Time) -> Time {
+    pub(crate) fn due(&self, settings: &Settings, now: Time) -> Time {
         let service = self.service.as_ref();
         let due = service
             .map_or(Time::NEVER, |service| service.due(&self.journal, now))

@@ -249,7 +249,7 @@ impl Groups {
 
     /// Era and term, if this node leads a group and serves it.
     #[must_use]
-    pub fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
+    pub(crate) fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
         let member = self.groups.get(&id)?.member.as_ref()?;
         Some((member.journal.era, member.service.as_ref()?.term))
     }
@@ -308,7 +308,7 @@ impl Groups {
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let id = self.index.tokens.remove(&token);
         let Some((id, group)) = id.and_then(|id| Some((id, self.groups.get_mut(&id)?))) else {
             return Some(reply);
@@ -355,7 +355,7 @@ impl Groups {
 
     /// True if no group at this place holds up this node's next step there.
     #[must_use]
-    pub fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
+    pub(crate) fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
         let (cluster, role) = (site.routing.ring().cluster(), role_of(site.id, part));
         let founded = cluster
             .founded()
@@ -369,12 +369,12 @@ impl Groups {
     }
 
     /// The connection to a node broke.
-    pub fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+    pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
         self.with_each(site, |group, site| group.on_broken(node, site.now.time));
     }
 
     /// The node is about to stop: it hands over what it leads.
-    pub fn on_leave(&mut self, site: &mut Site) {
+    pub(crate) fn on_leave(&mut self, site: &mut Site) {
         self.settings.is_leaving = true;
         self.with_each(site, |group, site| group.look_at = site.now.time);
     }
@@ -407,12 +407,12 @@ impl Groups {
 
     /// True if other nodes have all that this one has from one name of the store to another.
     #[must_use]
-    pub fn can_copy(&self, first: &Bytes, last: &[u8]) -> bool {
+    pub(crate) fn can_copy(&self, first: &Bytes, last: &[u8]) -> bool {
         self.touched(first, last).iter().all(|touched| touched.2)
     }
 
     /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that records this.
-    pub fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
+    pub(crate) fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
         for (id, range, _) in self.touched(first, last) {
             let noted = self.with(id, site, |group, site| {
@@ -424,7 +424,7 @@ impl Groups {
     }
 
     /// Requests the status of every group, for an operator.
-    pub fn ask_around(&mut self, site: &mut Site) {
+    pub(crate) fn ask_around(&mut self, site: &mut Site) {
         self.with_each(site, BucketGroup::ask_around);
     }
 

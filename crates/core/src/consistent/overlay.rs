@@ -8,7 +8,7 @@ use torc_txn::{BucketIndex, Name, Page, Range};
 use crate::consistent::records::{self, Changes};
 
 #[derive(Debug, Default)]
-pub struct Overlay {
+pub(crate) struct Overlay {
     /// What the next entry will hold.
     open: Changes,
     open_bytes: usize,
@@ -20,20 +20,20 @@ pub struct Overlay {
 
 impl Overlay {
     /// The record's value, or `Some(None)` if it is deleted. `None` means that the store must be asked.
-    pub fn get(&self, name: &Name) -> Option<Option<Bytes>> {
+    pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
         let logged = || self.logged.get(name).map(|record| &record.1);
         self.open.get(name).or_else(logged).cloned()
     }
 
     /// A page of the store with the overlay applied.
-    pub fn over(&self, page: Page, range: &Range) -> Page {
+    pub(crate) fn over(&self, page: Page, range: &Range) -> Page {
         let logged = self.logged.range(range.start.clone()..);
         let open = self.open.range(range.start.clone()..);
         page.overlaid(range, logged.map(|(name, record)| (name, record.1.as_ref())))
             .overlaid(range, open.map(|(name, value)| (name, value.as_ref())))
     }
 
-    pub fn write(&mut self, writes: Vec<(BucketIndex, Name, Option<Bytes>)>) {
+    pub(crate) fn write(&mut self, writes: Vec<(BucketIndex, Name, Option<Bytes>)>) {
         for (bucket, name, value) in writes {
             assert_eq!(bucket, BucketIndex::FIRST, "a group holds one bucket");
             assert!(records::is_name(&name), "members could not read the entry");
@@ -43,17 +43,17 @@ impl Overlay {
     }
 
     /// The next entry has at most so many bytes of records; 0 if there is nothing to log.
-    pub fn open_bytes(&self) -> usize {
+    pub(crate) fn open_bytes(&self) -> usize {
         self.open_bytes
     }
 
     /// The data of the next entry.
-    pub fn entry(&self) -> Bytes {
+    pub(crate) fn entry(&self) -> Bytes {
         records::to_entry(&self.open)
     }
 
     /// The open entry was appended at this index.
-    pub fn on_logged(&mut self, index: u64) {
+    pub(crate) fn on_logged(&mut self, index: u64) {
         self.open_bytes = 0;
         for (name, value) in std::mem::take(&mut self.open) {
             self.logged.insert(name, (index, value));
@@ -61,7 +61,7 @@ impl Overlay {
     }
 
     /// The store shows all entries up to this one, and no older read of it is open.
-    pub fn forget(&mut self, stored: u64) {
+    pub(crate) fn forget(&mut self, stored: u64) {
         if stored > self.forgotten {
             self.forgotten = stored;
             self.logged.retain(|_, record| record.0 > stored);

@@ -29,7 +29,7 @@ type Rank = (i64, u64);
 
 /// A call at the leader.
 #[derive(Debug)]
-pub struct Task {
+pub(crate) struct Task {
     pub from: NodeId,
     pub call: CallId,
     pub job: Job,
@@ -44,7 +44,7 @@ pub struct Task {
 }
 
 #[derive(Debug, Default)]
-pub struct Queue {
+pub(crate) struct Queue {
     /// All calls from their arrival to their answer. A repeat of one of them is ignored.
     open: FastMap<CallId, Rank>,
     arrivals: u64,
@@ -62,7 +62,7 @@ pub struct Queue {
 
 impl Queue {
     /// Enqueues a call. A full queue drops it, and the caller will resend it. The jobs of this node's clients are in its memory anyway.
-    pub fn push(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
+    pub(crate) fn push(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
         let (now, is_own) = (site.now.time, from == site.id);
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&ask.call) {
             return;
@@ -85,7 +85,7 @@ impl Queue {
     }
 
     /// The task that runs next.
-    pub fn pop(&mut self, now: Time) -> Option<Task> {
+    pub(crate) fn pop(&mut self, now: Time) -> Option<Task> {
         while let Some((_, signal)) = self.postponed.pop_front_if(|first| first.0 <= now) {
             self.signal(vec![signal]);
         }
@@ -102,7 +102,7 @@ impl Queue {
     }
 
     /// Like `pop`, but only if that task is read-only. Used while writes are held back.
-    pub fn pop_read(&mut self, now: Time) -> Option<Task> {
+    pub(crate) fn pop_read(&mut self, now: Time) -> Option<Task> {
         while self.first_woken().is_none() {
             let task = self.ready.pop_front_if(|task| !task.job.may_write())?;
             self.ready_bytes -= task.ready_bytes;
@@ -122,12 +122,12 @@ impl Queue {
     }
 
     /// True if a task may be ready to run.
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         !self.ready.is_empty() || !self.signals.is_empty()
     }
 
     /// Frees the tasks that nobody waits for any more.
-    pub fn drop_late(&mut self, now: Time) {
+    pub(crate) fn drop_late(&mut self, now: Time) {
         self.ready.retain(|task| {
             let is_open = self.open.get(&task.call) == Some(&task.rank);
             if is_open && now <= task.deadline {
@@ -169,7 +169,7 @@ impl Queue {
     }
 
     /// A task has found nothing, and waits for one of these signals.
-    pub fn wait(&mut self, mut task: Task, signals: Vec<Bytes>, share: &Share) {
+    pub(crate) fn wait(&mut self, mut task: Task, signals: Vec<Bytes>, share: &Share) {
         // The key is empty again. Readers of a stream go on: each waits for other entries.
         if std::mem::take(&mut task.is_woken) && task.job.may_write() {
             self.signals.pop_front();
@@ -195,7 +195,7 @@ impl Queue {
     }
 
     /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not all retry for it.
-    pub fn on_no_room(&mut self, task: &Task, now: Time) {
+    pub(crate) fn on_no_room(&mut self, task: &Task, now: Time) {
         if let Some((signal, _)) = self.signals.pop_front_if(|_| task.is_woken && task.job.may_write()) {
             self.postponed.push_back((now.plus_ms(FETCH_MS), signal));
         }
@@ -212,32 +212,32 @@ impl Queue {
     }
 
     /// A job has added elements.
-    pub fn signal(&mut self, signals: Vec<Bytes>) {
+    pub(crate) fn signal(&mut self, signals: Vec<Bytes>) {
         self.signals
             .extend(signals.into_iter().map(|signal| (signal, (i64::MIN, 0))));
     }
 
     /// A call is answered, or nobody waits for it any more.
-    pub fn close(&mut self, call: CallId) {
+    pub(crate) fn close(&mut self, call: CallId) {
         if let Some(rank) = self.open.remove(&call) {
             self.end_wait(rank);
         }
     }
 
     /// Some nodes may be dead, so their clients must take no elements. One that lives asks again.
-    pub fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
+    pub(crate) fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
         let tasks = self.waiters.values().map(|waiter| &waiter.0).chain(&self.ready);
         let calls: Vec<CallId> = tasks.filter(|task| is_away(task.from)).map(|task| task.call).collect();
         calls.into_iter().for_each(|call| self.close(call));
     }
 
     /// When the next wait ends, or a signal is given again.
-    pub fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         let end = self.by_end.first().map_or(Time::NEVER, |first| first.0);
         self.postponed.front().map_or(end, |first| first.0.min(end))
     }
 
-    pub fn held(&self) -> Held {
+    pub(crate) fn held(&self) -> Held {
         Held {
             queued: self.ready_bytes as u64,
             waiters: self.waiting_bytes as u64,
@@ -245,12 +245,12 @@ impl Queue {
         }
     }
 
-    pub fn waiters(&self) -> usize {
+    pub(crate) fn waiters(&self) -> usize {
         self.waiters.len()
     }
 
     /// The next jobs that have not run yet, each with the count of its arrival.
-    pub fn upcoming(&self) -> impl Iterator<Item = (u64, &Job)> {
+    pub(crate) fn upcoming(&self) -> impl Iterator<Item = (u64, &Job)> {
         self.ready.iter().map(|task| (task.rank.1, &task.job))
     }
 }

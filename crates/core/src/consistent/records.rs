@@ -61,7 +61,7 @@ pub fn value_of(record: &Record) -> Bytes {
 }
 
 /// The names and values of a page.
-pub fn of_page(page: &ScanPage) -> Vec<(Name, Bytes)> {
+pub(crate) fn of_page(page: &ScanPage) -> Vec<(Name, Bytes)> {
     let records = page.records.iter();
     records.map(|(key, record)| (name_of(key), value_of(record))).collect()
 }
@@ -94,13 +94,13 @@ pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, si
 }
 
 /// Asks the store for the page that a job wants.
-pub fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut Site) -> Token {
+pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut Site) -> Token {
     let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
     scan(bucket, bounds.into(), range.records_max, site)
 }
 
 /// The page in the store's answer to a scan. A damaged file calls for a scrub.
-pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
+pub(crate) fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     if reply == StoreReply::Failed(StoreError::Damaged) {
         site.damage.note_somewhere();
     }
@@ -109,7 +109,7 @@ pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
 }
 
 /// Like `page_in`, and reports damaged records for repair.
-pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
+pub(crate) fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     let page = page_in(reply, site)?;
     page.damaged.iter().for_each(|key| site.note_damage(key));
     Some(page)
@@ -137,7 +137,7 @@ pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_
 }
 
 /// The data of an entry.
-pub fn to_entry(changes: &Changes) -> Bytes {
+pub(crate) fn to_entry(changes: &Changes) -> Bytes {
     let length = |(name, value): (&Name, &Option<Bytes>)| name.len() + value.as_ref().map_or(0, Bytes::len) + 7;
     let mut out = Vec::with_capacity(changes.iter().map(length).sum());
     for (name, value) in changes {

@@ -24,7 +24,7 @@ use crate::site::Site;
 /// The most rounds in flight. Meanwhile the next one is batched.
 const ROUNDS_MAX: usize = 2;
 /// Steps of jobs in one turn of the node: a millisecond's work, or two.
-pub const TURN_STEPS: usize = 1_000;
+pub(crate) const TURN_STEPS: usize = 1_000;
 /// While a job waits for the disk, the first records of so many later jobs are loaded.
 const LOOK_AHEAD: usize = 64;
 /// Balancing does not restart a job at another leader once it has run for this many milliseconds.
@@ -36,7 +36,7 @@ const RESCUE_SHIFT: u32 = 44;
 
 /// Answers that leave together.
 #[derive(Debug, Default)]
-pub struct Round {
+pub(crate) struct Round {
     pub answers: Vec<(NodeId, CallId, Answer)>,
     pub published: Vec<(Bytes, Bytes)>,
     bytes: usize,
@@ -63,7 +63,7 @@ enum State {
 }
 
 #[derive(Debug)]
-pub struct Service {
+pub(crate) struct Service {
     pub term: u64,
     pub queue: Queue,
     /// The last heartbeat that a majority has answered.
@@ -91,7 +91,7 @@ pub struct Service {
 }
 
 impl Service {
-    pub fn new(database: Database, journal: &Journal) -> Self {
+    pub(crate) fn new(database: Database, journal: &Journal) -> Self {
         Self {
             term: journal.raft.term(),
             queue: Queue::default(),
@@ -114,7 +114,7 @@ impl Service {
     }
 
     /// A call arrives. Another node's job is dropped if no language of this node can read it.
-    pub fn take(&mut self, from: NodeId, mut ask: CallRequest, share: &Share, site: &Site) {
+    pub(crate) fn take(&mut self, from: NodeId, mut ask: CallRequest, share: &Share, site: &Site) {
         if from != site.id {
             let Some(job) = self.database.languages().check(ask.job) else {
                 return;
@@ -126,7 +126,7 @@ impl Service {
     }
 
     /// What it holds in memory beside the log. The job that runs stands for what it will write.
-    pub fn held(&self) -> Held {
+    pub(crate) fn held(&self) -> Held {
         let task = self.running.as_ref().and_then(|running| running.task.as_ref());
         let job_bytes = task.map_or(0, |task| task.job.as_bytes().len());
         Held {
@@ -148,19 +148,19 @@ impl Service {
     }
 
     /// True if its jobs wait because of what other groups hold.
-    pub fn is_starved(&self, journal: &Journal) -> bool {
+    pub(crate) fn is_starved(&self, journal: &Journal) -> bool {
         let (budget, own) = (journal.share.for_writes(), self.backlog_bytes(journal));
         self.queue.has_work() && self.running.is_none() && budget.is_little(own) && !budget.admits(own)
     }
 
     /// True if the job that runs has done so for a while.
-    pub fn is_in_long_job(&self, now: Time) -> bool {
+    pub(crate) fn is_in_long_job(&self, now: Time) -> bool {
         let is_long = |running: &Running| running.deadline <= now.plus_ms(JOB_MS_MAX - LONG_JOB_MS);
         self.running.as_ref().is_some_and(is_long)
     }
 
     /// Runs jobs until one needs the store, or the turn's work is done.
-    pub fn run(&mut self, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn run(&mut self, journal: &mut Journal, site: &mut Site) {
         if journal.applied() < self.first || !self.may_write(journal) {
             journal.apply_now(site);
         }
@@ -250,13 +250,13 @@ impl Service {
     }
 
     /// True if the job that runs waits for this answer of the store.
-    pub fn awaits(&self, token: Token) -> bool {
+    pub(crate) fn awaits(&self, token: Token) -> bool {
         let state = self.running.as_ref().map(|running| &running.state);
         matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked, _)) if *asked == token)
     }
 
     /// The store has answered the job that runs.
-    pub fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
         let Some(running) = &mut self.running else { return };
         let given = match (&running.state, reply) {
             (State::Getting(..), StoreReply::Record(record)) => {
@@ -319,7 +319,7 @@ impl Service {
     }
 
     /// Ends the node's turn: sends what was batched to the other members.
-    pub fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
         self.steps_left = TURN_STEPS;
         self.look_ahead(site);
         if !self.has_round(journal) || site.now.time < self.next_entry_at {
@@ -371,7 +371,7 @@ impl Service {
     }
 
     /// The next round whose answers may leave.
-    pub fn take_round(&mut self, journal: &Journal) -> Option<Round> {
+    pub(crate) fn take_round(&mut self, journal: &Journal) -> Option<Round> {
         let is_over = |round: &mut Round| round.index <= journal.raft.committed() && round.heartbeat <= self.confirmed;
         let round = self.rounds.pop_front_if(is_over)?;
         round.answers.iter().for_each(|answer| self.queue.close(answer.1));
@@ -379,7 +379,7 @@ impl Service {
     }
 
     /// When the next turn is to end.
-    pub fn due(&self, journal: &Journal, now: Time) -> Time {
+    pub(crate) fn due(&self, journal: &Journal, now: Time) -> Time {
         if self.steps_left == 0 {
             now
         } else if self.has_round(journal) {
@@ -393,7 +393,7 @@ impl Service {
 }
 
 /// The circumstances of a job that begins now; `None` if the bucket is gone.
-pub fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
+pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
     let bucket = site.catalog.bucket(journal.bucket())?;
     let descriptor = site.routing.ring().cluster().descriptor(journal.group)?;
     Some(Moment {

@@ -45,7 +45,7 @@ enum State {
 }
 
 #[derive(Debug)]
-pub struct SnapshotTransfer {
+pub(crate) struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
@@ -55,7 +55,7 @@ pub struct SnapshotTransfer {
 
 impl SnapshotTransfer {
     /// Nothing is under way. That is the state after each change of what the journal lacks, too.
-    pub fn new(journal: &mut Journal) -> Self {
+    pub(crate) fn new(journal: &mut Journal) -> Self {
         journal.is_paused = false;
         Self {
             state: State::Resting { until: Time(0) },
@@ -65,7 +65,7 @@ impl SnapshotTransfer {
     }
 
     /// Takes the next step, if the journal lacks records.
-    pub fn go_on(&mut self, journal: &mut Journal, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, journal: &mut Journal, site: &mut Site) {
         self.give(journal, site);
         let Some(lack) = &journal.lack else { return };
         match &mut self.state {
@@ -88,7 +88,7 @@ impl SnapshotTransfer {
     }
 
     /// The memory that the next page takes, or may take.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         match self.state {
             State::Resting { .. } => 0,
             State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
@@ -97,7 +97,7 @@ impl SnapshotTransfer {
     }
 
     /// When `go_on` is due.
-    pub fn due(&self, journal: &Journal) -> Time {
+    pub(crate) fn due(&self, journal: &Journal) -> Time {
         let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
         match self.state {
             State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
@@ -145,7 +145,7 @@ impl SnapshotTransfer {
     }
 
     /// Another member requests a page. Records that this one lacks are never sent.
-    pub fn on_pull(&mut self, from: NodeId, mut pull: Pull, journal: &Journal, site: &mut Site) {
+    pub(crate) fn on_pull(&mut self, from: NodeId, mut pull: Pull, journal: &Journal, site: &mut Site) {
         if let Some(lack) = journal
             .lack
             .as_ref()
@@ -179,7 +179,7 @@ impl SnapshotTransfer {
     }
 
     /// A page has come, or a refusal.
-    pub fn on_pulled(&mut self, answered: u64, page: Option<Pulled>, journal: &mut Journal, site: &Site) {
+    pub(crate) fn on_pulled(&mut self, answered: u64, page: Option<Pulled>, journal: &mut Journal, site: &Site) {
         let (State::Asked { nonce, .. }, Some(lack)) = (&self.state, &journal.lack) else {
             return;
         };
@@ -191,7 +191,7 @@ impl SnapshotTransfer {
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.
-    pub fn on_stored(
+    pub(crate) fn on_stored(
         &mut self,
         token: Token,
         reply: StoreReply,

@@ -39,7 +39,7 @@ enum State {
 }
 
 #[derive(Debug)]
-pub struct StaleReader {
+pub(crate) struct StaleReader {
     /// The records are recent enough until then.
     serves_until: Time,
     /// A leader's commit index that the records have yet to reach, and `serves_until` once they have.
@@ -57,7 +57,7 @@ pub struct StaleReader {
 
 impl StaleReader {
     /// It serves once it has heard a leader.
-    pub fn new(journal: &mut Journal) -> Self {
+    pub(crate) fn new(journal: &mut Journal) -> Self {
         journal.is_read = false;
         Self {
             serves_until: Time(0),
@@ -71,12 +71,12 @@ impl StaleReader {
     }
 
     /// A message of the leader says how far the log is committed.
-    pub fn on_leader_commit(&mut self, index: u64, now: Time) {
+    pub(crate) fn on_leader_commit(&mut self, index: u64, now: Time) {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX), now);
     }
 
     /// This member leads. It may have lost its majority as long ago as a leader waits before it steps down.
-    pub fn on_own_commit(&mut self, index: u64, now: Time) {
+    pub(crate) fn on_own_commit(&mut self, index: u64, now: Time) {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX - PATIENCE_MS), now);
     }
 
@@ -95,7 +95,7 @@ impl StaleReader {
     }
 
     /// True if stale reads run here. A leader runs them like all reads.
-    pub fn serves(&self, journal: &Journal, now: Time) -> bool {
+    pub(crate) fn serves(&self, journal: &Journal, now: Time) -> bool {
         let is_recent = now < self.serves_until || (active(Mutant::StaleForEver) && self.serves_until > Time(0));
         let is_caught_up = journal.lack.is_none() || active(Mutant::StaleWhileLacking);
         // Reads hold up the log, so a follower that lags leaves them to the leader.
@@ -104,7 +104,14 @@ impl StaleReader {
     }
 
     /// Runs the stale reads among the calls until one needs the store, or the turn's work is done.
-    pub fn run(&mut self, calls: &mut Calls, journal: &mut Journal, languages: &Languages, n: u8, site: &mut Site) {
+    pub(crate) fn run(
+        &mut self,
+        calls: &mut Calls,
+        journal: &mut Journal,
+        languages: &Languages,
+        n: u8,
+        site: &mut Site,
+    ) {
         self.note_awake(site.now.time);
         if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= journal.stored()) {
             self.serves_until = until;
@@ -208,13 +215,13 @@ impl StaleReader {
     }
 
     /// True if the job that runs waits for this answer of the store.
-    pub fn awaits(&self, token: Token) -> bool {
+    pub(crate) fn awaits(&self, token: Token) -> bool {
         let state = self.running.as_ref().map(|running| &running.state);
         matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked)) if *asked == token)
     }
 
     /// The store has answered the job that runs.
-    pub fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
         let Some(running) = &mut self.running else { return };
         let given = match (&running.state, reply) {
             (_, StoreReply::Record(record)) => Some(Given::Record(record.as_deref().map(records::value_of))),
@@ -230,12 +237,12 @@ impl StaleReader {
     }
 
     /// The node's turn ends, and the next one has its own share of work.
-    pub fn end_turn(&mut self) {
+    pub(crate) fn end_turn(&mut self) {
         self.steps_left = TURN_STEPS;
     }
 
     /// When the next turn is to end.
-    pub fn due(&self, now: Time) -> Time {
+    pub(crate) fn due(&self, now: Time) -> Time {
         if self.steps_left == 0 { now } else { Time::NEVER }
     }
 }

@@ -22,7 +22,7 @@ const LATE_PHI: f64 = 1.0;
 /// What a failed probe adds: with a fifth of all messages lost, one in 2.8 fails.
 const PROBE_EVIDENCE: f64 = 0.44;
 /// Own probes that must have failed since a member was heard before it can be dead.
-pub const FAILED_PROBES_MIN: u32 = 3;
+pub(crate) const FAILED_PROBES_MIN: u32 = 3;
 /// The same of a member that this node has not heard of since it started: there are no intervals to go by.
 const FIRST_PROBES_MIN: u32 = 8;
 /// Probes in a row without an answer after which a member can't be asked for anything, whatever others hear of it.
@@ -141,7 +141,7 @@ impl Watch {
 
     /// When a message last came directly from it.
     #[must_use]
-    pub fn direct_at(&self) -> Time {
+    pub(crate) fn direct_at(&self) -> Time {
         self.direct_at
     }
 
@@ -153,12 +153,12 @@ impl Watch {
 
     /// True if it should be probed in this period.
     #[must_use]
-    pub fn wants_probe(&self, now: Time) -> bool {
+    pub(crate) fn wants_probe(&self, now: Time) -> bool {
         self.liveness == Liveness::Suspect || self.unreached_probes > 0 || self.phi_at(now) >= PROBE_PHI
     }
 
     /// This node was paused for so long: nobody's silence in that time counts.
-    pub fn forgive(&mut self, gap_ms: u64, now: Time) {
+    pub(crate) fn forgive(&mut self, gap_ms: u64, now: Time) {
         for time in [
             &mut self.heard_at,
             &mut self.rose_at,
@@ -183,7 +183,7 @@ impl Watch {
     }
 
     /// Its heartbeat has risen.
-    pub fn on_rose(&mut self, now: Time) {
+    pub(crate) fn on_rose(&mut self, now: Time) {
         if self.was_heard {
             self.phi.observe(self.rose_at.ms_until(now));
         }
@@ -194,13 +194,13 @@ impl Watch {
     }
 
     /// It has restarted. That explains its silence: earlier suspicions say nothing of how steady it is now.
-    pub fn on_started(&mut self, now: Time) {
+    pub(crate) fn on_started(&mut self, now: Time) {
         self.flaps = 0;
         self.on_returned(now);
     }
 
     /// It is heard of in another incarnation.
-    pub fn on_returned(&mut self, now: Time) {
+    pub(crate) fn on_returned(&mut self, now: Time) {
         if self.liveness == Liveness::Dead {
             self.turn(Liveness::Suspect, Reason::Returned, now);
         }
@@ -208,7 +208,7 @@ impl Watch {
     }
 
     /// It has answered a probe of this node.
-    pub fn on_answered(&mut self, now: Time) {
+    pub(crate) fn on_answered(&mut self, now: Time) {
         if self.liveness == Liveness::Dead && self.is_dead_alone {
             self.turn(Liveness::Suspect, Reason::HeardAgain, now);
         }
@@ -219,14 +219,14 @@ impl Watch {
     }
 
     /// A probe was not answered in time.
-    pub fn on_probe_failed(&mut self, now: Time) {
+    pub(crate) fn on_probe_failed(&mut self, now: Time) {
         self.failed_probes = self.failed_probes.saturating_add(1);
         self.failed_at = now;
         self.unreached_probes = self.unreached_probes.saturating_add(1);
     }
 
     /// Another member says whether it could reach it.
-    pub fn on_report(&mut self, witness: NodeId, is_reached: bool, now: Time) {
+    pub(crate) fn on_report(&mut self, witness: NodeId, is_reached: bool, now: Time) {
         if is_reached {
             self.cleared_at = Some(now);
             self.witness = None;
@@ -236,7 +236,7 @@ impl Watch {
     }
 
     /// Another node has declared it dead. If that node's news of it was older than this node's, the death is believed only once the member is late here too. A member that this node hears directly is not dead.
-    pub fn on_called_dead(&mut self, witnesses: Witnesses, is_latest: bool, now: Time) {
+    pub(crate) fn on_called_dead(&mut self, witnesses: Witnesses, is_latest: bool, now: Time) {
         let is_late = is_latest || self.phi_at(now) >= LATE_PHI || !self.was_heard;
         if is_late && self.liveness != Liveness::Dead && self.direct_at.ms_until(now) >= DIRECT_MS_MIN {
             self.die(now, Reason::Witnessed(witnesses));
@@ -244,13 +244,13 @@ impl Watch {
     }
 
     /// True once in a suspicion: its connection should be made anew.
-    pub fn take_reconnect(&mut self) -> bool {
+    pub(crate) fn take_reconnect(&mut self) -> bool {
         let is_due = self.liveness == Liveness::Suspect && self.failed_probes >= FAILED_PROBES_MIN;
         is_due && !std::mem::replace(&mut self.has_reconnected, true)
     }
 
     /// A period is over. `patience` is that of [`crate::gossip::health::LocalHealth`].
-    pub fn on_period(&mut self, now: Time, patience: f64, called_dead: Option<Witnesses>) {
+    pub(crate) fn on_period(&mut self, now: Time, patience: f64, called_dead: Option<Witnesses>) {
         if self.flaps > 0 && self.liveness == Liveness::Alive && self.flapped_at.ms_until(now) >= FLAP_MS {
             self.flaps -= 1;
             self.flapped_at = now;
@@ -274,7 +274,7 @@ impl Watch {
     /// Who may be named beside this node as having failed to reach a suspect: somebody whose own probe failed within
     /// `recent_ms`, if this node's did as well and nobody's succeeded.
     #[must_use]
-    pub fn second_source(&self, now: Time, recent_ms: u64) -> Option<NodeId> {
+    pub(crate) fn second_source(&self, now: Time, recent_ms: u64) -> Option<NodeId> {
         let is_recent = |at: Time| at.ms_until(now) <= recent_ms;
         let is_cleared = self.cleared_at.is_some_and(is_recent);
         let (witness, said_at) = self.witness?;
@@ -283,7 +283,7 @@ impl Watch {
 
     /// True if this node's own probes of a suspect failed for three suspicion times.
     #[must_use]
-    pub fn is_lost_alone(&self, now: Time, recent_ms: u64) -> bool {
+    pub(crate) fn is_lost_alone(&self, now: Time, recent_ms: u64) -> bool {
         let silent_ms = self.suspected_at.ms_until(now);
         self.has_failed(now, recent_ms) && silent_ms >= ALONE_SUSPICIONS * self.suspicion_ms
     }
@@ -301,7 +301,7 @@ impl Watch {
     }
 
     /// Declares it dead, on the evidence of two nodes or because there is no second one to ask.
-    pub fn die(&mut self, now: Time, reason: Reason) {
+    pub(crate) fn die(&mut self, now: Time, reason: Reason) {
         self.is_dead_alone = matches!(reason, Reason::Alone { .. });
         self.turn(Liveness::Dead, reason, now);
     }

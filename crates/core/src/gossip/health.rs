@@ -7,7 +7,7 @@ const CALM_PERIODS: u32 = 2;
 
 /// 0 is healthy.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LocalHealth {
+pub(crate) struct LocalHealth {
     score: u32,
     calm: u32,
 }
@@ -15,18 +15,18 @@ pub struct LocalHealth {
 impl LocalHealth {
     /// What suspicion is divided by.
     #[must_use]
-    pub fn patience(&self) -> f64 {
+    pub(crate) fn patience(&self) -> f64 {
         1.0 + f64::from(self.score)
     }
 
     /// This node was paused.
-    pub fn on_paused(&mut self) {
+    pub(crate) fn on_paused(&mut self) {
         self.score = SCORE_MAX;
         self.calm = 0;
     }
 
     /// A period is over, in which `unanswered` of the `others` did not answer their probe.
-    pub fn on_period(&mut self, others: usize, unanswered: usize) {
+    pub(crate) fn on_period(&mut self, others: usize, unanswered: usize) {
         if unanswered >= 2 && 2 * unanswered > others {
             self.score = (self.score + 1).min(SCORE_MAX);
             self.calm = 0;

@@ -1,14 +1,14 @@
 //! Failure detection by gossip. Every period a node raises its own heartbeat, exchanges member states with a few random peers, and judges each member by how long its heartbeat has not risen. Suspects are probed directly and through other nodes; one that two nodes fail to reach is declared dead, and gossip spreads that. It steers routing only: nothing irreversible follows from it, and it never decides who owns what.
 
 pub mod failure_detector;
-pub mod health;
+pub(crate) mod health;
 pub mod liveness;
 pub mod member;
 pub mod message;
-pub mod phi;
-pub mod probes;
+pub(crate) mod phi;
+pub(crate) mod probes;
 mod sending;
-pub mod table;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 
@@ -30,7 +30,7 @@ use crate::gossip::probes::{ProbeReason, Probes};
 use crate::gossip::table::{DIGEST_MEMBERS_MAX, EntryChange, Table};
 
 /// How often a node raises its heartbeat, in milliseconds.
-pub const PERIOD_MS: u64 = 1_000;
+pub(crate) const PERIOD_MS: u64 = 1_000;
 /// The least fanout of digests in a period, and the number of members for which it grows by one. A digest covers 64 members, so without that growth a larger cluster's knowledge of each member would be ever staler.
 const FANOUT_MIN: usize = 3;
 const MEMBERS_A_FANOUT: usize = 400;
@@ -118,7 +118,7 @@ impl Gossip {
     }
 
     /// Replaces the member list. What is known of those that stay is kept.
-    pub fn set_members(&mut self, members: impl Iterator<Item = NodeId>, now: Time) {
+    pub(crate) fn set_members(&mut self, members: impl Iterator<Item = NodeId>, now: Time) {
         fn carry<T: Clone>(values: &mut Vec<T>, were: &[Option<usize>], new: &T) {
             *values = were
                 .iter()
@@ -165,7 +165,7 @@ impl Gossip {
 
     /// When this node last sent a digest to a member.
     #[must_use]
-    pub fn said_at(&self, node: NodeId) -> Time {
+    pub(crate) fn said_at(&self, node: NodeId) -> Time {
         self.table.index_of(node).map_or(Time(0), |index| self.said_at[index])
     }
 
@@ -190,7 +190,7 @@ impl Gossip {
     }
 
     /// This node's boot number has become known to be higher.
-    pub fn raise_boot(&mut self, boot: u64) {
+    pub(crate) fn raise_boot(&mut self, boot: u64) {
         self.table.raise_boot(boot);
     }
 

@@ -41,7 +41,7 @@ impl Phi {
     }
 
     /// An interval was seen.
-    pub fn observe(&mut self, interval_ms: u64) {
+    pub(crate) fn observe(&mut self, interval_ms: u64) {
         let longest = self.mean_ms + OUTLIER_DEVIATIONS * self.deviation_ms;
         let interval = (interval_ms as f64).min(longest).min(INTERVAL_MS_MAX);
         let off = interval - self.mean_ms;

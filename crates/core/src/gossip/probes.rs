@@ -8,7 +8,7 @@ const PROBES_MAX: usize = 256;
 
 /// Why a probe was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ProbeReason {
+pub(crate) enum ProbeReason {
     /// This node wants to know.
     Own,
     /// An indirect probe for this node, with the nonce of its request.
@@ -17,7 +17,7 @@ pub enum ProbeReason {
 
 /// One outstanding probe.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Probe {
+pub(crate) struct Probe {
     /// Who should answer.
     pub node: NodeId,
     /// Who wants to know.
@@ -28,7 +28,7 @@ pub struct Probe {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Probes {
+pub(crate) struct Probes {
     /// In the order of `until`.
     open: Vec<Probe>,
 }
@@ -36,23 +36,23 @@ pub struct Probes {
 impl Probes {
     /// True if another probe may be sent.
     #[must_use]
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.open.len() < PROBES_MAX
     }
 
     /// True if this node is probing `node` for `asker`.
     #[must_use]
-    pub fn is_asking(&self, node: NodeId, asker: ProbeReason) -> bool {
+    pub(crate) fn is_asking(&self, node: NodeId, asker: ProbeReason) -> bool {
         self.open.iter().any(|probe| probe.node == node && probe.asker == asker)
     }
 
-    pub fn insert(&mut self, probe: Probe) {
+    pub(crate) fn insert(&mut self, probe: Probe) {
         let at = self.open.partition_point(|other| other.until <= probe.until);
         self.open.insert(at, probe);
     }
 
     /// Removes an answered probe; `None` if it was not sent, or has timed out.
-    pub fn on_reply(&mut self, node: NodeId, nonce: u64) -> Option<Probe> {
+    pub(crate) fn on_reply(&mut self, node: NodeId, nonce: u64) -> Option<Probe> {
         let at = self
             .open
             .iter()
@@ -61,13 +61,13 @@ impl Probes {
     }
 
     /// Removes a probe that has timed out.
-    pub fn pop_failed(&mut self, now: Time) -> Option<Probe> {
+    pub(crate) fn pop_failed(&mut self, now: Time) -> Option<Probe> {
         let is_due = self.open.first().is_some_and(|probe| probe.until <= now);
         is_due.then(|| self.open.remove(0))
     }
 
     /// Drops all probes after a pause of this node: none of them counts as failed.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.open.clear();
     }
 }

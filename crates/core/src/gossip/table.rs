@@ -6,13 +6,13 @@ use crate::base::random::Random;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Witnesses};
 
 /// Members of one digest.
-pub const DIGEST_MEMBERS_MAX: usize = 64;
+pub(crate) const DIGEST_MEMBERS_MAX: usize = 64;
 /// Of these, at most so many because something has just happened to them.
 const NEWS_MAX: usize = 16;
 
 /// What happened to an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum EntryChange {
+pub(crate) enum EntryChange {
     /// Its heartbeat rose.
     Rose,
     /// Its boot number rose: it has restarted.
@@ -35,7 +35,7 @@ struct Entry {
 }
 
 #[derive(Clone, Debug)]
-pub struct Table {
+pub(crate) struct Table {
     /// By id.
     entries: Vec<Entry>,
     own: usize,
@@ -49,7 +49,7 @@ pub struct Table {
 impl Table {
     /// Nothing is heard of anybody but this node.
     #[must_use]
-    pub fn new(own: NodeId, boot: u64, members: impl Iterator<Item = NodeId>) -> Self {
+    pub(crate) fn new(own: NodeId, boot: u64, members: impl Iterator<Item = NodeId>) -> Self {
         let mut nodes: Vec<NodeId> = members.filter(|&node| node != own).chain([own]).collect();
         nodes.sort_unstable();
         nodes.dedup();
@@ -73,7 +73,7 @@ impl Table {
     }
 
     /// Replaces the member list. Returns each entry's previous index.
-    pub fn set_members(&mut self, members: impl Iterator<Item = NodeId>) -> Vec<Option<usize>> {
+    pub(crate) fn set_members(&mut self, members: impl Iterator<Item = NodeId>) -> Vec<Option<usize>> {
         let mut next = Self::new(self.state(self.own).node, 0, members);
         let were: Vec<_> = next
             .entries
@@ -90,49 +90,43 @@ impl Table {
 
     /// Members, this node included.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
-    }
-
-    /// False: a node knows at least itself.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
     }
 
     /// Where a member's entry is; `None` if it is no member.
     #[must_use]
-    pub fn index_of(&self, node: NodeId) -> Option<usize> {
+    pub(crate) fn index_of(&self, node: NodeId) -> Option<usize> {
         self.entries.binary_search_by_key(&node, |entry| entry.state.node).ok()
     }
 
     /// Where this node's own entry is.
     #[must_use]
-    pub fn own(&self) -> usize {
+    pub(crate) fn own(&self) -> usize {
         self.own
     }
 
     #[must_use]
-    pub fn state(&self, index: usize) -> &MemberState {
+    pub(crate) fn state(&self, index: usize) -> &MemberState {
         &self.entries[index].state
     }
 
     /// Raises this node's heartbeat for a new period.
-    pub fn beat(&mut self, load: Load) {
+    pub(crate) fn beat(&mut self, load: Load) {
         let state = &mut self.entries[self.own].state;
         state.heartbeat += 1;
         state.load = load;
     }
 
     /// This node's boot number has become known to be higher than it believed.
-    pub fn raise_boot(&mut self, boot: u64) {
+    pub(crate) fn raise_boot(&mut self, boot: u64) {
         if boot > self.entries[self.own].state.incarnation.boot {
             self.begin(Incarnation { boot, refutation: 0 });
         }
     }
 
     /// Merges a member's state from another node; `None` if it is nothing new. A node is the authority on itself: if others think it dead, or know an incarnation that it does not, it starts a new incarnation.
-    pub fn merge(&mut self, said: &MemberState) -> Option<EntryChange> {
+    pub(crate) fn merge(&mut self, said: &MemberState) -> Option<EntryChange> {
         let index = self.index_of(said.node)?;
         if index == self.own {
             self.refute(said.version());
@@ -170,13 +164,13 @@ impl Table {
     }
 
     /// Declares a member dead in its known incarnation.
-    pub fn call_dead(&mut self, index: usize, witnesses: Witnesses) {
+    pub(crate) fn call_dead(&mut self, index: usize, witnesses: Witnesses) {
         self.entries[index].state.death = Some(witnesses);
         self.is_news(index);
     }
 
     /// Starts a new incarnation if another node has heard of an end of this one.
-    pub fn refute(&mut self, said: Freshness) {
+    pub(crate) fn refute(&mut self, said: Freshness) {
         if active(Mutant::NeverRefutes) {
             return;
         }
@@ -190,7 +184,7 @@ impl Table {
     }
 
     /// The members for a digest, with their versions: this node, the news, and members drawn at random.
-    pub fn digest(&mut self, random: &mut Random) -> Vec<(NodeId, Freshness)> {
+    pub(crate) fn digest(&mut self, random: &mut Random) -> Vec<(NodeId, Freshness)> {
         let mut chosen = Vec::with_capacity(self.len().min(DIGEST_MEMBERS_MAX));
         chosen.push(self.own);
         if self.has_news {
@@ -216,7 +210,7 @@ impl Table {
 
     /// The reply to a digest: the states that are newer here, with this node's own, and the members to ask for.
     #[must_use]
-    pub fn compare(&self, digest: &[(NodeId, Freshness)]) -> (Vec<MemberState>, Vec<NodeId>) {
+    pub(crate) fn compare(&self, digest: &[(NodeId, Freshness)]) -> (Vec<MemberState>, Vec<NodeId>) {
         let (mut newer, mut wanted) = (Vec::new(), Vec::new());
         let mut has_own = false;
         for (node, theirs) in digest.iter().take(DIGEST_MEMBERS_MAX) {
@@ -237,7 +231,7 @@ impl Table {
 
     /// What is known of these members.
     #[must_use]
-    pub fn tell(&self, wanted: &[NodeId]) -> Vec<MemberState> {
+    pub(crate) fn tell(&self, wanted: &[NodeId]) -> Vec<MemberState> {
         let known = wanted.iter().take(DIGEST_MEMBERS_MAX);
         known
             .filter_map(|&node| self.index_of(node))

@@ -9,14 +9,14 @@ const WAIT_MS: u64 = 5;
 const STEPS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
-pub struct Gathering {
+pub(crate) struct Gathering {
     steps: Vec<(PartId, u64, Step)>,
     until: Option<Time>,
 }
 
 impl Gathering {
     /// Adds a proposal. Returns the entry of the earlier ones if this one does not fit into it.
-    pub fn add(&mut self, steps: Vec<(PartId, u64, Step)>, now: Time) -> Option<Command> {
+    pub(crate) fn add(&mut self, steps: Vec<(PartId, u64, Step)>, now: Time) -> Option<Command> {
         let is_full = self.steps.len() + steps.len() > STEPS_MAX;
         let earlier = if is_full { self.take() } else { None };
         self.steps.extend(steps);
@@ -25,12 +25,12 @@ impl Gathering {
     }
 
     /// When the entry is to be written.
-    pub fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         self.until.unwrap_or(Time::NEVER)
     }
 
     /// The entry, if it is due.
-    pub fn take_due(&mut self, now: Time) -> Option<Command> {
+    pub(crate) fn take_due(&mut self, now: Time) -> Option<Command> {
         if now < self.due() { None } else { self.take() }
     }
 

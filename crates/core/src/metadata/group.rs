@@ -203,7 +203,7 @@ impl Group {
     }
 
     /// This node acts on a new ring. Any message tells the others its number.
-    pub fn spread_news(&mut self, site: &mut Site) {
+    pub(crate) fn spread_news(&mut self, site: &mut Site) {
         let peers = self.draw_peers(TOLD_MAX, site);
         if !peers.is_empty() {
             site.send(&peers, Message::Pulse);
@@ -211,7 +211,7 @@ impl Group {
     }
 
     /// A message names the ring of its sender: if that is a newer one, the sender is asked for it.
-    pub fn on_ring_number(&mut self, from: NodeId, number: u64, site: &mut Site) {
+    pub(crate) fn on_ring_number(&mut self, from: NodeId, number: u64, site: &mut Site) {
         let (applied, now) = (self.metadata_log.applied(), site.now.time);
         if number <= applied || number <= self.metadata_log.raft().settled() {
             return;
@@ -270,7 +270,7 @@ impl Group {
     }
 
     /// Takes the snapshot of another node, if it is a newer one of this cluster.
-    pub fn on_snapshot(&mut self, snapshot: Snapshot, site: &mut Site) {
+    pub(crate) fn on_snapshot(&mut self, snapshot: Snapshot, site: &mut Site) {
         let (ours, theirs) = (self.cluster(), &snapshot.cluster);
         let is_ours = theirs.id() == ours.id() && theirs.partitions() == ours.partitions();
         if !is_ours || snapshot.start.at.index <= self.metadata_log.applied() || self.next.is_some() {
@@ -291,7 +291,7 @@ impl Group {
     }
 
     /// Handles a Raft message from a member that acts on the ring of this number.
-    pub fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
+    pub(crate) fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
         // It can write no entry. If it answered, the leader would count on it.
         if site.out_of_service {
             return;
@@ -302,7 +302,7 @@ impl Group {
     }
 
     /// The connection to a peer broke.
-    pub fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+    pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
         self.act(site, |raft, now, _| raft.on_broken(now, node));
     }
 
@@ -372,7 +372,7 @@ impl Group {
     }
 
     /// Something is durable, or the store has failed; true if it was asked for here.
-    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let Some((asked, log)) = &self.next else {
             return self.metadata_log.on_stored(token, is_done, site);
         };

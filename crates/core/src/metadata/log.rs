@@ -19,7 +19,7 @@ use crate::site::Site;
 const KEPT: u64 = 1_000;
 
 #[derive(Debug)]
-pub struct MetadataLog {
+pub(crate) struct MetadataLog {
     member_id: MemberId,
     raft: Raft,
     timing: Timing,
@@ -55,7 +55,7 @@ struct Write {
 
 impl MetadataLog {
     /// Opens the log from the disk; `None` if there is none to resume.
-    pub fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
+    pub(crate) fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
         let Head {
             member_id,
             ballot,
@@ -92,38 +92,38 @@ impl MetadataLog {
     }
 
     /// The cluster, as far as this node knows it durably.
-    pub fn cluster(&self) -> &Cluster {
+    pub(crate) fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
     /// The last entry that the cluster state reflects.
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         self.applied
     }
 
-    pub fn snapshot(&self) -> Snapshot {
+    pub(crate) fn snapshot(&self) -> Snapshot {
         let (start, cluster) = (self.shown.clone(), self.cluster.clone());
         Snapshot { start, cluster }
     }
 
-    pub fn member_id(&self) -> MemberId {
+    pub(crate) fn member_id(&self) -> MemberId {
         self.member_id
     }
 
-    pub fn raft(&self) -> &Raft {
+    pub(crate) fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    pub fn timing(&self) -> &Timing {
+    pub(crate) fn timing(&self) -> &Timing {
         &self.timing
     }
 
-    pub fn is_leading(&self) -> bool {
+    pub(crate) fn is_leading(&self) -> bool {
         self.raft.leader() == Some(self.member_id)
     }
 
     /// Runs an action on the Raft member, and carries out its effects.
-    pub fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+    pub(crate) fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
         let mut effects = Vec::new();
         let result = action(&mut self.raft, site.now.time, &mut effects);
         self.timing.observe(&self.raft, site.now.time);
@@ -188,7 +188,7 @@ impl MetadataLog {
     }
 
     /// Something is durable, or the store has failed; true if it was asked for here.
-    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let Some(at) = self.writes.iter().position(|write| write.token == token) else {
             return false;
         };
@@ -237,7 +237,7 @@ impl MetadataLog {
     }
 
     /// What follows an entry, for a node that asks; `None` if that is nothing.
-    pub fn since(&self, after: u64) -> Option<ClusterMessage> {
+    pub(crate) fn since(&self, after: u64) -> Option<ClusterMessage> {
         if after >= self.applied {
             return None;
         }
@@ -258,7 +258,7 @@ impl MetadataLog {
     }
 
     /// Takes the snapshot of another node, if this log ends before it.
-    pub fn take(&mut self, Snapshot { start, cluster }: Snapshot, site: &mut Site) {
+    pub(crate) fn take(&mut self, Snapshot { start, cluster }: Snapshot, site: &mut Site) {
         let (mut effects, at) = (Vec::new(), start.at);
         if self.raft.copy(start, &mut effects) {
             self.newer = Some((at.index, cluster));
@@ -271,7 +271,7 @@ impl MetadataLog {
     }
 
     /// Sets the desired voters, if this member leads. Raft gets there step by step.
-    pub fn choose_voters(&mut self, is_away: impl Fn(NodeId) -> bool, site: &mut Site) {
+    pub(crate) fn choose_voters(&mut self, is_away: impl Fn(NodeId) -> bool, site: &mut Site) {
         let voters = self.raft.voters().to_vec();
         let nodes: Vec<NodeId> = voters.iter().map(|voter| voter.node).collect();
         let member_id_of = |node: NodeId| {

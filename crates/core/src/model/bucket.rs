@@ -9,7 +9,7 @@ use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE
 use crate::model::quorum::QuorumSize;
 
 /// The Redis databases whose buckets are called `db.2` to `db.15`.
-pub const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
+pub(crate) const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
 
 /// The side of CAP that a bucket took at creation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,7 +76,7 @@ pub struct Bucket {
 impl Bucket {
     /// Most bytes of a key's siblings together: [`SIBLINGS_BYTES_MAX`], or two of the longest values if that is more.
     #[must_use]
-    pub fn siblings_bytes_max(&self) -> u64 {
+    pub(crate) fn siblings_bytes_max(&self) -> u64 {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
     }
 
@@ -127,7 +127,7 @@ impl Bucket {
 
     /// The name of a Redis database's own bucket. No earlier release allowed a dot in a name.
     #[must_use]
-    pub fn name_of_database(number: u8) -> String {
+    pub(crate) fn name_of_database(number: u8) -> String {
         format!("db.{number}")
     }
 
@@ -166,14 +166,14 @@ impl Catalog {
 
     /// The same catalog with other buckets for these databases.
     #[must_use]
-    pub fn with_databases(mut self, databases: &Databases) -> Self {
+    pub(crate) fn with_databases(mut self, databases: &Databases) -> Self {
         self.databases.extend(databases.clone());
         self
     }
 
     /// The same catalog with the databases' own buckets, of which these are not created yet.
     #[must_use]
-    pub fn with_unused(mut self, unused: impl IntoIterator<Item = Bucket>) -> Self {
+    pub(crate) fn with_unused(mut self, unused: impl IntoIterator<Item = Bucket>) -> Self {
         for number in DATABASES_WITH_OWN_BUCKET {
             let name = || Bucket::name_of_database(number).into();
             self.databases.entry(number).or_insert_with(name);

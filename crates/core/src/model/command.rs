@@ -292,7 +292,7 @@ pub struct Import {
 impl PutAction {
     /// True if it reduces the data stored.
     #[must_use]
-    pub fn frees_space(&self) -> bool {
+    pub(crate) fn frees_space(&self) -> bool {
         matches!(self, Self::Delete | Self::ClearPartition)
     }
 }
@@ -300,7 +300,7 @@ impl PutAction {
 impl Update {
     /// True if it reduces the data stored.
     #[must_use]
-    pub fn frees_space(&self) -> bool {
+    pub(crate) fn frees_space(&self) -> bool {
         matches!(self, Self::Del | Self::GetDel | Self::HashDel(_))
     }
 }
@@ -308,7 +308,7 @@ impl Update {
 impl Command {
     /// The bytes that a put or an update brings.
     #[must_use]
-    pub fn payload_bytes(&self) -> usize {
+    pub(crate) fn payload_bytes(&self) -> usize {
         match self {
             Self::Put(Put {
                 action: PutAction::Value(value, _),
@@ -373,7 +373,7 @@ impl Command {
 
     /// True if it reduces the data stored, and so is allowed on a full disk.
     #[must_use]
-    pub fn frees_space(&self) -> bool {
+    pub(crate) fn frees_space(&self) -> bool {
         let frees_as_update = || matches!(self, Self::Update(key) if key.update.frees_space());
         matches!(self, Self::Put(put) if put.action.frees_space()) || frees_as_update()
     }

@@ -21,7 +21,7 @@ const FIXED_BYTES: usize = 12;
 const END: [u8; 2] = [0x00, 0x01];
 
 /// The first byte of the sort key under which a field of a Redis hash lives.
-pub const FIELD_PREFIX: u8 = 0x01;
+pub(crate) const FIELD_PREFIX: u8 = 0x01;
 
 /// Names up to this length are stored inline: they are cloned, hashed and compared without following a pointer.
 const IN_PLACE_BYTES: usize = 40;
@@ -122,7 +122,7 @@ impl RecordKey {
 
     /// The sort key, copied.
     #[must_use]
-    pub fn sort_key_bytes(&self) -> Bytes {
+    pub(crate) fn sort_key_bytes(&self) -> Bytes {
         Bytes::copy_from_slice(self.sort_key())
     }
 

@@ -83,7 +83,7 @@ impl QuorumSize {
 
     /// [`Self::need`] for replicas that have changed since the request was checked: all of them if it asks for more. With no replicas it is never met.
     #[must_use]
-    pub fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
+    pub(crate) fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
         let need = self.need(replicas, local).ok().filter(|_| !replicas.is_empty());
         need.unwrap_or(Need::Any(replicas.len().max(1) as u8))
     }
@@ -92,7 +92,7 @@ impl QuorumSize {
     ///
     /// # Errors
     /// [`QuorumTooLarge`] if it can never be met, whoever answers.
-    pub fn need(self, replicas: &[Replica], local: DcId) -> Result<Need, QuorumTooLarge> {
+    pub(crate) fn need(self, replicas: &[Replica], local: DcId) -> Result<Need, QuorumTooLarge> {
         let n = replicas.len() as u8;
         let copies_in = |dc: DcId| replicas.iter().filter(|replica| replica.dc == dc).count() as u8;
         let any = |count: u8| {
@@ -129,7 +129,7 @@ impl QuorumSize {
 
 /// More than half of `n`.
 #[must_use]
-pub fn majority(n: u8) -> u8 {
+pub(crate) fn majority(n: u8) -> u8 {
     n / 2 + 1
 }
 
@@ -151,7 +151,7 @@ pub struct Replica {
 }
 
 /// Takes a fallback out of `line` (best first) for each replica that is `away`, and pairs them. Where answers count by data centre, a fallback in another one counts nowhere, so replicas first get one from their own, and the rest get whichever are left.
-pub fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> SmallVec<[(Replica, Replica); 3]> {
+pub(crate) fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> SmallVec<[(Replica, Replica); 3]> {
     let mut pairs = SmallVec::new();
     let mut without: SmallVec<[Replica; 3]> = SmallVec::new();
     for &replica in away {
@@ -238,13 +238,13 @@ impl Tally {
 
     /// A tally of a write: what `size` asks of the replicas that serve reads and, during a change, of the other side too.
     #[must_use]
-    pub fn of_write(replicas: &Replicas, size: QuorumSize, local: DcId) -> Self {
+    pub(crate) fn of_write(replicas: &Replicas, size: QuorumSize, local: DcId) -> Self {
         Self::of_sides(replicas, |side| size.need_or_all(side, local))
     }
 
     /// A tally with a separate need for each side of a change.
     #[must_use]
-    pub fn of_sides(replicas: &Replicas, need: impl Fn(&[Replica]) -> Need) -> Self {
+    pub(crate) fn of_sides(replicas: &Replicas, need: impl Fn(&[Replica]) -> Need) -> Self {
         if active(Mutant::UnionCounts) {
             let all: SmallVec<[Replica; 3]> = replicas.writers().collect();
             return Self::new(&all, need(replicas));
@@ -258,7 +258,7 @@ impl Tally {
     }
 
     /// Adds a fallback for a replica, on each side that the replica belongs to.
-    pub fn assign_fallback(&mut self, node: Replica, replica: Replica) {
+    pub(crate) fn assign_fallback(&mut self, node: Replica, replica: Replica) {
         if self.replicas().iter().any(|own| own.node == replica.node) {
             self.add_fallback(node, replica.dc);
         }
@@ -269,14 +269,14 @@ impl Tally {
 
     /// True if `node` is one of the replicas.
     #[must_use]
-    pub fn has_replica(&self, node: NodeId) -> bool {
+    pub(crate) fn has_replica(&self, node: NodeId) -> bool {
         let replicas = &self.replicas[..usize::from(self.n)];
         let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.has_replica(node));
         is_on_other_side || replicas.iter().any(|replica| replica.0.node == node)
     }
 
     /// Adds a fallback, whose answer counts like a replica's. Where answers count by data centre, it counts only for a replica in its own: `dc` is the replica's.
-    pub fn add_fallback(&mut self, node: Replica, dc: DcId) {
+    pub(crate) fn add_fallback(&mut self, node: Replica, dc: DcId) {
         if self.replicas.iter().all(|replica| replica.0.node != node.node) {
             let counts_in = if node.dc == dc { dc } else { DcId::NOWHERE };
             let node = Replica { dc: counts_in, ..node };
@@ -285,7 +285,7 @@ impl Tally {
     }
 
     #[must_use]
-    pub fn is_fallback(&self, node: NodeId) -> bool {
+    pub(crate) fn is_fallback(&self, node: NodeId) -> bool {
         let fallbacks = &self.replicas[usize::from(self.n)..];
         let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_fallback(node));
         is_on_other_side || fallbacks.iter().any(|replica| replica.0.node == node)
@@ -293,7 +293,7 @@ impl Tally {
 
     /// True if a fallback was counted.
     #[must_use]
-    pub fn is_sloppy(&self) -> bool {
+    pub(crate) fn is_sloppy(&self) -> bool {
         let fallbacks = &self.replicas[usize::from(self.n)..];
         let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_sloppy());
         is_on_other_side || fallbacks.iter().any(|replica| replica.1 == Answer::Counted)
@@ -357,7 +357,7 @@ impl Tally {
 
     /// True if `node` was counted.
     #[must_use]
-    pub fn has_counted(&self, node: NodeId) -> bool {
+    pub(crate) fn has_counted(&self, node: NodeId) -> bool {
         let others = self.other_side.iter().flat_map(|other| &other.replicas);
         let mut replicas = self.replicas.iter().chain(others);
         replicas.any(|replica| replica.0.node == node && replica.1 == Answer::Counted)

@@ -88,7 +88,7 @@ impl Seal {
 
     /// False if anybody can make it.
     #[must_use]
-    pub fn is_secret(&self) -> bool {
+    pub(crate) fn is_secret(&self) -> bool {
         self.0.is_secret
     }
 

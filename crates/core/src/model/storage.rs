@@ -251,7 +251,7 @@ pub struct ScrubMemory {
 pub const LINEAGE_MAX: usize = 64;
 
 /// Boots of one peer that may be remembered at once.
-pub const HEARD_MAX: usize = 4;
+pub(crate) const HEARD_MAX: usize = 4;
 
 /// What a node remembers of a peer's boots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -425,7 +425,7 @@ pub enum Space {
 impl Space {
     /// What a client's write needs, which may free space.
     #[must_use]
-    pub fn of_write(frees_space: bool) -> Self {
+    pub(crate) fn of_write(frees_space: bool) -> Self {
         if frees_space { Self::NotNeeded } else { Self::Needed }
     }
 }

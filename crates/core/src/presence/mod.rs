@@ -53,7 +53,7 @@ struct Asking {
 }
 
 impl Presence {
-    pub fn new(status: Status, site: &mut Site) -> Self {
+    pub(crate) fn new(status: Status, site: &mut Site) -> Self {
         let run = site.random.next_u64();
         Self {
             table: BTreeMap::new(),
@@ -64,16 +64,16 @@ impl Presence {
         }
     }
 
-    pub fn status(&self) -> &Status {
+    pub(crate) fn status(&self) -> &Status {
         &self.status
     }
 
     /// The status that a reachable peer has reported, if any.
-    pub fn status_of(&self, node: NodeId) -> Option<&Status> {
+    pub(crate) fn status_of(&self, node: NodeId) -> Option<&Status> {
         self.peers.get(&node)?.status.as_ref()
     }
 
-    pub fn set_status(&mut self, status: Status, site: &mut Site) {
+    pub(crate) fn set_status(&mut self, status: Status, site: &mut Site) {
         if status != self.status {
             self.status = status;
             self.send_changes(Vec::new(), site);
@@ -81,7 +81,7 @@ impl Presence {
     }
 
     /// The driver changes this node's table.
-    pub fn change(&mut self, changes: Vec<Change>, site: &mut Site) {
+    pub(crate) fn change(&mut self, changes: Vec<Change>, site: &mut Site) {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         for (key, value) in changes {
             let before = match &value {
@@ -111,7 +111,7 @@ impl Presence {
     }
 
     /// Follows the peers that are reachable now, and no others.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, site: &mut Site) {
         let now = site.now.time;
         let gone = Vec::from_iter(self.peers.extract_if(.., |node, _| !site.peers.is_up(*node)));
         for (node, _) in gone {
@@ -133,7 +133,7 @@ impl Presence {
         }
     }
 
-    pub fn on_message(&mut self, from: NodeId, message: PresenceMessage, site: &mut Site) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: PresenceMessage, site: &mut Site) {
         match (message, self.peers.get_mut(&from)) {
             (PresenceMessage::Ask(after), _) => {
                 site.send(&[from], Message::Presence(PresenceMessage::Page(self.page(after))))

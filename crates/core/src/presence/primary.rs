@@ -10,7 +10,7 @@ const STEADY_MS: u64 = 1_000;
 
 /// The node that is named, and the one that may replace it.
 #[derive(Debug, Default)]
-pub struct Primary {
+pub(crate) struct Primary {
     named: Option<NodeId>,
     /// It has ranked first since then.
     successor: Option<(NodeId, Time)>,
@@ -20,7 +20,7 @@ pub struct Primary {
 
 impl Primary {
     /// The primary from now on. `ready` has the best node first.
-    pub fn choose(&mut self, ready: &[NodeId], now: Time) -> Option<NodeId> {
+    pub(crate) fn choose(&mut self, ready: &[NodeId], now: Time) -> Option<NodeId> {
         let best = ready.first().copied();
         let is_ready = |named: NodeId| ready.contains(&named) || active(Mutant::DeadPrimaryNamed);
         self.successor = best.filter(|_| best != self.named).map(|best| match self.successor {

@@ -107,7 +107,7 @@ impl Message {
 
     /// Whether a message asks for something that a node may be given only once its disk has been recognised. A forward is refused elsewhere, after it has been noted; replies belong to what was asked of the node before.
     #[must_use]
-    pub fn is_for_introduced(&self) -> bool {
+    pub(crate) fn is_for_introduced(&self) -> bool {
         match self {
             Self::Read(_)
             | Self::Write(_)

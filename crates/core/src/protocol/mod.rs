@@ -1,10 +1,10 @@
 //! A node's protocol: inputs and effects, the messages between nodes, and their wire format.
 
 pub mod anti_entropy;
-pub mod consistent;
+pub(crate) mod consistent;
 pub mod effect;
 pub mod message;
-pub mod metadata;
+pub(crate) mod metadata;
 pub mod presence;
 pub mod tombstone_gc;
 pub mod wire;

@@ -10,7 +10,7 @@ use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 /// What a follower knows of the present term.
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Following {
+pub(crate) struct Following {
     pub leader: Option<MemberId>,
     /// This log matches the leader's up to here.
     pub matched: u64,
@@ -22,7 +22,7 @@ pub struct Following {
 
 impl Append {
     /// Turns this into a heartbeat that probes for the end of its entries. A member with no capacity for them refuses that, and gets them again.
-    pub fn drop_entries(&mut self) {
+    pub(crate) fn drop_entries(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {
             let (term, index) = (last.term, self.previous.index + entries.len() as u64);
@@ -101,7 +101,7 @@ impl Raft {
     }
 
     /// Tells the leader how much of its log is durable here.
-    pub fn acknowledge(&self, out: &mut Vec<Effect>) {
+    pub(crate) fn acknowledge(&self, out: &mut Vec<Effect>) {
         if let Role::Following(following) = &self.role
             && let Some(leader) = following.leader
         {
@@ -138,7 +138,7 @@ impl Raft {
     }
 
     /// Another member knows that this entry is committed. If it is in this log, so are all before it.
-    pub fn learn_committed(&mut self, at: Position, out: &mut Vec<Effect>) {
+    pub(crate) fn learn_committed(&mut self, at: Position, out: &mut Vec<Effect>) {
         if at.index > self.commit && self.log.has(at) {
             self.commit = at.index;
             self.finish(out);
@@ -168,12 +168,12 @@ impl Raft {
     }
 
     /// The snapshot transfer is complete.
-    pub fn on_copied(&mut self) {
+    pub(crate) fn on_copied(&mut self) {
         self.copying = None;
     }
 
     /// Takes the leader's value of [`Raft::held`].
-    pub fn on_held(&mut self, index: u64) {
+    pub(crate) fn on_held(&mut self, index: u64) {
         self.held = index;
     }
 
@@ -186,14 +186,14 @@ impl Raft {
 
     /// Drops the data of entries that are durably in the records, up to this one. The node reads them back if a member needs them
     /// ([`Raft::to_load`]). Its disk has those after `on_disk_after`: earlier ones are trimmed instead.
-    pub fn unload(&mut self, upto: u64, on_disk_after: u64) {
+    pub(crate) fn unload(&mut self, upto: u64, on_disk_after: u64) {
         self.log.unload(upto.min(self.commit));
         self.log.trim(self.log.unloaded().min(on_disk_after));
     }
 
     /// Entries after this one must stay. During a member's snapshot transfer, a lost disk could take the only other copy of the records with it.
     #[must_use]
-    pub fn trimmable(&self) -> u64 {
+    pub(crate) fn trimmable(&self) -> u64 {
         let is_voter = self.log.voters().contains(&self.member_id);
         let kept = match &self.role {
             _ if active(Mutant::TrimsWhileCopying) => u64::MAX,

@@ -12,7 +12,7 @@ use crate::raft::{ABANDONED_MS, HEARTBEAT_MS, PATIENCE_MS, Raft, Read, Refusal, 
 /// What a leader knows of its term.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Leadership {
+pub(crate) struct Leadership {
     /// Its first entry. Before that is committed the leader does not know what the terms before it have committed.
     pub first: u64,
     began_at: Time,
@@ -31,7 +31,7 @@ pub struct Leadership {
 /// The target of a leadership transfer, and when the attempt is given up.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Successor {
+pub(crate) struct Successor {
     pub member_id: MemberId,
     pub until: Time,
 }
@@ -39,7 +39,7 @@ pub struct Successor {
 /// A follower's replication progress.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Peer {
+pub(crate) struct Peer {
     pub member_id: MemberId,
     /// The match index: it has this log on its disk up to here.
     pub matched: u64,
@@ -62,12 +62,12 @@ pub struct Peer {
 }
 
 impl Leadership {
-    pub fn peer(&self, member_id: MemberId) -> Option<&Peer> {
+    pub(crate) fn peer(&self, member_id: MemberId) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.member_id == member_id)
     }
 
     /// Whether a majority of these voters was heard lately.
-    pub fn hears(&self, voters: &[MemberId], within_ms: u64, now: Time) -> bool {
+    pub(crate) fn hears(&self, voters: &[MemberId], within_ms: u64, now: Time) -> bool {
         let is_fresh = |at: Time| now < at.plus_ms(within_ms);
         let is_heard = |member_id| {
             self.peer(member_id)
@@ -167,7 +167,7 @@ impl Raft {
 
     /// True if `propose` would take an entry.
     #[must_use]
-    pub fn may_propose(&self) -> bool {
+    pub(crate) fn may_propose(&self) -> bool {
         let waiting = self.log.bytes_between(self.commit, self.log.last().index);
         self.leadership().is_ok_and(|leadership| leadership.successor.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
     }
@@ -232,7 +232,7 @@ impl Raft {
     /// The unloaded entries after one and up to another that a member is to get next. The node reads the first of them from its
     /// disk. After a restart their sizes are unknown, so the window can't bound them: one batch is under way at a time.
     #[must_use]
-    pub fn to_load(&self) -> Option<(u64, u64)> {
+    pub(crate) fn to_load(&self) -> Option<(u64, u64)> {
         let unloaded = self.log.start().at.index..self.log.unloaded();
         let waits = |peer: &&Peer| unloaded.contains(&(peer.next - 1)) && peer.is_open(&self.log, 1);
         let after = self.leadership().ok()?.peers.iter().find(waits)?.next - 1;
@@ -241,7 +241,7 @@ impl Raft {
     }
 
     /// Sends entries that the node has read back from its disk. False if they are not those of the log.
-    pub fn on_loaded(&mut self, after: u64, entries: &[Entry], out: &mut Vec<Effect>) -> bool {
+    pub(crate) fn on_loaded(&mut self, after: u64, entries: &[Entry], out: &mut Vec<Effect>) -> bool {
         let is_own = |(index, entry): (u64, &Entry)| self.log.entry(index).is_some_and(|own| own.term == entry.term);
         let fits = !entries.is_empty() && (after + 1..).zip(entries).all(is_own);
         if fits {
@@ -306,7 +306,7 @@ impl Raft {
     }
 
     /// Backpressure: a member reports whether it is full, and gets no entries while it is.
-    pub fn on_backpressure(&mut self, member_id: MemberId, is_full: bool) {
+    pub(crate) fn on_backpressure(&mut self, member_id: MemberId, is_full: bool) {
         if let Role::Leading(leadership) = &mut self.role
             && let Some(peer) = leadership.peer_mut(member_id)
         {

@@ -13,7 +13,7 @@ const UNLOADED_ENTRY_BYTES: u64 = 160;
 
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Log {
+pub(crate) struct Log {
     start: Start,
     /// Bytes of all entries that were trimmed.
     trimmed_bytes: u64,
@@ -41,7 +41,7 @@ struct Kept {
 
 impl Log {
     /// A log as it is on disk.
-    pub fn new(start: Start, entries: Vec<Entry>) -> Self {
+    pub(crate) fn new(start: Start, entries: Vec<Entry>) -> Self {
         let first = start.at.index;
         let mut log = Self {
             start,
@@ -63,7 +63,7 @@ impl Log {
     }
 
     /// Restarts the log: everything up to `start` is in the records, or will be.
-    pub fn restart(&mut self, start: Start) {
+    pub(crate) fn restart(&mut self, start: Start) {
         let saving = std::mem::take(&mut self.saving);
         *self = Self::new(start, Vec::new());
         self.is_new = true;
@@ -72,11 +72,11 @@ impl Log {
         self.saving = saving.into_iter().map(|(number, _)| (number, 0)).collect();
     }
 
-    pub fn start(&self) -> &Start {
+    pub(crate) fn start(&self) -> &Start {
         &self.start
     }
 
-    pub fn last(&self) -> Position {
+    pub(crate) fn last(&self) -> Position {
         let index = self.start.at.index + self.entries.len() as u64;
         self.entries.back().map_or(self.start.at, |kept| Position {
             term: kept.entry.term,
@@ -85,7 +85,7 @@ impl Log {
     }
 
     /// An entry that is still here.
-    pub fn entry(&self, index: u64) -> Option<&Entry> {
+    pub(crate) fn entry(&self, index: u64) -> Option<&Entry> {
         Some(&self.kept(index)?.entry)
     }
 
@@ -95,7 +95,7 @@ impl Log {
     }
 
     /// The position with this index, if it is known.
-    pub fn position(&self, index: u64) -> Option<Position> {
+    pub(crate) fn position(&self, index: u64) -> Option<Position> {
         if index == self.start.at.index {
             return Some(self.start.at);
         }
@@ -104,19 +104,19 @@ impl Log {
     }
 
     /// Whether the log has an entry with this index and term.
-    pub fn has(&self, position: Position) -> bool {
+    pub(crate) fn has(&self, position: Position) -> bool {
         self.position(position.index) == Some(position)
     }
 
     /// The last position that another log can have in common with this one, if it has nothing after `bound`; at least the
     /// start.
-    pub fn common(&self, bound: Position) -> Position {
+    pub(crate) fn common(&self, bound: Position) -> Position {
         let older = self.entries.partition_point(|kept| kept.entry.term <= bound.term);
         let index = bound.index.min(self.start.at.index + older as u64);
         self.position(index).unwrap_or(self.start.at)
     }
 
-    pub fn push(&mut self, entry: Entry) {
+    pub(crate) fn push(&mut self, entry: Entry) {
         let bytes = ENTRY_BYTES
             + match &entry.content {
                 Content::Data(data) => data.len() as u64,
@@ -130,7 +130,7 @@ impl Log {
     }
 
     /// Drops all entries after this one.
-    pub fn cut(&mut self, after: u64) {
+    pub(crate) fn cut(&mut self, after: u64) {
         let left = after.saturating_sub(self.start.at.index);
         self.entries.truncate(usize::try_from(left).unwrap_or(usize::MAX));
         while self.changes.back().is_some_and(|change| *change > after) {
@@ -144,7 +144,7 @@ impl Log {
     }
 
     /// Drops all entries up to this one.
-    pub fn trim(&mut self, upto: u64) {
+    pub(crate) fn trim(&mut self, upto: u64) {
         let Some(start) = self.start_at(upto) else { return };
         self.trimmed_bytes = self.bytes_upto(upto);
         let dropped = (upto - self.start.at.index) as usize;
@@ -159,7 +159,7 @@ impl Log {
     }
 
     /// Drops the data of all entries up to this one. Their terms and sizes stay, and so do the voters.
-    pub fn unload(&mut self, upto: u64) {
+    pub(crate) fn unload(&mut self, upto: u64) {
         let first = self.start.at.index;
         for index in self.unloaded()..upto {
             if let Content::Data(data) = &mut self.entries[(index - first) as usize].entry.content {
@@ -170,29 +170,29 @@ impl Log {
     }
 
     /// The last entry whose data are not here.
-    pub fn unloaded(&self) -> u64 {
+    pub(crate) fn unloaded(&self) -> u64 {
         self.unloaded.max(self.start.at.index)
     }
 
     /// What the unloaded entries take in memory.
-    pub fn unloaded_bytes(&self) -> u64 {
+    pub(crate) fn unloaded_bytes(&self) -> u64 {
         (self.unloaded() - self.start.at.index) * UNLOADED_ENTRY_BYTES
     }
 
     /// The start of a log whose records reflect everything up to this entry.
-    pub fn start_at(&self, index: u64) -> Option<Start> {
+    pub(crate) fn start_at(&self, index: u64) -> Option<Start> {
         let at = self.position(index)?;
         let voters = self.voters_at(index).to_vec();
         Some(Start { at, voters })
     }
 
     /// The current voters. A membership entry takes effect as soon as it is appended, and loses it if it is truncated.
-    pub fn voters(&self) -> &[MemberId] {
+    pub(crate) fn voters(&self) -> &[MemberId] {
         self.voters_at(u64::MAX)
     }
 
     /// Who voted when this entry was the last one.
-    pub fn voters_at(&self, index: u64) -> &[MemberId] {
+    pub(crate) fn voters_at(&self, index: u64) -> &[MemberId] {
         let change = self.changes.iter().rev().find(|change| **change <= index);
         match change
             .and_then(|change| self.entry(*change))
@@ -204,34 +204,34 @@ impl Log {
     }
 
     /// The entry that named the voters last.
-    pub fn changed_at(&self) -> u64 {
+    pub(crate) fn changed_at(&self) -> u64 {
         self.changes.back().map_or(self.start.at.index, |change| *change)
     }
 
     /// Bytes of the entries after one and up to another, as far as they are still here.
-    pub fn bytes_between(&self, after: u64, upto: u64) -> u64 {
+    pub(crate) fn bytes_between(&self, after: u64, upto: u64) -> u64 {
         self.bytes_upto(upto).saturating_sub(self.bytes_upto(after))
     }
 
     /// Bytes of all entries up to one, trimmed ones too.
-    pub fn bytes_upto(&self, index: u64) -> u64 {
+    pub(crate) fn bytes_upto(&self, index: u64) -> u64 {
         self.kept(index).map_or(self.trimmed_bytes, |kept| kept.bytes)
     }
 
     /// The entries after this one have about so many bytes, or are all there are.
-    pub fn index_keeping(&self, bytes: u64) -> u64 {
+    pub(crate) fn index_keeping(&self, bytes: u64) -> u64 {
         let dropped = self.bytes_upto(self.last().index).saturating_sub(bytes);
         self.start.at.index + self.entries.partition_point(|kept| kept.bytes <= dropped) as u64
     }
 
     /// The last entry of a batch after this one: it has one, if there is one, and others while they fit.
-    pub fn batch_end(&self, after: u64, bytes_max: u64) -> u64 {
+    pub(crate) fn batch_end(&self, after: u64, bytes_max: u64) -> u64 {
         let fits = |index: &u64| *index == after + 1 || self.bytes_between(after, *index) <= bytes_max;
         (after + 1..=self.last().index).take_while(fits).last().unwrap_or(after)
     }
 
     /// Such a batch; empty if it begins with an unloaded entry.
-    pub fn batch(&self, after: u64, bytes_max: u64) -> Vec<Entry> {
+    pub(crate) fn batch(&self, after: u64, bytes_max: u64) -> Vec<Entry> {
         if after < self.unloaded() {
             return Vec::new();
         }
@@ -240,12 +240,12 @@ impl Log {
     }
 
     /// Whether there is something for which no save was requested yet.
-    pub fn is_unsaved(&self) -> bool {
+    pub(crate) fn is_unsaved(&self) -> bool {
         self.is_new || self.asked < self.last().index
     }
 
     /// What is to be saved now.
-    pub fn save(&mut self, number: u64, ballot: Ballot) -> Save {
+    pub(crate) fn save(&mut self, number: u64, ballot: Ballot) -> Save {
         let after = self.asked;
         self.asked = self.last().index;
         self.saving.push_back((number, self.asked));
@@ -259,14 +259,14 @@ impl Log {
     }
 
     /// All saves up to this one are done.
-    pub fn on_saved(&mut self, number: u64) {
+    pub(crate) fn on_saved(&mut self, number: u64) {
         while let Some((_, last)) = self.saving.pop_front_if(|(saving, _)| *saving <= number) {
             self.durable = last;
         }
     }
 
     /// The last durable index.
-    pub fn durable(&self) -> u64 {
+    pub(crate) fn durable(&self) -> u64 {
         self.durable
     }
 }

@@ -24,13 +24,12 @@ pub(crate) use crate::raft::codec::{push_member_ids, read_member_id};
 use crate::raft::follower::Following;
 use crate::raft::leader::Leadership;
 use crate::raft::log::Log;
-pub use crate::raft::message::{
-    Ack, Append, Ballot, Content, Effect, Election, Entry, MemberId, Message, Position, Rpc, Save, Start,
-};
-pub use crate::raft::timing::Timing;
+pub(crate) use crate::raft::message::{Ack, Ballot, Election, Rpc, Save};
+pub use crate::raft::message::{Append, Content, Effect, Entry, MemberId, Message, Position, Start};
+pub(crate) use crate::raft::timing::Timing;
 
 /// The heartbeat interval, in milliseconds. All groups of a node send their heartbeats at the same moments, so that these can travel together.
-pub const HEARTBEAT_MS: u64 = 250;
+pub(crate) const HEARTBEAT_MS: u64 = 250;
 /// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A leader that has not heard a majority for as long steps down.
 pub const PATIENCE_MS: u64 = 1_500;
 /// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom start at once.
@@ -217,7 +216,7 @@ impl Raft {
     }
 
     /// All saves up to this number are durable.
-    pub fn on_saved(&mut self, now: Time, number: u64, out: &mut Vec<Effect>) {
+    pub(crate) fn on_saved(&mut self, now: Time, number: u64, out: &mut Vec<Effect>) {
         let before = self.log.durable();
         self.log.on_saved(number);
         if self.asked.ballot_save.is_some_and(|save| save <= number) {
@@ -233,7 +232,7 @@ impl Raft {
     }
 
     /// To be called at `deadline`.
-    pub fn on_time(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(crate) fn on_time(&mut self, now: Time, out: &mut Vec<Effect>) {
         if now < self.deadline {
             return;
         }
@@ -245,7 +244,7 @@ impl Raft {
     }
 
     /// Takes the place of [`Self::on_time`] once the disk has failed. The member stops leading, and does not try to lead.
-    pub fn stand_aside(&mut self, now: Time) {
+    pub(crate) fn stand_aside(&mut self, now: Time) {
         if now >= self.deadline {
             self.give_up();
             self.rest(now);
@@ -259,7 +258,7 @@ impl Raft {
     }
 
     /// The connection to a node broke.
-    pub fn on_broken(&mut self, now: Time, node: NodeId) {
+    pub(crate) fn on_broken(&mut self, now: Time, node: NodeId) {
         if let Role::Leading(leadership) = &mut self.role {
             // It may return with less than it had acknowledged, if its disk has lied.
             let there = leadership.peers.iter_mut().filter(|peer| peer.member_id.node == node);
@@ -284,19 +283,19 @@ impl Raft {
     }
 
     /// Lowers the bytes of entries that may be in flight to one member. One entry always may.
-    pub fn set_window(&mut self, bytes: u64) {
+    pub(crate) fn set_window(&mut self, bytes: u64) {
         self.window_bytes = bytes.clamp(1, RAFT_IN_FLIGHT_BYTES_MAX);
     }
 
     /// Another member leads in this term, and does not replicate to this one. It is told if that term is over.
-    pub fn on_other_leader(&self, leader: MemberId, term: u64, out: &mut Vec<Effect>) {
+    pub(crate) fn on_other_leader(&self, leader: MemberId, term: u64, out: &mut Vec<Effect>) {
         if term < self.ballot.term {
             self.send(leader, Rpc::Newer, out);
         }
     }
 
     /// A member that knows no leader starts a pre-vote by then.
-    pub fn hurry(&mut self, by: Time) {
+    pub(crate) fn hurry(&mut self, by: Time) {
         if self.leader().is_none() && !matches!(self.role, Role::Candidate { .. }) {
             self.deadline = self.deadline.min(by);
         }
@@ -332,7 +331,7 @@ impl Raft {
 
     /// The start of the log after a snapshot that reflects everything up to this entry.
     #[must_use]
-    pub fn start_at(&self, index: u64) -> Option<Start> {
+    pub(crate) fn start_at(&self, index: u64) -> Option<Start> {
         self.log.start_at(index)
     }
 

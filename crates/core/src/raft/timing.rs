@@ -12,7 +12,7 @@ const SLOW_FOR_MS: u64 = 2_000;
 
 /// The leader's measurements. They start afresh with each term.
 #[derive(Debug, Default)]
-pub struct Timing {
+pub(crate) struct Timing {
     term: u64,
     own: Stopwatch,
     voters: Vec<Voter>,
@@ -63,7 +63,7 @@ fn is_slow(ms: u64, other_ms: u64, (least_ms, factor): (u64, u64)) -> bool {
 
 impl Timing {
     /// To be called after each step of the member.
-    pub fn observe(&mut self, raft: &Raft, now: Time) {
+    pub(crate) fn observe(&mut self, raft: &Raft, now: Time) {
         let Role::Leading(leadership) = &raft.role else { return };
         if self.term != raft.term() {
             *self = Self {
@@ -108,28 +108,28 @@ impl Timing {
 
     /// True if the leader has been slow compared with this voter for a while.
     #[must_use]
-    pub fn is_much_faster(&self, member_id: MemberId) -> bool {
+    pub(crate) fn is_much_faster(&self, member_id: MemberId) -> bool {
         let since = self.voter(member_id).and_then(|voter| voter.faster_since);
         since.is_some_and(|since| since.plus_ms(SLOW_FOR_MS) <= self.own.began_at)
     }
 
     /// True if the leader's last save was slow, and it takes another one to know whether that lasts.
     #[must_use]
-    pub fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_in_doubt(&self) -> bool {
         let is_open = |voter: &Voter| voter.faster_since.is_some() && !self.is_much_faster(voter.member_id);
         self.own.running.is_none() && self.voters.iter().any(is_open)
     }
 
     /// How long this voter's disk usually takes for an entry, in milliseconds.
     #[must_use]
-    pub fn disk_ms(&self, member_id: MemberId) -> Option<u64> {
+    pub(crate) fn disk_ms(&self, member_id: MemberId) -> Option<u64> {
         let voter = self.voter(member_id)?;
         Some(voter.entries.usual_ms()?.saturating_sub(voter.heartbeats.usual_ms()?))
     }
 
     /// True if this voter was timed, and its disk is not much slower than the leader's.
     #[must_use]
-    pub fn keeps_pace(&self, member_id: MemberId) -> bool {
+    pub(crate) fn keeps_pace(&self, member_id: MemberId) -> bool {
         let times = self.disk_ms(member_id).zip(self.own.usual_ms());
         times.is_some_and(|(its_ms, own_ms)| !is_slow(its_ms, own_ms, SLOW_VOTER))
     }

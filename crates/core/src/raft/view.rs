@@ -24,19 +24,19 @@ impl Raft {
 
     /// The voters, if the last entry that names them is committed.
     #[must_use]
-    pub fn settled_voters(&self) -> Option<&[MemberId]> {
+    pub(crate) fn settled_voters(&self) -> Option<&[MemberId]> {
         (self.log.changed_at() <= self.commit).then(|| self.log.voters())
     }
 
     /// The entry before the first one that was not trimmed.
     #[must_use]
-    pub fn trimmed(&self) -> u64 {
+    pub(crate) fn trimmed(&self) -> u64 {
         self.log.start().at.index
     }
 
     /// Bytes of the entries after one and up to another.
     #[must_use]
-    pub fn bytes_between(&self, after: u64, upto: u64) -> u64 {
+    pub(crate) fn bytes_between(&self, after: u64, upto: u64) -> u64 {
         self.log.bytes_between(after, upto)
     }
 
@@ -48,13 +48,13 @@ impl Raft {
 
     /// Those of them that unloaded entries take.
     #[must_use]
-    pub fn unloaded_bytes(&self) -> u64 {
+    pub(crate) fn unloaded_bytes(&self) -> u64 {
         self.log.unloaded_bytes()
     }
 
     /// The last entry whose data are not in memory.
     #[must_use]
-    pub fn unloaded(&self) -> u64 {
+    pub(crate) fn unloaded(&self) -> u64 {
         self.log.unloaded()
     }
 
@@ -66,7 +66,7 @@ impl Raft {
 
     /// The entries after this one have about so many bytes, or are all there are.
     #[must_use]
-    pub fn index_keeping(&self, bytes: u64) -> u64 {
+    pub(crate) fn index_keeping(&self, bytes: u64) -> u64 {
         self.log.index_keeping(bytes)
     }
 

@@ -17,7 +17,7 @@ const WELCOME_MS_MAX: u64 = 10_000;
 
 /// This node's boot, and what it remembers of its peers'.
 #[derive(Debug)]
-pub struct Boots {
+pub(crate) struct Boots {
     incarnation: u64,
     /// Nonces of this directory's last boots, this one at the end.
     lineage: Vec<u64>,
@@ -44,7 +44,7 @@ pub struct Boots {
 
 /// What a peer's answer says about this node's disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DiskFinding {
+pub(crate) enum DiskFinding {
     /// Nothing is wrong.
     Sound,
     /// The directory is older than what the peer has seen: it was wiped or restored from a backup.
@@ -53,7 +53,7 @@ pub enum DiskFinding {
 
 impl Boots {
     #[must_use]
-    pub fn new(state: &BootState, site: &Site) -> Self {
+    pub(crate) fn new(state: &BootState, site: &Site) -> Self {
         let members = site.routing.members().iter().map(|member| member.id);
         let copying = state
             .replica_states
@@ -86,31 +86,31 @@ impl Boots {
 
     /// This boot's number.
     #[must_use]
-    pub fn incarnation(&self) -> u64 {
+    pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
     }
 
     /// True while peers may still confirm that the actor epoch from before the clean stop can resume.
     #[must_use]
-    pub fn is_waiting(&self, site: &Site) -> bool {
+    pub(crate) fn is_waiting(&self, site: &Site) -> bool {
         let is_early = site.now.time < self.started.plus_ms(CONFIRM_MS_MAX);
         self.marker.is_some() && is_early && !self.witnesses.is_empty()
     }
 
     /// True while live peers can still be expected to complete the handshake.
     #[must_use]
-    pub fn is_new_here(&self, site: &Site) -> bool {
+    pub(crate) fn is_new_here(&self, site: &Site) -> bool {
         site.now.time < self.started.plus_ms(WELCOME_MS_MAX)
     }
 
     /// Says to a peer that this node has started, and asks what it remembers.
-    pub fn greet(&mut self, peer: NodeId, site: &mut Site) {
+    pub(crate) fn greet(&mut self, peer: NodeId, site: &mut Site) {
         site.peers.set_accepting(peer, false);
         self.say(peer, site);
     }
 
     /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are done.
-    pub fn go_on(&self, site: &mut Site) {
+    pub(crate) fn go_on(&self, site: &mut Site) {
         let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
         let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
         for peer in strangers {
@@ -133,7 +133,7 @@ impl Boots {
     }
 
     /// A peer has started: remember it durably, then answer.
-    pub fn on_boot(&mut self, from: NodeId, boot: &Boot, unsure_of: Vec<Place>, site: &mut Site) {
+    pub(crate) fn on_boot(&mut self, from: NodeId, boot: &Boot, unsure_of: Vec<Place>, site: &mut Site) {
         if boot.asks && site.peers.set_accepting(from, false) {
             self.say(from, site);
         }
@@ -170,7 +170,7 @@ impl Boots {
     }
 
     /// Handles the end of a metadata write; true if it was one of the handshake's.
-    pub fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
         if self.settling == Some(token) {
             self.settling = None;
             self.settled = done;
@@ -197,7 +197,7 @@ impl Boots {
     }
 
     /// What a peer remembers of this node.
-    pub fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
+    pub(crate) fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
         if reply.nonce != self.nonce() {
             return DiskFinding::Sound;
         }
@@ -235,28 +235,28 @@ impl Boots {
 
     /// True if this answers the current boot's greeting.
     #[must_use]
-    pub fn is_answer(&self, reply: &BootReply) -> bool {
+    pub(crate) fn is_answer(&self, reply: &BootReply) -> bool {
         reply.nonce == self.nonce()
     }
 
     /// True if the directory has been booted before: it may hold something old.
     #[must_use]
-    pub fn has_a_past(&self) -> bool {
+    pub(crate) fn has_a_past(&self) -> bool {
         self.lineage.len() > 1
     }
 
     /// Forgets the places for which the disk no longer holds anything.
-    pub fn retain_kept(&mut self, is_kept: impl Fn(Place) -> bool) {
+    pub(crate) fn retain_kept(&mut self, is_kept: impl Fn(Place) -> bool) {
         self.kept_since.retain(|kept| is_kept((kept.0, kept.1)));
     }
 
     /// Starts or stops asking peers for their GC generations.
-    pub fn ask_generations(&mut self, asks: bool) {
+    pub(crate) fn ask_generations(&mut self, asks: bool) {
         self.asks_generations = asks;
     }
 
     /// Before it may settle, this node must know what was collected: it asks.
-    pub fn learn(&mut self, site: &mut Site) {
+    pub(crate) fn learn(&mut self, site: &mut Site) {
         self.learning = true;
         let connected: Vec<NodeId> = site.peers.connected().collect();
         for peer in connected {
@@ -265,7 +265,7 @@ impl Boots {
     }
 
     /// The node has begun to rebuild all its replicas, and has asked its disk to record that. Once this incarnation is durable, and with it the earlier writes, peers may forget the boots that this disk does not know.
-    pub fn settle(&mut self, site: &mut Site) {
+    pub(crate) fn settle(&mut self, site: &mut Site) {
         self.settled = false;
         self.learning = false;
         self.settling = Some(site.ask_store(StoreOp::PutMeta(Meta::Incarnation(self.incarnation))));

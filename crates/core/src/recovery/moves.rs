@@ -17,20 +17,20 @@ use crate::site::Site;
 /// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
 const LOOK_AFTER_MS: u64 = 100;
 /// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew only costs the batching.
-pub const PROPOSAL_INTERVAL_MS: u64 = 500;
+pub(crate) const PROPOSAL_INTERVAL_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
 /// True if this replica must read the data of one that leaves without a successor.
 #[must_use]
-pub fn inherits(node: NodeId, part: &Part) -> bool {
+pub(crate) fn inherits(node: NodeId, part: &Part) -> bool {
     let shrinks = |change: Change| change.stage == Stage::Joining && change.target.is_none();
     part.change.is_some_and(shrinks) && part.next_replicas().contains(&node) && !part.ready.contains(&node)
 }
 
 /// The step that a node proposes once it has done what its role asks for.
 #[must_use]
-pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Option<Step> {
+pub(crate) fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Option<Step> {
     let part = cluster.part(place)?;
     if part.former.contains(&node) {
         return Some(Step::Clear(node));
@@ -70,7 +70,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
 
 /// The moves in progress at this node.
 #[derive(Debug, Default)]
-pub struct Moves {
+pub(crate) struct Moves {
     /// Places of which a target has its first copy, or of which a replica has read what it inherits.
     pub copied: BTreeSet<Place>,
     /// Places whose replica state is not durable yet. No step rests on them until it is.
@@ -88,13 +88,13 @@ pub struct Moves {
 
 impl Moves {
     /// Notes that a place's replica state is being written.
-    pub fn on_asked(&mut self, place: Place, token: Token) {
+    pub(crate) fn on_asked(&mut self, place: Place, token: Token) {
         self.saving.insert(place, token);
         self.asked.insert(token, place);
     }
 
     /// Handles a durable write; returns the place if it was that place's latest replica state.
-    pub fn on_stored(&mut self, token: Token) -> Option<Place> {
+    pub(crate) fn on_stored(&mut self, token: Token) -> Option<Place> {
         let place = self
             .asked
             .remove(&token)
@@ -104,13 +104,13 @@ impl Moves {
 
     /// True if the replica state of a place is durable.
     #[must_use]
-    pub fn is_saved(&self, place: Place) -> bool {
+    pub(crate) fn is_saved(&self, place: Place) -> bool {
         !self.saving.contains_key(&place)
     }
 
     /// True if these steps are to be proposed now. One proposal is under way at a time: every node works on every entry, so
     /// repeats would make a slow group slower.
-    pub fn proposes(&mut self, steps: &[(cluster::PartId, u64, Step)], now: Time) -> bool {
+    pub(crate) fn proposes(&mut self, steps: &[(cluster::PartId, u64, Step)], now: Time) -> bool {
         if self
             .proposed
             .is_some_and(|(step, at)| now < at.plus_ms(LOST_MS) && steps.contains(&step))
@@ -122,7 +122,7 @@ impl Moves {
     }
 
     /// A step may be ready.
-    pub fn look_soon(&mut self, site: &Site) {
+    pub(crate) fn look_soon(&mut self, site: &Site) {
         let ms = if self.batches_proposals(site) {
             PROPOSAL_INTERVAL_MS - site.now.wall.0 % PROPOSAL_INTERVAL_MS
         } else {
@@ -133,7 +133,7 @@ impl Moves {
 
     /// True if steps wait for the next proposal interval.
     #[must_use]
-    pub fn batches_proposals(&self, site: &Site) -> bool {
+    pub(crate) fn batches_proposals(&self, site: &Site) -> bool {
         site.traffic.has_clients && !self.skips_batching
     }
 }

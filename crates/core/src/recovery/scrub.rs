@@ -64,7 +64,7 @@ enum Discard {
 }
 
 #[derive(Debug)]
-pub struct Scrub {
+pub(crate) struct Scrub {
     memory: ScrubMemory,
     progress: ScrubProgress,
     asked: Option<(Token, Time)>,
@@ -77,7 +77,7 @@ pub struct Scrub {
 impl Scrub {
     /// Resumes where the last boot stopped.
     #[must_use]
-    pub fn new(memory: ScrubMemory, site: &Site) -> Self {
+    pub(crate) fn new(memory: ScrubMemory, site: &Site) -> Self {
         let since_begun = site.now.wall.0.saturating_sub(memory.begun.0);
         let wait_ms = match memory.position {
             Some(_) => 0,
@@ -102,17 +102,17 @@ impl Scrub {
 
     /// True while an operator's run is in progress.
     #[must_use]
-    pub fn is_run_going(&self) -> bool {
+    pub(crate) fn is_run_going(&self) -> bool {
         self.runs.is_going()
     }
 
     #[must_use]
-    pub fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         if self.asked.is_some() { Time::NEVER } else { self.due }
     }
 
     /// Asks for the next part if it is time for it.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, site: &mut Site) {
         let pace = *site.background.pace(Work::Scrub);
         if !site.out_of_service && self.runs.begins(&pace) {
             self.due = site.now.time;
@@ -137,7 +137,7 @@ impl Scrub {
     }
 
     /// Damage was found outside the scrub. More records may be damaged, so a pass begins soon.
-    pub fn on_damage(&mut self, site: &Site) {
+    pub(crate) fn on_damage(&mut self, site: &Site) {
         let last = self.progress.begun.unwrap_or(Wall(0)).0;
         let is_recent = site.now.wall.0.saturating_sub(last) < CALLED_PERIOD_MS;
         // The store tells of a damaged file once, and only a part of a pass fetches it.
@@ -150,7 +150,12 @@ impl Scrub {
     ///
     /// # Errors
     /// Returns the reply if it is not for the scrub.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Result<Vec<Place>, StoreReply> {
+    pub(crate) fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        site: &mut Site,
+    ) -> Result<Vec<Place>, StoreReply> {
         if let Some((asked, at)) = self.asked
             && asked == token
         {
@@ -180,33 +185,33 @@ impl Scrub {
     }
 
     /// Discards the file. These places are already durably marked as rebuilding.
-    pub fn discard(&mut self, corrupt: Corruption, places: Vec<Place>, site: &mut Site) {
+    pub(crate) fn discard(&mut self, corrupt: Corruption, places: Vec<Place>, site: &mut Site) {
         site.stats.discarded_files += 1;
         let token = site.ask_store(StoreOp::Discard(corrupt));
         self.discards.insert(token, Discard::Discarding(places));
     }
 
     /// Discards the file once the marks of these places are durable; `token` is that of the last mark.
-    pub fn discard_after(&mut self, token: Token, corrupt: Corruption, places: Vec<Place>) {
+    pub(crate) fn discard_after(&mut self, token: Token, corrupt: Corruption, places: Vec<Place>) {
         self.discards.insert(token, Discard::Marking(corrupt, places));
     }
 
     /// True while a file is being discarded.
     #[must_use]
-    pub fn is_discarding_any(&self) -> bool {
+    pub(crate) fn is_discarding_any(&self) -> bool {
         !self.discards.is_empty()
     }
 
     /// True while a place waits for a file to be discarded; it must not be pulled before.
     #[must_use]
-    pub fn is_discarding(&self, place: Place) -> bool {
+    pub(crate) fn is_discarding(&self, place: Place) -> bool {
         self.discards.values().any(|discard| match discard {
             Discard::Marking(_, places) | Discard::Discarding(places) => places.contains(&place),
         })
     }
 
     #[must_use]
-    pub fn progress(&self) -> ScrubProgress {
+    pub(crate) fn progress(&self) -> ScrubProgress {
         self.progress
     }
 
@@ -267,7 +272,7 @@ impl Scrub {
 
 /// The places of this node that may have records between two names on disk, and whether other nodes have copies of all of them.
 #[must_use]
-pub fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
+pub(crate) fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
     let partitions = site.routing.partitions();
     let is_touched = |place: &Place| {
         let is_on_disk = site

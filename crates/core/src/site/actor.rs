@@ -19,7 +19,7 @@ const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Which actor the next dot of a key continues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Lineage {
+pub(crate) enum Lineage {
     /// This node is a replica: its record names all that it ever stamped for the key.
     Record,
     /// This node is a fallback, and this is the last dot that it remembers stamping for the key. Its hints may have been delivered, deleted, and come back in part through other nodes' hints, so only this dot can be trusted.
@@ -69,13 +69,13 @@ impl Stamper {
 
     /// The current actor epoch, if no other epoch of this node can stamp any more.
     #[must_use]
-    pub fn settled_actor_epoch(&self) -> Option<ActorEpoch> {
+    pub(crate) fn settled_actor_epoch(&self) -> Option<ActorEpoch> {
         let may_change = self.may_resume && !self.has_stamped;
         (!may_change).then_some(self.actor_epoch)
     }
 
     /// Peers may yet confirm that the actor epoch from before the clean stop can resume.
-    pub fn await_resumption(&mut self) {
+    pub(crate) fn await_resumption(&mut self) {
         self.may_resume = true;
     }
 
@@ -119,7 +119,7 @@ impl Stamper {
     }
 
     /// The next dot for a key, given all that this replica has `seen` of it. An actor continues only on a record that has an entry for it; otherwise the new dot could cover an older one of ours that was handed off (riak_kv #679). A collected or pruned actor never continues: a client's context may bring back part of its dots, and the counter after that part is already used.
-    pub fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
+    pub(crate) fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
         self.has_stamped = true;
         let mine = |actor: &ActorId| {
             let is_of_this_actor_epoch = actor.node == self.node && actor.actor_epoch == self.actor_epoch;
@@ -168,12 +168,12 @@ impl Stamper {
     }
 
     /// The next timestamp: above the wall clock, everything this node has seen, and `floor`.
-    pub fn next_timestamp(&mut self, clock: &mut HlcClock, wall: Wall, floor: Hlc) -> Timestamp {
+    pub(crate) fn next_timestamp(&mut self, clock: &mut HlcClock, wall: Wall, floor: Hlc) -> Timestamp {
         self.timestamp_at(clock.stamp(wall, floor))
     }
 
     /// A timestamp for a clock reading that was taken for it.
-    pub fn timestamp_at(&mut self, hlc: Hlc) -> Timestamp {
+    pub(crate) fn timestamp_at(&mut self, hlc: Hlc) -> Timestamp {
         self.has_stamped = true;
         self.timestamps += 1;
         let actor = ActorId {
@@ -191,18 +191,18 @@ impl Stamper {
     }
 
     /// Notes that the last dot belongs to a record of a memory bucket.
-    pub fn note_stamped_in_memory(&mut self) {
+    pub(crate) fn note_stamped_in_memory(&mut self) {
         self.stamps_in_memory = true;
     }
 
     /// True if a record may hold a dot of this actor epoch.
     #[must_use]
-    pub fn has_stamped_dots(&self) -> bool {
+    pub(crate) fn has_stamped_dots(&self) -> bool {
         self.key_epoch > 0
     }
 
     /// A record was collected: the actors that stamped it stamp no more.
-    pub fn note_collected(&mut self, record: &Record) {
+    pub(crate) fn note_collected(&mut self, record: &Record) {
         let Record::Siblings(record) = record else { return };
         let actors = record.seen.vector().iter().map(|entry| entry.0);
         for actor in actors.chain(record.seen.dots().iter().map(|dot| dot.actor)) {
@@ -211,7 +211,7 @@ impl Stamper {
     }
 
     /// An actor's entry was dropped from a live record: the actor stamps no more.
-    pub fn note_gone(&mut self, actor: ActorId) {
+    pub(crate) fn note_gone(&mut self, actor: ActorId) {
         if actor.node != self.node {
             return;
         }
@@ -225,7 +225,7 @@ impl Stamper {
 
     /// True if too many key epochs were collected to keep remembering them: a new actor epoch is due.
     #[must_use]
-    pub fn is_worn(&self) -> bool {
+    pub(crate) fn is_worn(&self) -> bool {
         self.collected.ranges() + self.as_fallback.ranges() > COLLECTED_RANGES_MAX
     }
 }

@@ -132,7 +132,7 @@ impl<R> Default for Admission<R> {
 
 impl<R> Admission<R> {
     /// Changes the bounds; what runs goes on.
-    pub fn set_limits(&mut self, limits: AdmissionLimits) {
+    pub(crate) fn set_limits(&mut self, limits: AdmissionLimits) {
         self.limits = AdmissionLimits {
             running_max: limits.running_max.clamp(1, OPERATIONS_MAX),
             ..limits
@@ -240,7 +240,7 @@ impl<R> Admission<R> {
     }
 
     /// True if a command of another node may begin here; it must then be followed by [`Self::leave_forwarded`].
-    pub fn enter_forwarded(&mut self, has_memory: bool) -> bool {
+    pub(crate) fn enter_forwarded(&mut self, has_memory: bool) -> bool {
         let is_admitted = has_memory && self.forwarded < self.limits.running_max.saturating_mul(FORWARDED_PER_RUNNING);
         if is_admitted {
             self.forwarded += 1;
@@ -251,7 +251,7 @@ impl<R> Admission<R> {
     }
 
     /// A command of another node was answered.
-    pub fn leave_forwarded(&mut self) {
+    pub(crate) fn leave_forwarded(&mut self) {
         debug_assert!(self.forwarded > 0, "every answer is to a command that began");
         self.forwarded = self.forwarded.saturating_sub(1);
     }

@@ -21,7 +21,7 @@ pub struct Pace {
 }
 
 /// By how much background work slows down while clients wait.
-pub const YIELD_FACTOR: u64 = 8;
+pub(crate) const YIELD_FACTOR: u64 = 8;
 /// The default bound of transfers, in bytes a second.
 const TRANSFER_RATE: u64 = 32 << 20;
 
@@ -41,14 +41,14 @@ impl Pace {
 
     /// How long `bytes` take at this rate, in microseconds: the pause that keeps the work within its bound.
     #[must_use]
-    pub fn microseconds_for(&self, bytes: u64) -> u64 {
+    pub(crate) fn microseconds_for(&self, bytes: u64) -> u64 {
         let factor = if self.is_yielding { YIELD_FACTOR } else { 1 };
         bytes.saturating_mul(1_000_000 * factor) / self.bytes_per_second.max(1)
     }
 
     /// When a gap between two pages ends. A rate of transfers above the default shortens it.
     #[must_use]
-    pub fn after_gap(&self, gap_us: u64, now: Time) -> Time {
+    pub(crate) fn after_gap(&self, gap_us: u64, now: Time) -> Time {
         Time(now.0 + gap_us * TRANSFER_RATE / self.bytes_per_second.max(TRANSFER_RATE))
     }
 }
@@ -100,7 +100,7 @@ impl Runs {
     }
 
     /// True once after the rate has changed: the current pause, which may last weeks, was computed at the old rate.
-    pub fn ends_pause(&mut self, pace: &Pace) -> bool {
+    pub(crate) fn ends_pause(&mut self, pace: &Pace) -> bool {
         pace.rate_changes > std::mem::replace(&mut self.rates_seen, pace.rate_changes)
     }
 
@@ -117,23 +117,23 @@ impl Runs {
     }
 
     /// A pass over everything begins.
-    pub fn begin_pass(&mut self) {
+    pub(crate) fn begin_pass(&mut self) {
         self.is_whole = true;
     }
 
     /// The current pass skipped something, so a run in progress needs another.
-    pub fn miss(&mut self) {
+    pub(crate) fn miss(&mut self) {
         self.is_whole = false;
     }
 
     /// A run is going that needs a pass.
     #[must_use]
-    pub fn needs_pass(&self) -> bool {
+    pub(crate) fn needs_pass(&self) -> bool {
         self.is_going && !self.is_whole
     }
 
     /// A pass has ended, and all that it began: so has the run, unless it needs another one.
-    pub fn end_pass(&mut self) {
+    pub(crate) fn end_pass(&mut self) {
         self.is_going &= !self.is_whole;
     }
 
@@ -180,7 +180,7 @@ impl Background {
     }
 
     /// Slows all background work while clients have to wait.
-    pub fn set_yielding(&mut self, is_yielding: bool) {
+    pub(crate) fn set_yielding(&mut self, is_yielding: bool) {
         for pace in [
             &mut self.hints,
             &mut self.anti_entropy,

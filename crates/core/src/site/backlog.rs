@@ -8,7 +8,7 @@ use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 
 /// What a write or read takes beside its records: the job, its entries in maps, and its answer.
-pub const JOB_BYTES: usize = 512;
+pub(crate) const JOB_BYTES: usize = 512;
 
 /// What the bytes are held for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,7 +61,7 @@ impl Backlog {
 
     /// Counts so many bytes until the charge is dropped.
     #[must_use]
-    pub fn charge(&self, account: Account, bytes: usize) -> Charge {
+    pub(crate) fn charge(&self, account: Account, bytes: usize) -> Charge {
         let held = Rc::clone(&self.held);
         let mut charge = Charge {
             account,
@@ -86,14 +86,14 @@ impl Backlog {
 
 /// The bytes charged for one piece of work, released on drop.
 #[derive(Debug)]
-pub struct Charge {
+pub(crate) struct Charge {
     account: Account,
     bytes: usize,
     held: Rc<[Cell<usize>; ACCOUNTS]>,
 }
 
 impl Charge {
-    pub fn add(&mut self, bytes: usize) {
+    pub(crate) fn add(&mut self, bytes: usize) {
         self.bytes += bytes;
         self.held[self.account as usize].update(|held| held + bytes);
     }
@@ -107,6 +107,6 @@ impl Drop for Charge {
 
 /// What a record and its name are charged.
 #[must_use]
-pub fn bytes_of(key: &RecordKey, record: Option<&Record>) -> usize {
+pub(crate) fn bytes_of(key: &RecordKey, record: Option<&Record>) -> usize {
     key.as_bytes().len() + record.map_or(size_of::<RecordKey>(), Record::weight)
 }

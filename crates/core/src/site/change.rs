@@ -40,7 +40,7 @@ impl Change {
 
     /// True for a put that needs to know nothing of the record that it changes.
     #[must_use]
-    pub fn reads_nothing(&self) -> bool {
+    pub(crate) fn reads_nothing(&self) -> bool {
         let Self::Put(put) = self else { return false };
         let is_blind = match &put.kind {
             PutKind::Siblings { context, .. } => context.is_some(),
@@ -145,7 +145,7 @@ pub enum Stamped {
 impl Stamped {
     /// What the client is handed back.
     #[must_use]
-    pub fn client_context(&self) -> ClientContext {
+    pub(crate) fn client_context(&self) -> ClientContext {
         match self {
             Self::Dot(_, context) | Self::Repeat(context) => ClientContext::Dots(context.clone()),
             Self::Timestamp(timestamp) => ClientContext::Clock(timestamp.hlc),

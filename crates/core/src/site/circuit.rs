@@ -177,21 +177,21 @@ impl Circuits {
     }
 
     /// True if a read should prefer other replicas, provided they are enough. False for this node and for unknown nodes.
-    pub fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
+    pub(crate) fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
         self.circuits
             .get_mut(&node)
             .is_some_and(|circuit| circuit.is_avoided(now))
     }
 
     /// A read was sent.
-    pub fn on_asked(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
+    pub(crate) fn on_asked(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.in_flight.push_back((op, attempt, now));
         }
     }
 
     /// Its answer came.
-    pub fn on_answer(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
+    pub(crate) fn on_answer(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         let Some(circuit) = self.circuits.get_mut(&node) else {
             return;
         };
@@ -205,26 +205,26 @@ impl Circuits {
     }
 
     /// Records the answer to something other than a read, as an upper bound on the round-trip time.
-    pub fn on_round_trip(&mut self, node: NodeId, since: Time, now: Time) {
+    pub(crate) fn on_round_trip(&mut self, node: NodeId, since: Time, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.note_latency(now.0.saturating_sub(since.0), now);
         }
     }
 
     /// A peer has answered this node's greeting, which it was sent as soon as there was a connection.
-    pub fn on_greeted(&mut self, node: NodeId, now: Time) {
+    pub(crate) fn on_greeted(&mut self, node: NodeId, now: Time) {
         let connected_at = self.circuits.get(&node).map_or(now, |circuit| circuit.connected_at);
         self.on_round_trip(node, connected_at, now);
     }
 
     /// The peer's lowest recent latency, in microseconds; `None` if it has answered nothing.
     #[must_use]
-    pub fn least_us(&self, node: NodeId) -> Option<u64> {
+    pub(crate) fn least_us(&self, node: NodeId) -> Option<u64> {
         self.circuits.get(&node).and_then(Circuit::least_us)
     }
 
     /// The peer refused what an operation asked: it answers, but that says nothing of how soon it reads.
-    pub fn on_refused(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
+    pub(crate) fn on_refused(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit
                 .in_flight
@@ -243,7 +243,7 @@ impl Circuits {
     }
 
     /// Records whether a peer reports slow syncs.
-    pub fn set_slow(&mut self, node: NodeId, says_slow: bool) {
+    pub(crate) fn set_slow(&mut self, node: NodeId, says_slow: bool) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.says_slow = says_slow;
         }

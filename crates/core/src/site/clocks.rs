@@ -19,13 +19,13 @@ impl Site {
 
     /// True if the wall clock has diverged from the monotonic one since the last step.
     #[must_use]
-    pub fn has_jumped(&self, now: Now) -> bool {
+    pub(crate) fn has_jumped(&self, now: Now) -> bool {
         let offset = |now: Now| now.wall.0 as i64 - (now.time.0 / 1_000) as i64;
         (offset(now) - offset(self.now)).abs() > CLOCK_JUMP_MS
     }
 
     /// Compares the clock with those of the peers; an unsound one stamps nothing and lets nothing expire.
-    pub fn judge_clock(&mut self) {
+    pub(crate) fn judge_clock(&mut self) {
         let sound = self.peers.is_clock_sound(self.now);
         if self.clock_sound && !sound {
             let ms = self.peers.clock_skew_ms(self.now);
@@ -43,7 +43,7 @@ impl Site {
 
     /// The moment by which expiry is judged: nothing expires while this node's clock is unsound.
     #[must_use]
-    pub fn expiry_wall(&self) -> Wall {
+    pub(crate) fn expiry_wall(&self) -> Wall {
         if self.clock_sound { self.now.wall } else { Wall(0) }
     }
 
@@ -54,7 +54,7 @@ impl Site {
     }
 
     /// Takes note of a clock reading from another node.
-    pub fn observe_hlc(&mut self, hlc: Hlc) {
+    pub(crate) fn observe_hlc(&mut self, hlc: Hlc) {
         self.clock.observe(self.now.wall, hlc);
     }
 }

@@ -22,7 +22,7 @@ const CONFIRM_MS: u64 = 1_000;
 
 /// The result of a repair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Repaired {
+pub(crate) enum Repaired {
     /// The record can be read.
     Readable,
     /// What all other replicas hold is being written.
@@ -62,12 +62,12 @@ impl Damage {
     }
 
     /// Something is damaged, and nobody can tell which records: a scrub must find out.
-    pub fn note_somewhere(&mut self) {
+    pub(crate) fn note_somewhere(&mut self) {
         self.is_pressing = true;
     }
 
     /// Records that are to be repaired now.
-    pub fn take_due(&mut self, now: Time) -> Vec<RecordKey> {
+    pub(crate) fn take_due(&mut self, now: Time) -> Vec<RecordKey> {
         let slots = REPAIRS_MAX - self.being_repaired;
         let is_due = |state: &State| matches!(state, State::Waiting(at) if *at <= now);
         let due = self.records.iter().filter(|(_, state)| is_due(state)).take(slots);
@@ -81,7 +81,7 @@ impl Damage {
     }
 
     /// A repair is over.
-    pub fn on_repaired(&mut self, key: &RecordKey, repaired: Repaired, now: Time) {
+    pub(crate) fn on_repaired(&mut self, key: &RecordKey, repaired: Repaired, now: Time) {
         let Some(state) = self.records.get_mut(key) else { return };
         if *state == State::BeingRepaired {
             self.being_repaired -= 1;
@@ -109,7 +109,7 @@ impl Damage {
 
     /// True if `take_due` may have something to give before the next tick.
     #[must_use]
-    pub fn is_pressing(&self) -> bool {
+    pub(crate) fn is_pressing(&self) -> bool {
         self.is_pressing
     }
 
@@ -121,7 +121,7 @@ impl Damage {
 
     /// True if a record of the same partition key is damaged.
     #[must_use]
-    pub fn is_known_under(&self, key: &RecordKey) -> bool {
+    pub(crate) fn is_known_under(&self, key: &RecordKey) -> bool {
         // Names are in the order of their bytes, and that without a sort key is the first.
         let group = key.with_sort_key(&[]);
         let first = self.records.range(&group..).next();

@@ -10,14 +10,14 @@ const NUMBERS_OF_A_BOOT_MAX: u64 = 1 << 32;
 
 /// Forwards of this rotation of session tokens and of the one before.
 #[derive(Debug, Default)]
-pub struct ForwardsSeen {
+pub(crate) struct ForwardsSeen {
     now: FastMap<NodeId, Numbers>,
     before: FastMap<NodeId, Numbers>,
 }
 
 impl ForwardsSeen {
     /// Notes a forward; true if it has not come before.
-    pub fn note(&mut self, from: NodeId, number: u64) -> bool {
+    pub(crate) fn note(&mut self, from: NodeId, number: u64) -> bool {
         if self.before.get(&from).is_some_and(|seen| seen.contains(number)) {
             return false;
         }
@@ -31,7 +31,7 @@ impl ForwardsSeen {
     }
 
     /// Session tokens were rotated.
-    pub fn rotate(&mut self) {
+    pub(crate) fn rotate(&mut self) {
         self.before = std::mem::take(&mut self.now);
     }
 }

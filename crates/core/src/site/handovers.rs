@@ -36,7 +36,7 @@ impl Handovers {
 
     /// Until when updates and the other replicas wait for the step; `None` if they don't.
     #[must_use]
-    pub fn waits_until(&self, place: PartId, epoch: u64, now: Time) -> Option<Time> {
+    pub(crate) fn waits_until(&self, place: PartId, epoch: u64, now: Time) -> Option<Time> {
         Some(self.since.get(&(place, epoch))?.plus_ms(self.patience_ms)).filter(|until| now < *until)
     }
 

@@ -65,13 +65,13 @@ impl KeyLocks {
     }
 
     /// Coalesces a waiter with the holder; false if it no longer waits.
-    pub fn coalesce(&mut self, group: &Bytes, op: OpId) -> bool {
+    pub(crate) fn coalesce(&mut self, group: &Bytes, op: OpId) -> bool {
         let place = self.queues.get_mut(group).and_then(|queue| queue.place_of(op));
         place.is_some_and(|place| !std::mem::replace(&mut place.is_coalesced, true))
     }
 
     /// Undoes the coalescing, which had no effect: each update waits again in its old position.
-    pub fn requeue(&mut self, group: &Bytes) {
+    pub(crate) fn requeue(&mut self, group: &Bytes) {
         let queue = self.queues.get_mut(group);
         let places = queue.into_iter().flat_map(|queue| &mut queue.places);
         places.for_each(|place| place.is_coalesced = false);

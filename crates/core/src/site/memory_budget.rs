@@ -8,7 +8,7 @@ use crate::base::id::OpId;
 use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
 
 /// The batch that a read belongs to, or else the read itself, and the read.
-pub type WaitingRead = (OpId, OpId);
+pub(crate) type WaitingRead = (OpId, OpId);
 
 /// The budget, and how much of it reads have reserved.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl MemoryBudget {
 
     /// Reserves `bytes` if they are free and it is this read's turn.
     #[must_use]
-    pub fn take_in_turn(&self, turn: &Turn, bytes: usize) -> Option<Share> {
+    pub(crate) fn take_in_turn(&self, turn: &Turn, bytes: usize) -> Option<Share> {
         let is_first = self.waiting.borrow().first() == Some(&turn.read);
         (is_first && self.has(bytes)).then(|| self.hold(bytes))
     }

@@ -11,10 +11,10 @@ pub(crate) mod damage;
 pub(crate) mod event;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
-pub mod key_locks;
+pub(crate) mod key_locks;
 pub(crate) mod local;
 pub(crate) mod memory_budget;
-pub mod merkle;
+pub(crate) mod merkle;
 pub(crate) mod peers;
 pub(crate) mod replica_states;
 pub(crate) mod silence;
@@ -64,7 +64,7 @@ const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::RESTAMPS_MAX;
 
 /// True if the attempt is that of a client's write: not of a read that writes back, nor of what nobody waits for.
 #[must_use]
-pub fn is_of_a_write(attempt: u16) -> bool {
+pub(crate) fn is_of_a_write(attempt: u16) -> bool {
     (1..=WRITE_ATTEMPTS_MAX).contains(&attempt)
 }
 
@@ -204,7 +204,7 @@ impl Site {
 
     /// The record's name for a key of a bucket.
     #[must_use]
-    pub fn record_key(&self, bucket: &Bucket, partition_key: &[u8], sort_key: &[u8]) -> RecordKey {
+    pub(crate) fn record_key(&self, bucket: &Bucket, partition_key: &[u8], sort_key: &[u8]) -> RecordKey {
         let hash = placement_hash(&bucket.name, partition_key);
         RecordKey::new(bucket.id, hash, partition_key, sort_key)
     }
@@ -225,18 +225,18 @@ impl Site {
 
     /// True if this node's copy of a record is the only one there is.
     #[must_use]
-    pub fn is_only_copy(&self, key: &RecordKey) -> bool {
+    pub(crate) fn is_only_copy(&self, key: &RecordKey) -> bool {
         self.routing.replicas_of(key).len() == 1
     }
 
     /// Reroutes a command that has had no effect to whichever node should run it now.
-    pub fn plan_anew(&mut self, why: Refusal, origin: Origin, command: Command, deadline: Time) {
+    pub(crate) fn plan_anew(&mut self, why: Refusal, origin: Origin, command: Command, deadline: Time) {
         self.local
             .push_back(Local::HandOver(why, origin, Box::new(command), deadline));
     }
 
     /// Runs every half second.
-    pub fn on_housekeeping(&mut self) {
+    pub(crate) fn on_housekeeping(&mut self) {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
         self.judge_clock();
@@ -250,13 +250,13 @@ impl Site {
 
     /// A number for the next read of an operation: different from that of its last 65,000 reads, and from those of its
     /// own writes, which count from 1.
-    pub fn next_attempt(&mut self) -> u16 {
+    pub(crate) fn next_attempt(&mut self) -> u16 {
         self.attempts = self.attempts.wrapping_add(1).max(WRITE_ATTEMPTS_MAX + 1);
         self.attempts
     }
 
     /// Asks replicas to read the same; each answer comes as `Event::Read`.
-    pub fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
+    pub(crate) fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
         let Attempt { op, number, epoch } = self.as_planned(attempt, |routing| routing.epoch_of(want));
         if to.contains(&self.id) {
             let attempt = Attempt { op, number, epoch };
@@ -283,7 +283,7 @@ impl Site {
     }
 
     /// Asks replicas to merge records; with an operation, each answer comes as `Event::Wrote`.
-    pub fn ask_merge(
+    pub(crate) fn ask_merge(
         &mut self,
         to: &[NodeId],
         write: Option<Attempt>,
@@ -327,13 +327,13 @@ impl Site {
 
     /// True if this node may store hints of a key for `replica`, one of the key's replicas.
     #[must_use]
-    pub fn may_be_fallback(&self, replica: NodeId, key: &RecordKey) -> bool {
+    pub(crate) fn may_be_fallback(&self, replica: NodeId, key: &RecordKey) -> bool {
         let place = self.routing.place_of(key);
         self.routing.is_replica(replica, place) && self.routing.is_fallback(place)
     }
 
     /// Asks a fallback to store hints for an unreachable replica; the answer comes as `Event::Wrote`.
-    pub fn ask_to_keep(
+    pub(crate) fn ask_to_keep(
         &mut self,
         fallback: NodeId,
         replica: NodeId,
@@ -356,7 +356,13 @@ impl Site {
 
     /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are stamped and as
     /// `Event::Wrote` when they are durable (or if the store took none of them).
-    pub fn ask_change(&mut self, attempt: Attempt, changes: Vec<(RecordKey, Change)>, space: Space, deadline: Time) {
+    pub(crate) fn ask_change(
+        &mut self,
+        attempt: Attempt,
+        changes: Vec<(RecordKey, Change)>,
+        space: Space,
+        deadline: Time,
+    ) {
         let attempt = self.of_write(attempt, &changes);
         self.local.push_back(Local::Change(attempt, changes, space, deadline));
     }
@@ -378,7 +384,7 @@ impl Site {
     }
 
     /// Asks this node to stamp a put on its hint for `replica`; the answers come as for [`Self::ask_change`].
-    pub fn ask_stamp_for(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
+    pub(crate) fn ask_stamp_for(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
         self.local.push_back(Local::StampFor(replica, attempt, key, put));
     }
 
@@ -402,7 +408,7 @@ impl Site {
     }
 
     /// Persists the epoch before the first hint of a place is stored, or a copy begins. A replica that collects under this epoch or a later one has this node's promise, or its confirmation that it has cleaned up. So a disk that still has that data is an old one.
-    pub fn begin_keeping(&mut self, place: Place) {
+    pub(crate) fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
         if own.epoch != epoch {
             let collected = 0;
@@ -419,7 +425,12 @@ impl Site {
     }
 
     /// Persists a GC generation; the answer comes under the token.
-    pub fn keep_generation(&mut self, partition: PartitionId, bucket: BucketId, generation: Generation) -> Token {
+    pub(crate) fn keep_generation(
+        &mut self,
+        partition: PartitionId,
+        bucket: BucketId,
+        generation: Generation,
+    ) -> Token {
         self.generations.insert((partition, bucket), generation);
         self.ask_store(StoreOp::PutMeta(Meta::Collected(partition, bucket, generation)))
     }
@@ -442,7 +453,7 @@ impl Site {
     }
 
     /// Starts a command at `place`, because no better node would take it.
-    pub fn begin_at(&mut self, place: RunsAt, origin: Origin, command: Command, deadline: Time) {
+    pub(crate) fn begin_at(&mut self, place: RunsAt, origin: Origin, command: Command, deadline: Time) {
         self.local
             .push_back(Local::Begin(origin, Box::new(command), deadline, place));
     }
@@ -495,7 +506,7 @@ impl Site {
     }
 
     /// Tells an operation something at the end of this step's queue.
-    pub fn notify(&mut self, op: OpId, event: Event) {
+    pub(crate) fn notify(&mut self, op: OpId, event: Event) {
         self.local.push_back(Local::Event(op, event));
     }
 
@@ -505,7 +516,7 @@ impl Site {
     }
 
     /// A put has met a context above its bound, and dropped these actors' entries of it.
-    pub fn note_long_context(&mut self, key: &RecordKey, entries: usize, dropped: Vec<ActorId>) {
+    pub(crate) fn note_long_context(&mut self, key: &RecordKey, entries: usize, dropped: Vec<ActorId>) {
         self.long_context = Some(LongContext {
             key: key.clone(),
             entries,
@@ -523,7 +534,7 @@ impl Site {
     }
 
     /// Reports a damaged local record, once, and schedules its repair.
-    pub fn note_damage(&mut self, key: &RecordKey) {
+    pub(crate) fn note_damage(&mut self, key: &RecordKey) {
         if self.damage.note(key) {
             self.stats.damaged_records += 1;
             self.notice(Notice::DamagedRecord { key: key.clone() });
@@ -531,7 +542,7 @@ impl Site {
     }
 
     /// The only copy of a damaged record is replaced by a write that needed nothing of it: what it held is lost.
-    pub fn note_only_copy_replaced(&mut self, key: &RecordKey) {
+    pub(crate) fn note_only_copy_replaced(&mut self, key: &RecordKey) {
         self.damage.on_repaired(key, Repaired::Readable, self.now.time);
         self.stats.lost_records += 1;
         self.notice(Notice::LostRecord { key: key.clone() });
@@ -539,7 +550,7 @@ impl Site {
 
     /// What the disk holds of a commit is unknown: a dot that it stamped must not be stamped again, and nothing more is
     /// written until this node is restarted.
-    pub fn on_commit_failed(&mut self) {
+    pub(crate) fn on_commit_failed(&mut self) {
         if !self.out_of_service {
             self.out_of_service = true;
             self.new_actor_epoch("a commit failed");
@@ -548,7 +559,7 @@ impl Site {
     }
 
     /// Ends the actor epoch and begins another.
-    pub fn new_actor_epoch(&mut self, reason: &'static str) {
+    pub(crate) fn new_actor_epoch(&mut self, reason: &'static str) {
         let actor_epoch = ActorEpoch(self.random.next_u64());
         self.stamper.begin(actor_epoch);
         self.notice(Notice::NewActorEpoch { reason });

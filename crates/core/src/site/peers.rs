@@ -95,7 +95,7 @@ impl Peers {
         self.peers.get(&node).map_or(0, |peer| peer.ring_number)
     }
 
-    pub fn set_ring_number(&mut self, node: NodeId, number: u64) {
+    pub(crate) fn set_ring_number(&mut self, node: NodeId, number: u64) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.ring_number = number;
         }
@@ -150,7 +150,7 @@ impl Peers {
     }
 
     /// Notes a connection that came or went.
-    pub fn set_connected(&mut self, node: NodeId, connected: bool) {
+    pub(crate) fn set_connected(&mut self, node: NodeId, connected: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.met_before |= peer.has_met();
             peer.connected = connected;
@@ -161,7 +161,7 @@ impl Peers {
     }
 
     /// Notes whether the peer's disk is verified.
-    pub fn set_introduced(&mut self, node: NodeId, introduced: bool) {
+    pub(crate) fn set_introduced(&mut self, node: NodeId, introduced: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.introduced = introduced && peer.connected;
         }
@@ -169,12 +169,12 @@ impl Peers {
 
     /// True if the peer's disk is verified: only then is it sent requests and replies.
     #[must_use]
-    pub fn is_introduced(&self, node: NodeId) -> bool {
+    pub(crate) fn is_introduced(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.introduced)
     }
 
     /// Notes whether the peer has accepted this node; true if that is news.
-    pub fn set_accepting(&mut self, node: NodeId, accepting: bool) -> bool {
+    pub(crate) fn set_accepting(&mut self, node: NodeId, accepting: bool) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
         };
@@ -183,25 +183,25 @@ impl Peers {
 
     /// True if each has verified the other's disk. Until then they exchange no data.
     #[must_use]
-    pub fn has_met(&self, node: NodeId) -> bool {
+    pub(crate) fn has_met(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(Peer::has_met)
     }
 
     /// True if the two had met since this node started, and then lost their connection.
     #[must_use]
-    pub fn has_met_before(&self, node: NodeId) -> bool {
+    pub(crate) fn has_met_before(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.met_before)
     }
 
     /// Notes whether a peer answers this node's probes.
-    pub fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
+    pub(crate) fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.unreachable = !is_reachable;
         }
     }
 
     /// Changes what is believed of a peer; says what was believed before if that was something else.
-    pub fn set_liveness(&mut self, node: NodeId, liveness: Liveness, now: Time) -> Option<Liveness> {
+    pub(crate) fn set_liveness(&mut self, node: NodeId, liveness: Liveness, now: Time) -> Option<Liveness> {
         let peer = self.peers.get_mut(&node)?;
         if peer.liveness == liveness {
             return None;
@@ -218,17 +218,17 @@ impl Peers {
 
     /// True if a write that carries `token` was started at most two rotations ago.
     #[must_use]
-    pub fn accepts(&self, token: u64) -> bool {
+    pub(crate) fn accepts(&self, token: u64) -> bool {
         token == self.session || (token == self.session_before && token != 0)
     }
 
     /// Notes a forwarded command by its number; true if it has not come before.
-    pub fn note_forward(&mut self, from: NodeId, number: u64) -> bool {
+    pub(crate) fn note_forward(&mut self, from: NodeId, number: u64) -> bool {
         self.forwards.note(from, number)
     }
 
     /// The number of the next command that is forwarded to a peer.
-    pub fn next_forward(&mut self, node: NodeId) -> u64 {
+    pub(crate) fn next_forward(&mut self, node: NodeId) -> u64 {
         let forwarded = self.peers.get_mut(&node).map_or(0, |peer| {
             peer.forwarded += 1;
             peer.forwarded
@@ -238,12 +238,12 @@ impl Peers {
 
     /// When the peer's last message came.
     #[must_use]
-    pub fn heard_at(&self, node: NodeId) -> Time {
+    pub(crate) fn heard_at(&self, node: NodeId) -> Time {
         self.peers.get(&node).map_or(Time(0), |peer| peer.heard_at)
     }
 
     /// A peer owes an answer and is silent: commands that others can run avoid it until it is heard again.
-    pub fn note_silent(&mut self, node: NodeId) {
+    pub(crate) fn note_silent(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.silent = true;
         }
@@ -257,12 +257,12 @@ impl Peers {
 
     /// The token last heard from a peer; 0 if none was.
     #[must_use]
-    pub fn session_of(&self, node: NodeId) -> u64 {
+    pub(crate) fn session_of(&self, node: NodeId) -> u64 {
         self.peers.get(&node).map_or(0, |peer| peer.session)
     }
 
     /// Records what an envelope says about its sender. True if this is the first sample of its clock.
-    pub fn observe(&mut self, node: NodeId, session: u64, wall_ms: u64, now: Now) -> bool {
+    pub(crate) fn observe(&mut self, node: NodeId, session: u64, wall_ms: u64, now: Now) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
         };
@@ -286,7 +286,7 @@ impl Peers {
     /// What to take off our wall clock before a time to live is counted from it: 0 if it is near enough to the median. Of two in the
     /// middle the later clock counts here, so that a value lives too long rather than too short.
     #[must_use]
-    pub fn clock_error_ms(&self, now: Now) -> i64 {
+    pub(crate) fn clock_error_ms(&self, now: Now) -> i64 {
         let skews = self.skews(now);
         Some(skews[(skews.len() - 1) / 2])
             .filter(|skew| !is_near(*skew))

@@ -31,7 +31,7 @@ impl ReplicaStates {
 
     /// True if that is so of all partitions that a range touches.
     #[must_use]
-    pub fn are_complete(&self, range: &Range, partitions: Partitions) -> bool {
+    pub(crate) fn are_complete(&self, range: &Range, partitions: Partitions) -> bool {
         partitions.places(range).all(|place| self.is_complete(place))
     }
 
@@ -48,7 +48,7 @@ impl ReplicaStates {
     }
 
     /// Buckets of which some place is being rebuilt.
-    pub fn buckets_rebuilding(&self) -> impl Iterator<Item = BucketId> {
+    pub(crate) fn buckets_rebuilding(&self) -> impl Iterator<Item = BucketId> {
         self.rebuilding.keys().copied()
     }
 

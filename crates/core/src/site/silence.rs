@@ -17,7 +17,7 @@ const QUIET_LOOKS_MIN: u8 = 2;
 
 /// The wait for an answer of one peer.
 #[derive(Debug)]
-pub struct Wait {
+pub(crate) struct Wait {
     pub of: NodeId,
     asked_at: Time,
     /// Since when silence counts: this node may have stalled after it asked.
@@ -28,7 +28,7 @@ pub struct Wait {
 
 impl Wait {
     /// Starts the wait of an operation that has just asked a peer; `Event::Look` triggers each check.
-    pub fn begin(of: NodeId, op: OpId, site: &mut Site) -> Self {
+    pub(crate) fn begin(of: NodeId, op: OpId, site: &mut Site) -> Self {
         let now = site.now.time;
         site.looks.insert(now.plus_ms(LOOK_MS), op);
         Self {
@@ -41,7 +41,7 @@ impl Wait {
     }
 
     /// True if the peer has fallen silent. While that is unclear, pings it and schedules another check.
-    pub fn is_in_vain(&mut self, op: OpId, site: &mut Site) -> bool {
+    pub(crate) fn is_in_vain(&mut self, op: OpId, site: &mut Site) -> bool {
         let now = site.now.time;
         let unseen_ms = self.looked_at.ms_until(now);
         // The timer of an earlier wait of the same operation; this one's is still to come.
@@ -74,7 +74,7 @@ impl Wait {
     }
 
     /// Ends the wait: the peer has answered.
-    pub fn end(&self, site: &mut Site) {
+    pub(crate) fn end(&self, site: &mut Site) {
         site.circuits.on_round_trip(self.of, self.asked_at, site.now.time);
     }
 }

@@ -20,7 +20,7 @@ struct PaceBody {
 ///
 /// # Errors
 /// 400 naming what is unknown or out of bounds.
-pub fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
+pub(crate) fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
     let body: PaceBody = object::parse(body)
         .map_err(|error| Problem::bad_request(format!("the body says nothing of a pace: {error}")))?;
     if body.bytes_per_second == Some(0) {

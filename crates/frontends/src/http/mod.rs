@@ -30,22 +30,19 @@ mod tests;
 
 pub use admin::PaceView;
 pub use cluster::{
-    BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlacementView, PlanView, RescueRequest,
-    RescueView, may_stop,
+    BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlanView, RescueRequest, RescueView,
+    may_stop,
 };
 pub use dates::rfc3339;
-pub use documents::{BucketView, BucketsView, MoveView, RingView};
+pub use documents::{BucketView, BucketsView, RingView};
 pub use faults::{FaultSet, FsyncFault};
 pub use inspect::inspect_context;
-pub use names::NodeNames;
-pub use openapi::document as openapi_document;
 pub use origin::refuse_foreign;
-pub use percent::{BadEscape, decode as percent_decode, encode as percent_encode, encode_into as percent_encode_into};
+pub use percent::{decode as percent_decode, encode as percent_encode, encode_into as percent_encode_into};
 pub use problem::{Code, Problem};
 pub use query::Parameter;
-pub use raw::{RawRequest, parse as parse_raw};
-pub use rendering::Rendering;
-pub use reply::{HttpReply, names as header_names};
+pub use raw::parse as parse_raw;
+pub use reply::HttpReply;
 pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
 pub use status::{
     ActorView, AntiEntropyView, BlockView, CacheView, ClockView, HintsForView, HintsView, HotKey, PeerQueue,

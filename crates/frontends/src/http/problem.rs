@@ -192,7 +192,7 @@ impl Problem {
 
     /// 404 for a bucket.
     #[must_use]
-    pub fn no_such_bucket(name: &str) -> Self {
+    pub(crate) fn no_such_bucket(name: &str) -> Self {
         let name: String = name.chars().take(64).collect();
         Self::new(
             Code::NoSuchBucket,
@@ -202,7 +202,7 @@ impl Problem {
 
     /// 413 with the limit and what was given.
     #[must_use]
-    pub fn with_size(mut self, limit: u64, actual: Option<u64>) -> Self {
+    pub(crate) fn with_size(mut self, limit: u64, actual: Option<u64>) -> Self {
         self.size = Some((limit, actual));
         self
     }

@@ -80,7 +80,7 @@ impl Parameter {
 
     /// True if the request means nothing without it.
     #[must_use]
-    pub fn is_required(self) -> bool {
+    pub(crate) fn is_required(self) -> bool {
         match self {
             Self::Key | Self::Bucket | Self::Context | Self::TtlMs | Self::Owner | Self::Token => true,
             Self::Sort
@@ -123,7 +123,7 @@ impl Parameter {
 
 /// `consistency` on available buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Consistency {
+pub(crate) enum Consistency {
     /// One answer.
     Eventual,
     /// A quorum.
@@ -134,7 +134,7 @@ pub enum Consistency {
 
 /// The parameters of one request.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Query {
+pub(crate) struct Query {
     pub sort: Bytes,
     pub r: Option<QuorumSize>,
     pub w: Option<QuorumSize>,
@@ -162,7 +162,7 @@ impl Query {
     ///
     /// # Errors
     /// 400 naming the parameter that is unknown, repeated, missing or malformed.
-    pub fn read(text: &str, allowed: &[Parameter]) -> Result<Self, Problem> {
+    pub(crate) fn read(text: &str, allowed: &[Parameter]) -> Result<Self, Problem> {
         let mut query = Self::default();
         let mut seen = 0_u32;
         for pair in text.split('&').filter(|pair| !pair.is_empty()) {
@@ -199,7 +199,7 @@ impl Query {
     ///
     /// # Errors
     /// 400 where `consistency` and another parameter contradict each other.
-    pub fn options(&self) -> Result<Options, Problem> {
+    pub(crate) fn options(&self) -> Result<Options, Problem> {
         let mut options = Options {
             read: self.r,
             write: self.w,
@@ -237,7 +237,7 @@ impl Query {
 
     /// `limit`, or its default.
     #[must_use]
-    pub fn limit(&self) -> u32 {
+    pub(crate) fn limit(&self) -> u32 {
         self.limit.unwrap_or(PAGE_ITEMS_DEFAULT)
     }
 

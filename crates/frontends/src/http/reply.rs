@@ -14,23 +14,23 @@ use crate::http::json::OCTET_STREAM;
 use crate::http::problem::{Code, Problem};
 
 /// The headers that are Torc's own.
-pub mod names {
+pub(crate) mod names {
     use http::header::HeaderName;
 
     /// What the client has seen of a key; given with answers, given back with puts.
-    pub static TORC_CONTEXT: HeaderName = HeaderName::from_static("torc-context");
+    pub(crate) static TORC_CONTEXT: HeaderName = HeaderName::from_static("torc-context");
     /// `answered/n`.
-    pub static TORC_ANSWERED: HeaderName = HeaderName::from_static("torc-answered");
+    pub(crate) static TORC_ANSWERED: HeaderName = HeaderName::from_static("torc-answered");
     /// `true` where fallbacks counted.
-    pub static TORC_SLOPPY: HeaderName = HeaderName::from_static("torc-sloppy");
+    pub(crate) static TORC_SLOPPY: HeaderName = HeaderName::from_static("torc-sloppy");
     /// An import did not use the record.
-    pub static TORC_SKIPPED: HeaderName = HeaderName::from_static("torc-skipped");
+    pub(crate) static TORC_SKIPPED: HeaderName = HeaderName::from_static("torc-skipped");
     /// When the value expires, RFC 3339.
-    pub static TORC_EXPIRES: HeaderName = HeaderName::from_static("torc-expires");
+    pub(crate) static TORC_EXPIRES: HeaderName = HeaderName::from_static("torc-expires");
     /// The client's id of a put or delete, answered back.
-    pub static TORC_REQUEST_ID: HeaderName = HeaderName::from_static("torc-request-id");
+    pub(crate) static TORC_REQUEST_ID: HeaderName = HeaderName::from_static("torc-request-id");
     /// The request may not mean what its sender meant.
-    pub static TORC_WARNING: HeaderName = HeaderName::from_static("torc-warning");
+    pub(crate) static TORC_WARNING: HeaderName = HeaderName::from_static("torc-warning");
 }
 
 /// A browser shows a stored page, and gives it an origin of its own: no scripts, no forms, and no requests.

@@ -4,7 +4,7 @@ use crate::resp::refused::Refused;
 
 /// Commands that are missing for one reason.
 #[derive(Debug)]
-pub struct Absent {
+pub(crate) struct Absent {
     /// What they are for.
     pub what: &'static str,
     /// In lower case, by name.
@@ -15,7 +15,7 @@ pub struct Absent {
 
 /// All of them, as of Redis 7.4.
 #[rustfmt::skip]
-pub static ABSENT: &[Absent] = &[
+pub(crate) static ABSENT: &[Absent] = &[
     Absent {
         what: "HyperLogLog or places",
         names: &[
@@ -57,7 +57,7 @@ pub static ABSENT: &[Absent] = &[
 ];
 
 /// What to tell a client that sends a command of this name; `None` if Redis has none either.
-pub fn refusal(name: &[u8]) -> Option<Refused> {
+pub(crate) fn refusal(name: &[u8]) -> Option<Refused> {
     let (absent, name) = ABSENT.iter().find_map(|absent| {
         let mut names = absent.names.iter();
         let name = names.find(|known| name.eq_ignore_ascii_case(known.as_bytes()))?;

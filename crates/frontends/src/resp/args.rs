@@ -10,7 +10,7 @@ use crate::resp::refused::Refused;
 
 /// The words of one command, its name first.
 #[derive(Clone, Copy, Debug)]
-pub struct Args<'a> {
+pub(crate) struct Args<'a> {
     frame: &'a Bytes,
     /// Where in the frame the command begins.
     base: usize,
@@ -19,39 +19,39 @@ pub struct Args<'a> {
 
 impl<'a> Args<'a> {
     /// The words at `spans`, which count from `base`.
-    pub fn new(frame: &'a Bytes, base: usize, spans: &'a [Span]) -> Self {
+    pub(crate) fn new(frame: &'a Bytes, base: usize, spans: &'a [Span]) -> Self {
         Self { frame, base, spans }
     }
 
     /// How many, the name included.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.spans.len()
     }
 
     /// The word's bytes. A handler asks only for words that the command's arity promises, or that `len` shows.
-    pub fn at(&self, index: usize) -> &'a [u8] {
+    pub(crate) fn at(&self, index: usize) -> &'a [u8] {
         let (start, end) = self.bounds(index);
         &self.frame[start..end]
     }
 
     /// The word, sharing the frame's memory.
-    pub fn bytes(&self, index: usize) -> Bytes {
+    pub(crate) fn bytes(&self, index: usize) -> Bytes {
         let (start, end) = self.bounds(index);
         self.frame.slice(start..end)
     }
 
     /// All words.
-    pub fn words(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
+    pub(crate) fn words(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
         (0..self.len()).map(move |index| self.at(index))
     }
 
     /// All words, sharing the frame's memory.
-    pub fn to_vec(self) -> Vec<Bytes> {
+    pub(crate) fn to_vec(self) -> Vec<Bytes> {
         (0..self.len()).map(|index| self.bytes(index)).collect()
     }
 
     /// True if the word is `lower`, in any case.
-    pub fn is(&self, index: usize, lower: &str) -> bool {
+    pub(crate) fn is(&self, index: usize, lower: &str) -> bool {
         self.at(index).eq_ignore_ascii_case(lower.as_bytes())
     }
 
@@ -59,25 +59,25 @@ impl<'a> Args<'a> {
     ///
     /// # Errors
     /// Redis's error text.
-    pub fn integer(&self, index: usize) -> Result<i64, Refused> {
+    pub(crate) fn integer(&self, index: usize) -> Result<i64, Refused> {
         number::integer(self.at(index)).ok_or(Refused::NOT_AN_INTEGER)
     }
 
     /// The word as text, cut for an error message.
-    pub fn shown(&self, index: usize) -> String {
+    pub(crate) fn shown(&self, index: usize) -> String {
         let word = self.at(index);
         String::from_utf8_lossy(&word[..word.len().min(128)]).replace(['\r', '\n'], " ")
     }
 
     /// A copy that outlives the frame's turn. A slice of a read buffer would pin all of it, and a client could make a few queued bytes hold megabytes.
-    pub fn to_owned(self) -> OwnedArgs {
+    pub(crate) fn to_owned(self) -> OwnedArgs {
         let (range, spans) = self.moved();
         let frame = Bytes::copy_from_slice(&self.frame[range]);
         OwnedArgs { frame, spans }
     }
 
     /// The words of a command that runs in parts. It is soon over, or most of its frame: it shares the frame's memory.
-    pub fn shared(self) -> OwnedArgs {
+    pub(crate) fn shared(self) -> OwnedArgs {
         let (range, spans) = self.moved();
         let frame = self.frame.slice(range);
         OwnedArgs { frame, spans }
@@ -105,14 +105,14 @@ impl<'a> Args<'a> {
 
 /// The words of a command that waits for EXEC.
 #[derive(Clone, Debug)]
-pub struct OwnedArgs {
+pub(crate) struct OwnedArgs {
     frame: Bytes,
     spans: Box<[Span]>,
 }
 
 impl OwnedArgs {
     /// Words that are not next to one another.
-    pub fn of_words(words: &[Vec<u8>]) -> Self {
+    pub(crate) fn of_words(words: &[Vec<u8>]) -> Self {
         let mut frame = Vec::with_capacity(words.iter().map(Vec::len).sum());
         let mut spans = Vec::with_capacity(words.len());
         for word in words {
@@ -128,12 +128,12 @@ impl OwnedArgs {
         }
     }
 
-    pub fn args(&self) -> Args<'_> {
+    pub(crate) fn args(&self) -> Args<'_> {
         Args::new(&self.frame, 0, &self.spans)
     }
 
     /// What they weigh, with what holds them: a transaction of short commands is mostly that.
-    pub fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         size_of::<Self>() + self.frame.len() + self.spans.len() * size_of::<Span>()
     }
 }

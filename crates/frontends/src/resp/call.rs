@@ -25,7 +25,7 @@ const FACTS_STEPS: usize = 8_192;
 const CLIENT_STEPS: usize = 64;
 
 /// A command at the front of the connection's input.
-pub struct Call<'a> {
+pub(crate) struct Call<'a> {
     pub spec: &'static CommandSpec,
     /// Its words.
     pub args: Args<'a>,
@@ -39,7 +39,7 @@ pub struct Call<'a> {
 
 /// What becomes of a command.
 #[derive(Debug)]
-pub enum Plan {
+pub(crate) enum Plan {
     /// The handler wrote the answer.
     Replied,
     /// The handler wrote the answer; nothing is read after this command.
@@ -61,24 +61,24 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn bucket(&mut self) -> Result<&Arc<Bucket>, Refused> {
+    pub(crate) fn bucket(&mut self) -> Result<&Arc<Bucket>, Refused> {
         self.session.bucket(self.host.catalog())
     }
 
     /// The connection's bucket, if it is consistent.
-    pub fn consistent_bucket(&mut self) -> Option<BucketId> {
+    pub(crate) fn consistent_bucket(&mut self) -> Option<BucketId> {
         self.session.consistent_bucket(self.host.catalog())
     }
 
     /// What the node says about itself.
-    pub fn facts(&mut self) -> ServerFacts {
+    pub(crate) fn facts(&mut self) -> ServerFacts {
         let facts = self.host.facts();
         self.session.steps += FACTS_STEPS + CLIENT_STEPS * facts.clients.len();
         facts
     }
 
     /// The refusal of what only a consistent bucket can do.
-    pub fn needs_agreement(&mut self, what: &str) -> Refused {
+    pub(crate) fn needs_agreement(&mut self, what: &str) -> Refused {
         self.session.needs_agreement(what, self.host.catalog())
     }
 
@@ -86,7 +86,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn target(&mut self, index: usize) -> Result<Target, Refused> {
+    pub(crate) fn target(&mut self, index: usize) -> Result<Target, Refused> {
         let key = self.args.bytes(index);
         Ok(target(self.bucket()?.id, key))
     }
@@ -95,7 +95,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn seal(&mut self) -> Result<Seal, Refused> {
+    pub(crate) fn seal(&mut self) -> Result<Seal, Refused> {
         let bucket = Arc::clone(self.bucket()?);
         Ok(self.host.seals().of_key(&bucket.name, self.args.at(1)).over(b""))
     }
@@ -104,7 +104,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn scope(&mut self) -> Result<Scope, Refused> {
+    pub(crate) fn scope(&mut self) -> Result<Scope, Refused> {
         let bucket = self.bucket()?;
         let (bucket, keeps_siblings) = (bucket.id, bucket.conflict == Conflict::Siblings);
         Ok(Scope {
@@ -120,7 +120,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn get(&mut self, answer: impl FnOnce(Target) -> Answer) -> Result<Plan, Refused> {
+    pub(crate) fn get(&mut self, answer: impl FnOnce(Target) -> Answer) -> Result<Plan, Refused> {
         let (scope, key) = (self.scope()?, self.args.bytes(1));
         let answer = answer(scope.target(key.clone()));
         Ok(Plan::Key(scope.get(key), answer))
@@ -130,7 +130,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn string(&mut self, part: StringPart) -> Result<Plan, Refused> {
+    pub(crate) fn string(&mut self, part: StringPart) -> Result<Plan, Refused> {
         let bucket = self.bucket()?.id;
         let key = self.args.at(1);
         if self.slots.may_start(Order::of_key(bucket, key)) {
@@ -147,7 +147,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn update(&mut self, update: Update, answer: Answer) -> Result<Plan, Refused> {
+    pub(crate) fn update(&mut self, update: Update, answer: Answer) -> Result<Plan, Refused> {
         let command = self.scope()?.update(self.args.bytes(1), update);
         Ok(Plan::Key(command, answer))
     }
@@ -156,7 +156,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn view(&mut self, want: Want, answer: Answer) -> Result<Plan, Refused> {
+    pub(crate) fn view(&mut self, want: Want, answer: Answer) -> Result<Plan, Refused> {
         let command = self.scope()?.view(self.args.bytes(1), want);
         Ok(Plan::Key(command, answer))
     }
@@ -165,7 +165,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn gather(&mut self, what: Gathering) -> Result<(Command, Answer), Refused> {
+    pub(crate) fn gather(&mut self, what: Gathering) -> Result<(Command, Answer), Refused> {
         let scope = self.scope()?;
         Ok(Gather::start(what, scope, self.args))
     }
@@ -174,7 +174,7 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub fn default_expiry(&mut self) -> Result<ExpiryChange, Refused> {
+    pub(crate) fn default_expiry(&mut self) -> Result<ExpiryChange, Refused> {
         let seconds = self.bucket()?.ttl_seconds;
         Ok(seconds.map_or(ExpiryChange::Clear, |seconds| {
             let now = self.host.now();
@@ -183,19 +183,19 @@ impl Call<'_> {
     }
 
     /// The words from `first` on, each sharing the frame's memory.
-    pub fn words_from(&self, first: usize) -> Vec<Bytes> {
+    pub(crate) fn words_from(&self, first: usize) -> Vec<Bytes> {
         (first..self.args.len()).map(|index| self.args.bytes(index)).collect()
     }
 
     /// Redis's error for an unknown subcommand.
-    pub fn unknown_subcommand(&self) -> Refused {
+    pub(crate) fn unknown_subcommand(&self) -> Refused {
         let name = self.spec.name.to_uppercase();
         let word = self.args.shown(1);
         Refused::of(format!("ERR unknown subcommand '{word}'. Try {name} HELP."))
     }
 
     /// Redis's error for a subcommand with the wrong number of arguments.
-    pub fn subcommand_arity(&self) -> Refused {
+    pub(crate) fn subcommand_arity(&self) -> Refused {
         let word = self.args.shown(1).to_lowercase();
         Refused::arity(&format!("{}|{word}", self.spec.name))
     }

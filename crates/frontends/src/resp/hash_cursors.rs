@@ -11,16 +11,16 @@ const SLOTS: usize = 4_096;
 
 /// Identifies a hash that is being scanned.
 #[derive(Clone, Copy, Debug)]
-pub struct Walked(u64);
+pub(crate) struct Walked(u64);
 
 impl Walked {
     /// The hash under this key.
-    pub fn of(key: &[u8]) -> Self {
+    pub(crate) fn of(key: &[u8]) -> Self {
         Self(digest(0xcbf2_9ce4_8422_2325, key))
     }
 
     /// The cursor of a page that begins at this field; never 0.
-    pub fn cursor(self, field: &[u8]) -> u64 {
+    pub(crate) fn cursor(self, field: &[u8]) -> u64 {
         (digest(self.0, field) >> (u64::BITS - CURSOR_BITS)).max(1)
     }
 }

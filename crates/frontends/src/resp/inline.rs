@@ -1,7 +1,7 @@
 //! Inline commands: words between blanks, with double quotes (escapes) and single quotes, as Redis splits them.
 
 /// The words of a line; `None` if a quote is not closed, or is followed by something other than a blank.
-pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub(crate) fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut at = 0;
     loop {
@@ -35,7 +35,7 @@ pub fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 /// True if the words are the first line of an HTTP request, or its `Host:` line. A page in a browser can send text to any port;
 /// it can't choose what the browser puts before it.
-pub fn is_http<W: AsRef<[u8]>>(words: &[W]) -> bool {
+pub(crate) fn is_http<W: AsRef<[u8]>>(words: &[W]) -> bool {
     const METHODS: [&[u8]; 7] = [b"get", b"head", b"options", b"put", b"delete", b"patch", b"connect"];
     let is = |word: &W, lower: &[u8]| word.as_ref().eq_ignore_ascii_case(lower);
     let begins = |word: &W, lower: &[u8]| {

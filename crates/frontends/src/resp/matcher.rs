@@ -5,13 +5,13 @@ use std::borrow::Cow;
 use torc_redis::glob;
 
 /// Most steps for one message, one command or one page of names: some milliseconds. A step looks at one byte of a pattern.
-pub const MATCH_STEPS_MAX: usize = 2 << 20;
+pub(crate) const MATCH_STEPS_MAX: usize = 2 << 20;
 
 /// Keeps the items whose name matches one of the patterns, and adds its steps to `steps_taken`.
 ///
 /// # Errors
 /// TOOLARGE.
-pub fn keep_matching<T>(
+pub(crate) fn keep_matching<T>(
     items: &mut Vec<T>,
     name: impl Fn(&T) -> &[u8],
     patterns: &[impl AsRef<[u8]>],

@@ -32,5 +32,4 @@ pub use connection::Connection;
 pub use discovery::{Discovery, RedisNode};
 pub use hash_cursors::HashCursors;
 pub use host::{Host, ServerFacts, Ticket};
-pub use roster::Roster;
 pub use scope::Scope;

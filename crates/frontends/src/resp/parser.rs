@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use crate::resp::inline;
 
 /// Most arguments of one command, as in Redis.
-pub const ARGUMENTS_MAX: i64 = 1 << 20;
+pub(crate) const ARGUMENTS_MAX: i64 = 1 << 20;
 /// Longest inline command, in bytes, as in Redis.
-pub const INLINE_BYTES_MAX: usize = 64 << 10;
+pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
 /// Most bytes of one command: far above one value, far below what would hurt the node.
-pub const COMMAND_BYTES_MAX: usize = 64 << 20;
+pub(crate) const COMMAND_BYTES_MAX: usize = 64 << 20;
 /// A longer string is a protocol error, as in Redis.
 const STRING_BYTES_MAX: usize = 512 << 20;
 /// Longest `*…` or `$…` line: a sign, twenty digits and a little.
@@ -17,7 +17,7 @@ const HEADER_BYTES_MAX: usize = 32;
 
 /// One argument, counted from the first byte of its command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Span {
+pub(crate) struct Span {
     /// Offset of its first byte.
     pub start: u32,
     /// Its bytes.
@@ -26,7 +26,7 @@ pub struct Span {
 
 /// What the input begins with.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Parsed {
+pub(crate) enum Parsed {
     /// A whole command of this many bytes; its arguments are the last `arguments` spans.
     Command {
         /// Bytes that it takes.
@@ -53,7 +53,7 @@ pub enum Parsed {
 
 /// What is too long.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TooLong {
+pub(crate) enum TooLong {
     /// A string of this many bytes.
     String(usize),
     /// The command as a whole.
@@ -62,7 +62,7 @@ pub enum TooLong {
 
 /// How far the command at the front of the input was read.
 #[derive(Debug, Default)]
-pub struct Parser {
+pub(crate) struct Parser {
     /// Arguments of all commands since `clear`, then those of the unfinished one.
     spans: Vec<Span>,
     /// Arguments that the unfinished command still lacks; 0: it has not begun.
@@ -83,7 +83,7 @@ enum Header {
 
 impl Parser {
     /// Reads one command from the front of `input`, which must begin where the last whole command ended.
-    pub fn next(&mut self, input: &[u8], bulk_bytes_max: usize) -> Parsed {
+    pub(crate) fn next(&mut self, input: &[u8], bulk_bytes_max: usize) -> Parsed {
         if self.is_passed_over {
             return self.drop_read(input);
         }
@@ -139,7 +139,7 @@ impl Parser {
 
     /// Gives up the command that has begun to arrive: `next` drops its bytes, as [`Parsed::Nothing`], up to its end. False if no
     /// array of bulk strings has begun.
-    pub fn pass_over(&mut self) -> bool {
+    pub(crate) fn pass_over(&mut self) -> bool {
         self.spans.truncate(self.spans.len() - self.read as usize);
         self.read = 0;
         self.is_passed_over = self.lacking > 0;
@@ -148,7 +148,7 @@ impl Parser {
 
     /// True until the end of such a command has come.
     #[must_use]
-    pub fn is_passing_over(&self) -> bool {
+    pub(crate) fn is_passing_over(&self) -> bool {
         self.is_passed_over
     }
 
@@ -174,17 +174,17 @@ impl Parser {
     }
 
     /// What it holds in memory beside the input.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.spans.len() * size_of::<Span>()
     }
 
     /// Lends the spans of the whole commands that were read, in order; `give_back` must follow.
-    pub fn lend(&mut self) -> Vec<Span> {
+    pub(crate) fn lend(&mut self) -> Vec<Span> {
         std::mem::take(&mut self.spans)
     }
 
     /// Takes the spans back, without the first `used`.
-    pub fn give_back(&mut self, mut spans: Vec<Span>, used: usize) {
+    pub(crate) fn give_back(&mut self, mut spans: Vec<Span>, used: usize) {
         spans.drain(..used);
         if spans.capacity() > 1_024 && spans.len() < 64 {
             spans.shrink_to(64);

@@ -9,42 +9,42 @@ use crate::NO_MEMORY;
 
 /// An error line.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refused(pub Cow<'static, str>);
+pub(crate) struct Refused(pub Cow<'static, str>);
 
 impl Refused {
     /// An option that is not one, or not there.
-    pub const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
+    pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
     /// Not a number.
-    pub const NOT_AN_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
+    pub(crate) const NOT_AN_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
     /// The key holds the other type.
-    pub const WRONG_TYPE: Self = Self(Cow::Borrowed(
+    pub(crate) const WRONG_TYPE: Self = Self(Cow::Borrowed(
         "WRONGTYPE Operation against a key holding the wrong kind of value",
     ));
     /// A key with several values.
-    pub const SIBLINGS: Self = Self(Cow::Borrowed("SIBLINGS use TORC.GET"));
+    pub(crate) const SIBLINGS: Self = Self(Cow::Borrowed("SIBLINGS use TORC.GET"));
 
     /// An error with this text.
-    pub fn of(words: impl Into<Cow<'static, str>>) -> Self {
+    pub(crate) fn of(words: impl Into<Cow<'static, str>>) -> Self {
         Self(words.into())
     }
 
     /// The wrong number of arguments.
-    pub fn arity(name: &str) -> Self {
+    pub(crate) fn arity(name: &str) -> Self {
         Self(format!("ERR wrong number of arguments for '{name}' command").into())
     }
 
     /// An expiry that is no time.
-    pub fn expiry(name: &str) -> Self {
+    pub(crate) fn expiry(name: &str) -> Self {
         Self(format!("ERR invalid expire time in '{name}' command").into())
     }
 
     /// No such bucket.
-    pub fn no_bucket(name: &str) -> Self {
+    pub(crate) fn no_bucket(name: &str) -> Self {
         Self(format!("NOBUCKET there is no bucket '{name}'").into())
     }
 
     /// A command or transaction that no job can hold.
-    pub fn job_too_large(what: &str, limits: JobLimits) -> Self {
+    pub(crate) fn job_too_large(what: &str, limits: JobLimits) -> Self {
         Self::of(format!(
             "TOOLARGE a {what} in a consistent bucket may have {} bytes; split it",
             limits.job_bytes
@@ -53,7 +53,7 @@ impl Refused {
 }
 
 /// The line for a failure.
-pub fn of_failure(failure: &Failure) -> Cow<'static, str> {
+pub(crate) fn of_failure(failure: &Failure) -> Cow<'static, str> {
     if failure.certainty == Certainty::Unknown {
         return format!("UNKNOWN {}; the write may still appear", words(&failure.cause)).into();
     }

@@ -18,15 +18,15 @@ impl Default for ReplySize {
 
 impl ReplySize {
     /// Expects nothing until a reply has come.
-    pub const NOTHING: Self = Self { bytes: 0 };
+    pub(crate) const NOTHING: Self = Self { bytes: 0 };
 
     /// The length to expect.
-    pub fn bytes(self) -> usize {
+    pub(crate) fn bytes(self) -> usize {
         self.bytes
     }
 
     /// A reply has come.
-    pub fn note(&mut self, bytes: usize) {
+    pub(crate) fn note(&mut self, bytes: usize) {
         self.bytes = bytes.max(self.bytes - self.bytes.div_ceil(FORGOTTEN_PART));
     }
 }

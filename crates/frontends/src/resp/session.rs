@@ -17,11 +17,11 @@ use crate::resp::watches::Watches;
 use crate::resp::writer::Protocol;
 
 /// Most bytes that MULTI holds in memory. Short commands take three times as much there as they had on the wire.
-pub const TRANSACTION_BYTES_MAX: usize = 128 << 20;
+pub(crate) const TRANSACTION_BYTES_MAX: usize = 128 << 20;
 
 /// A connection's state between commands.
 #[derive(Debug)]
-pub struct Session {
+pub(crate) struct Session {
     /// As the shell numbered it.
     pub id: u64,
     /// The client's address.
@@ -59,7 +59,7 @@ pub struct Session {
 
 /// How a connection has chosen its bucket.
 #[derive(Debug)]
-pub enum Choice {
+pub(crate) enum Choice {
     /// By SELECT. If an operator gives the number to another bucket, the connection follows.
     Database(u64),
     /// By TORC.USE.
@@ -73,7 +73,7 @@ impl Choice {
     ///
     /// # Errors
     /// Redis's error text.
-    pub fn database(args: Args<'_>) -> Result<Self, Refused> {
+    pub(crate) fn database(args: Args<'_>) -> Result<Self, Refused> {
         let number = u64::try_from(args.integer(1)?);
         number.map(Self::Database).map_err(|_| Refused::of(Self::OUT_OF_RANGE))
     }
@@ -89,7 +89,7 @@ impl Choice {
     }
 
     /// The choice of `TORC.USE bucket`.
-    pub fn named(args: Args<'_>) -> Self {
+    pub(crate) fn named(args: Args<'_>) -> Self {
         Self::Named(args.shown(1))
     }
 
@@ -97,7 +97,7 @@ impl Choice {
     ///
     /// # Errors
     /// There is none.
-    pub fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
+    pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
         let name: &str = match self {
             Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
             Self::Named(name) => name,
@@ -108,7 +108,7 @@ impl Choice {
 
 /// What MULTI has queued.
 #[derive(Debug, Default)]
-pub struct Transaction {
+pub(crate) struct Transaction {
     /// The commands. There may be a million, and a vector that grows would move them all in one turn.
     pub commands: LinkedList<OwnedArgs>,
     /// What they weigh.
@@ -121,14 +121,14 @@ pub struct Transaction {
 
 impl Transaction {
     /// Takes the first command.
-    pub fn pop(&mut self) -> Option<OwnedArgs> {
+    pub(crate) fn pop(&mut self) -> Option<OwnedArgs> {
         let command = self.commands.pop_front()?;
         self.bytes -= command.weight();
         Some(command)
     }
 
     /// Forgets what is queued: EXEC will be refused.
-    pub fn give_up(&mut self) {
+    pub(crate) fn give_up(&mut self) {
         *self = Self {
             is_refused: true,
             ..Self::default()
@@ -138,7 +138,7 @@ impl Transaction {
 
 impl Session {
     /// A fresh connection's session, in database 0.
-    pub fn new(id: u64, address: String, channels: Arc<Channels>) -> Self {
+    pub(crate) fn new(id: u64, address: String, channels: Arc<Channels>) -> Self {
         Self {
             id,
             address,
@@ -164,7 +164,7 @@ impl Session {
     }
 
     /// As if just connected (RESET).
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.channels));
         *self = Self {
             steps: self.steps,
@@ -176,7 +176,7 @@ impl Session {
     ///
     /// # Errors
     /// There is no such bucket.
-    pub fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
+    pub(crate) fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
         // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
         if !matches!(choice, Choice::Database(number) if catalog.database(number).is_some()) {
             choice.bucket(catalog)?;
@@ -186,7 +186,7 @@ impl Session {
     }
 
     /// The number of its database; 0 for a bucket that was chosen by name.
-    pub fn database(&self) -> u64 {
+    pub(crate) fn database(&self) -> u64 {
         match self.choice {
             Choice::Database(number) => number,
             Choice::Named(_) => 0,
@@ -197,7 +197,7 @@ impl Session {
     ///
     /// # Errors
     /// NOBUCKET, if it was dropped or never there.
-    pub fn bucket(&mut self, catalog: &Arc<Catalog>) -> Result<&Arc<Bucket>, Refused> {
+    pub(crate) fn bucket(&mut self, catalog: &Arc<Catalog>) -> Result<&Arc<Bucket>, Refused> {
         let current = match self.bucket.take() {
             Some(known) if Arc::ptr_eq(&known.0, catalog) => known,
             _ => (Arc::clone(catalog), Arc::clone(self.choice.bucket(catalog)?)),
@@ -206,13 +206,13 @@ impl Session {
     }
 
     /// The chosen bucket, if it is consistent.
-    pub fn consistent_bucket(&mut self, catalog: &Arc<Catalog>) -> Option<BucketId> {
+    pub(crate) fn consistent_bucket(&mut self, catalog: &Arc<Catalog>) -> Option<BucketId> {
         let bucket = self.bucket(catalog).ok()?;
         (bucket.mode == Mode::Consistent).then_some(bucket.id)
     }
 
     /// The refusal of what only a consistent bucket can do. It names one, and the ways to it.
-    pub fn needs_agreement(&self, what: &str, catalog: &Catalog) -> Refused {
+    pub(crate) fn needs_agreement(&self, what: &str, catalog: &Catalog) -> Refused {
         let own = match self.choice.bucket(catalog) {
             Ok(bucket) => &bucket.name,
             Err(refused) => return refused,
@@ -232,13 +232,13 @@ impl Session {
     }
 
     /// True if it has subscriptions in RESP2, where a client can't tell replies from messages.
-    pub fn only_listens(&self) -> bool {
+    pub(crate) fn only_listens(&self) -> bool {
         self.subscriber.is_some() && self.protocol == Protocol::Resp2
     }
 }
 
 /// A key of a bucket, without a sort key.
-pub fn target(bucket: BucketId, key: Bytes) -> Target {
+pub(crate) fn target(bucket: BucketId, key: Bytes) -> Target {
     Target {
         bucket,
         key,

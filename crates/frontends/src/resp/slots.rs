@@ -11,7 +11,7 @@ use crate::resp::writer::Protocol;
 
 /// A command without a reply, or with one that is not yet sent.
 #[derive(Debug)]
-pub struct Slot {
+pub(crate) struct Slot {
     /// How far it is.
     pub state: State,
     /// What makes a reply of its outcome.
@@ -28,7 +28,7 @@ pub struct Slot {
 
 /// How long a reply may be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReplyLength {
+pub(crate) enum ReplyLength {
     /// A status, a number or an error.
     Short,
     /// As long as what is stored.
@@ -46,7 +46,7 @@ impl Slot {
 
 /// How far a command is.
 #[derive(Debug)]
-pub enum State {
+pub(crate) enum State {
     /// For its turn. `None`: the answer has its own job, or needs nothing of the core.
     Waiting(Option<Box<Command>>),
     /// For its outcome.
@@ -57,16 +57,16 @@ pub enum State {
 
 /// What a command must not overtake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Order(u64);
+pub(crate) struct Order(u64);
 
 impl Order {
     /// Nothing: the command is done.
-    pub const FREE: Self = Self(0);
+    pub(crate) const FREE: Self = Self(0);
     /// Everything.
-    pub const BARRIER: Self = Self(1);
+    pub(crate) const BARRIER: Self = Self(1);
 
     /// What is under way on the same key. Two keys may share one order: then one waits without need, and nothing else.
-    pub fn of_key(bucket: BucketId, key: &[u8]) -> Self {
+    pub(crate) fn of_key(bucket: BucketId, key: &[u8]) -> Self {
         const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut hash = (u64::from(bucket.0) ^ key.len() as u64).wrapping_mul(MULTIPLIER);
         let mut words = key.chunks_exact(8);
@@ -85,7 +85,7 @@ impl Order {
 
 /// The commands in order.
 #[derive(Debug, Default)]
-pub struct Slots {
+pub(crate) struct Slots {
     slots: VecDeque<Slot>,
     /// Beside `slots`, so that one look over a deep pipeline reads few cache lines.
     orders: VecDeque<Order>,
@@ -99,32 +99,32 @@ pub struct Slots {
 }
 
 impl Slots {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.slots.len()
     }
 
     /// True if every command has its reply.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
 
     /// What all of them hold.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// How many have no reply yet, and may get a long one.
-    pub fn awaited(&self) -> usize {
+    pub(crate) fn awaited(&self) -> usize {
         self.awaited
     }
 
     /// The ticket that the next slot will have.
-    pub fn next_ticket(&self) -> u64 {
+    pub(crate) fn next_ticket(&self) -> u64 {
         self.first + self.slots.len() as u64
     }
 
     /// True if a command of this order may start behind all that are here.
-    pub fn may_start(&self, order: Order) -> bool {
+    pub(crate) fn may_start(&self, order: Order) -> bool {
         if order == Order::BARRIER {
             return self.slots.is_empty();
         }
@@ -132,7 +132,7 @@ impl Slots {
     }
 
     /// Puts a command behind all others.
-    pub fn push(&mut self, order: Order, slot: Slot) {
+    pub(crate) fn push(&mut self, order: Order, slot: Slot) {
         self.barriers += usize::from(order == Order::BARRIER);
         self.awaited += usize::from(slot.is_awaited());
         self.bytes += slot.bytes;
@@ -141,47 +141,47 @@ impl Slots {
     }
 
     /// The slot with this ticket, counted from the front.
-    pub fn index_of(&self, ticket: u64) -> Option<usize> {
+    pub(crate) fn index_of(&self, ticket: u64) -> Option<usize> {
         let index = usize::try_from(ticket.checked_sub(self.first)?).ok()?;
         (index < self.slots.len()).then_some(index)
     }
 
     /// The ticket of a slot.
-    pub fn ticket_of(&self, index: usize) -> u64 {
+    pub(crate) fn ticket_of(&self, index: usize) -> u64 {
         self.first + index as u64
     }
 
     /// The oldest slot.
-    pub fn front(&self) -> Option<&Slot> {
+    pub(crate) fn front(&self) -> Option<&Slot> {
         self.slots.front()
     }
 
-    pub fn slot(&mut self, index: usize) -> &mut Slot {
+    pub(crate) fn slot(&mut self, index: usize) -> &mut Slot {
         &mut self.slots[index]
     }
 
     /// The front, if it is a barrier that has not started.
-    pub fn waiting_barrier(&mut self) -> Option<&mut Slot> {
+    pub(crate) fn waiting_barrier(&mut self) -> Option<&mut Slot> {
         let slot = self.slots.front_mut()?;
         (self.orders[0] == Order::BARRIER && matches!(slot.state, State::Waiting(_))).then_some(slot)
     }
 
     /// Replaces the bytes that the slot's command holds for its reply.
-    pub fn hold(&mut self, index: usize, before: usize, bytes: usize) {
+    pub(crate) fn hold(&mut self, index: usize, before: usize, bytes: usize) {
         let slot = &mut self.slots[index];
         slot.bytes = slot.bytes + bytes - before;
         self.bytes = self.bytes + bytes - before;
     }
 
     /// The slot's command is done: what waited for it may go. Answers what it was.
-    pub fn complete(&mut self, index: usize) -> Order {
+    pub(crate) fn complete(&mut self, index: usize) -> Order {
         let order = std::mem::replace(&mut self.orders[index], Order::FREE);
         self.barriers -= usize::from(order == Order::BARRIER);
         order
     }
 
     /// Keeps a reply until those before it are sent.
-    pub fn keep(&mut self, index: usize, reply: Bytes) {
+    pub(crate) fn keep(&mut self, index: usize, reply: Bytes) {
         let slot = &mut self.slots[index];
         self.bytes = self.bytes - slot.bytes + reply.len();
         self.awaited -= usize::from(slot.is_awaited());
@@ -190,7 +190,7 @@ impl Slots {
     }
 
     /// Takes the front off, whose reply is sent.
-    pub fn pop(&mut self) -> Option<Slot> {
+    pub(crate) fn pop(&mut self) -> Option<Slot> {
         let slot = self.slots.pop_front()?;
         self.orders.pop_front();
         self.first += 1;
@@ -200,7 +200,7 @@ impl Slots {
     }
 
     /// Takes the front off if its reply is known.
-    pub fn pop_done(&mut self) -> Option<Bytes> {
+    pub(crate) fn pop_done(&mut self) -> Option<Bytes> {
         match self.slots.front()?.state {
             State::Done(_) => match self.pop()?.state {
                 State::Done(reply) => Some(reply),
@@ -211,7 +211,7 @@ impl Slots {
     }
 
     /// The next command of this order from `from` on that waits for nothing else. A barrier ends the search.
-    pub fn next_ready(&self, order: Order, from: usize) -> Option<usize> {
+    pub(crate) fn next_ready(&self, order: Order, from: usize) -> Option<usize> {
         for index in from..self.orders.len() {
             if self.orders[index] == Order::BARRIER {
                 return None;
@@ -224,7 +224,7 @@ impl Slots {
     }
 
     /// After a barrier: the first command from `from` on that may start now.
-    pub fn next_released(&self, from: usize) -> Option<usize> {
+    pub(crate) fn next_released(&self, from: usize) -> Option<usize> {
         for index in from..self.orders.len() {
             let order = self.orders[index];
             if order == Order::BARRIER {

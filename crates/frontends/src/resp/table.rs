@@ -11,37 +11,37 @@ use crate::resp::commands::{
 use crate::resp::refused::Refused;
 
 /// What runs a command.
-pub type Handler = fn(&mut Call<'_>) -> Result<Plan, Refused>;
+pub(crate) type Handler = fn(&mut Call<'_>) -> Result<Plan, Refused>;
 
 /// Longest command name.
 const NAME_BYTES_MAX: usize = 32;
 const SLOTS: usize = 1_024;
 
 /// Changes data.
-pub const WRITE: u16 = flags::WRITE as u16;
+pub(crate) const WRITE: u16 = flags::WRITE as u16;
 /// Reads data.
-pub const READ: u16 = flags::READ as u16;
+pub(crate) const READ: u16 = flags::READ as u16;
 /// Constant time.
-pub const FAST: u16 = flags::FAST as u16;
+pub(crate) const FAST: u16 = flags::FAST as u16;
 /// In a consistent bucket it goes into a job.
-pub const DATA: u16 = 1 << 8;
+pub(crate) const DATA: u16 = 1 << 8;
 /// It goes into the job of a transaction, although the connection runs it otherwise.
-pub const IN_JOB: u16 = 1 << 9;
+pub(crate) const IN_JOB: u16 = 1 << 9;
 /// It may wait for other clients.
-pub const BLOCKING: u16 = 1 << 10;
+pub(crate) const BLOCKING: u16 = 1 << 10;
 /// MULTI does not queue it.
-pub const AT_ONCE: u16 = 1 << 11;
+pub(crate) const AT_ONCE: u16 = 1 << 11;
 /// MULTI refuses it.
-pub const NO_MULTI: u16 = 1 << 12;
+pub(crate) const NO_MULTI: u16 = 1 << 12;
 /// It begins only when all commands before it are answered.
-pub const IN_TURN: u16 = 1 << 13;
+pub(crate) const IN_TURN: u16 = 1 << 13;
 /// A subscriber may send it in RESP2.
-pub const SUBSCRIBED: u16 = 1 << 14;
+pub(crate) const SUBSCRIBED: u16 = 1 << 14;
 const LISTENS: u16 = NO_MULTI | IN_TURN | SUBSCRIBED;
 
 /// A command.
 #[derive(Clone, Copy, Debug)]
-pub struct CommandSpec {
+pub(crate) struct CommandSpec {
     /// In lower case.
     pub name: &'static str,
     /// Arguments including the name; negative: at least that many.
@@ -72,23 +72,23 @@ impl CommandSpec {
     }
 
     /// True if it may have this many arguments.
-    pub fn takes(&self, words: usize) -> bool {
+    pub(crate) fn takes(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 { words >= arity } else { words == arity }
     }
 
     /// True if it is about the connection or the node, and not about data.
-    pub fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         !self.has(DATA) && self.keys == NONE
     }
 
     /// True if it writes, or may: a script, a message for subscribers.
-    pub fn may_write(&self) -> bool {
+    pub(crate) fn may_write(&self) -> bool {
         self.has(WRITE) || self.has(flags::MAY_WRITE.into())
     }
 
     /// True if all the flags are set.
-    pub fn has(&self, flags: u16) -> bool {
+    pub(crate) fn has(&self, flags: u16) -> bool {
         self.flags & flags == flags
     }
 }
@@ -185,7 +185,7 @@ static OWN: &[CommandSpec] = &[
 ];
 
 /// All commands.
-pub static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
+pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
     let on_data = torc_redis::commands().filter(|spec| OWN.iter().all(|own| own.name != spec.name));
     on_data.map(CommandSpec::on_data).chain(OWN.iter().copied()).collect()
 });
@@ -193,7 +193,7 @@ pub static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
 type Index = [Option<&'static CommandSpec>; SLOTS];
 
 /// The command of this name, in any case.
-pub fn find(name: &[u8]) -> Option<&'static CommandSpec> {
+pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
     static INDEX: LazyLock<Index> = LazyLock::new(|| {
         let mut index = [None; SLOTS];
         for spec in COMMANDS.iter() {

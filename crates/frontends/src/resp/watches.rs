@@ -8,12 +8,12 @@ use torc_core::base::id::BucketId;
 use crate::resp::args::Args;
 
 /// Most bytes that a connection's watched keys may hold.
-pub const WATCHED_BYTES_MAX: usize = 1 << 20;
+pub(crate) const WATCHED_BYTES_MAX: usize = 1 << 20;
 /// What a key holds beside its name.
 const KEY_BYTES: usize = 64;
 
 #[derive(Debug, Default)]
-pub struct Watches {
+pub(crate) struct Watches {
     bucket: Option<BucketId>,
     keys: BTreeMap<Bytes, u64>,
     bytes: usize,
@@ -22,22 +22,22 @@ pub struct Watches {
 
 impl Watches {
     /// What they hold in memory.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// True if the keys of this WATCH fit.
-    pub fn has_room_for(&self, watch: Args<'_>) -> bool {
+    pub(crate) fn has_room_for(&self, watch: Args<'_>) -> bool {
         self.bytes + watch.words().skip(1).map(|key| KEY_BYTES + key.len()).sum::<usize>() <= WATCHED_BYTES_MAX
     }
 
     /// True if keys are watched in a bucket other than this one.
-    pub fn are_outside(&self, bucket: Option<BucketId>) -> bool {
+    pub(crate) fn are_outside(&self, bucket: Option<BucketId>) -> bool {
         self.bucket.is_some() && self.bucket != bucket
     }
 
     /// Adds the keys of a WATCH. A key that is watched already keeps its first revision.
-    pub fn add(&mut self, bucket: BucketId, watch: Args<'_>, revision: u64) {
+    pub(crate) fn add(&mut self, bucket: BucketId, watch: Args<'_>, revision: u64) {
         self.bucket = Some(bucket);
         for key in watch.words().skip(1) {
             if !self.keys.contains_key(key) {
@@ -48,12 +48,12 @@ impl Watches {
     }
 
     /// A WATCH has failed. The client may have sent EXEC already, and that must not pass.
-    pub fn fail(&mut self) {
+    pub(crate) fn fail(&mut self) {
         self.has_failed = true;
     }
 
     /// The keys for EXEC; `None` if a WATCH has failed.
-    pub fn into_keys(self) -> Option<Vec<(Bytes, u64)>> {
+    pub(crate) fn into_keys(self) -> Option<Vec<(Bytes, u64)>> {
         (!self.has_failed).then(|| self.keys.into_iter().collect())
     }
 }

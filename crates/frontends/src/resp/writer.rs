@@ -5,7 +5,7 @@ use torc_redis::{Reply, number};
 
 /// The version of the protocol that a reply is written in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// What every client speaks.
     #[default]
     Resp2,
@@ -15,30 +15,30 @@ pub enum Protocol {
 
 /// Writes replies at the end of a buffer.
 #[derive(Debug)]
-pub struct Writer<'a> {
+pub(crate) struct Writer<'a> {
     pub out: &'a mut BytesMut,
     pub protocol: Protocol,
 }
 
 impl Writer<'_> {
     /// `+text`; the text has no line break.
-    pub fn simple(&mut self, text: &str) {
+    pub(crate) fn simple(&mut self, text: &str) {
         self.line(b'+', text.as_bytes());
     }
 
     /// An array of such lines.
-    pub fn lines(&mut self, lines: &[&str]) {
+    pub(crate) fn lines(&mut self, lines: &[&str]) {
         self.array(lines.len());
         lines.iter().for_each(|line| self.simple(line));
     }
 
     /// `+OK`.
-    pub fn ok(&mut self) {
+    pub(crate) fn ok(&mut self) {
         self.out.extend_from_slice(b"+OK\r\n");
     }
 
     /// `-text`, on one line whatever the text holds.
-    pub fn error(&mut self, text: &str) {
+    pub(crate) fn error(&mut self, text: &str) {
         self.out.reserve(text.len() + 3);
         self.out.extend_from_slice(b"-");
         for part in text.split(['\r', '\n']).filter(|part| !part.is_empty()) {
@@ -51,7 +51,7 @@ impl Writer<'_> {
     }
 
     /// `:number`.
-    pub fn integer(&mut self, number: i64) {
+    pub(crate) fn integer(&mut self, number: i64) {
         match number {
             0 => self.out.extend_from_slice(b":0\r\n"),
             1 => self.out.extend_from_slice(b":1\r\n"),
@@ -60,7 +60,7 @@ impl Writer<'_> {
     }
 
     /// A string of any bytes.
-    pub fn bulk(&mut self, bytes: &[u8]) {
+    pub(crate) fn bulk(&mut self, bytes: &[u8]) {
         self.string(b'$', bytes);
     }
 
@@ -72,7 +72,7 @@ impl Writer<'_> {
     }
 
     /// A string, or nil.
-    pub fn bulk_or_nil(&mut self, bytes: Option<&[u8]>) {
+    pub(crate) fn bulk_or_nil(&mut self, bytes: Option<&[u8]>) {
         match bytes {
             Some(bytes) => self.bulk(bytes),
             None => self.nil(),
@@ -80,7 +80,7 @@ impl Writer<'_> {
     }
 
     /// Text for people: a verbatim string in RESP3.
-    pub fn verbatim(&mut self, text: &str) {
+    pub(crate) fn verbatim(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text.as_bytes()),
             Protocol::Resp3 => {
@@ -93,7 +93,7 @@ impl Writer<'_> {
     }
 
     /// No string.
-    pub fn nil(&mut self) {
+    pub(crate) fn nil(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"$-1\r\n",
             Protocol::Resp3 => b"_\r\n",
@@ -101,7 +101,7 @@ impl Writer<'_> {
     }
 
     /// No array.
-    pub fn nil_array(&mut self) {
+    pub(crate) fn nil_array(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
             Protocol::Resp3 => b"_\r\n",
@@ -109,12 +109,12 @@ impl Writer<'_> {
     }
 
     /// An array of this many replies, which follow.
-    pub fn array(&mut self, items: usize) {
+    pub(crate) fn array(&mut self, items: usize) {
         self.header(b'*', items as i64);
     }
 
     /// A map of this many pairs, which follow; in RESP2 an array of twice as many.
-    pub fn map(&mut self, pairs: usize) {
+    pub(crate) fn map(&mut self, pairs: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', pairs as i64 * 2),
             Protocol::Resp3 => self.header(b'%', pairs as i64),
@@ -122,7 +122,7 @@ impl Writer<'_> {
     }
 
     /// A set of this many replies, which follow; in RESP2 an array.
-    pub fn set(&mut self, items: usize) {
+    pub(crate) fn set(&mut self, items: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', items as i64),
             Protocol::Resp3 => self.header(b'~', items as i64),
@@ -130,7 +130,7 @@ impl Writer<'_> {
     }
 
     /// A message of this many replies, which follow; in RESP2 an array.
-    pub fn push(&mut self, items: usize) {
+    pub(crate) fn push(&mut self, items: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', items as i64),
             Protocol::Resp3 => self.header(b'>', items as i64),
@@ -138,7 +138,7 @@ impl Writer<'_> {
     }
 
     /// A reply of a consistent bucket. Decoding has bounded its depth.
-    pub fn reply(&mut self, reply: &Reply) {
+    pub(crate) fn reply(&mut self, reply: &Reply) {
         use Protocol::{Resp2, Resp3};
         match (reply, self.protocol) {
             (Reply::Nil, _) => self.nil(),

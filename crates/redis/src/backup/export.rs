@@ -60,7 +60,7 @@ impl Cursor {
 }
 
 /// `count [cursor]`: answers the next cursor, and pairs of a key and a piece.
-pub async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut from = words
         .get(2)
         .map(|word| Cursor::decode(word).ok_or(Error::SYNTAX))

@@ -29,7 +29,7 @@ const OUT_OF_ORDER: Error =
     Error::fixed("ERR the piece before this one was not imported; send the pieces of a key in their order");
 
 /// `key piece`: answers whether the piece was used.
-pub async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (key, piece) = (&words[1], Piece::decode(&words[2]).ok_or(UNSOUND)?);
     let Some(kind) = piece.kind else {
         return add_library(tx, &piece).await;

@@ -29,7 +29,7 @@ const WORDS_MAX: usize = 1 << 15;
 const UNFINISHED: &[u8] = b"\xfftorc-import:";
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.export", -2, READ | NO_SCRIPT, NONE, "torc", export::export, "Serves GET /v1/records"),
     spec!("torc.import", 3, WRITE | GROWS | NO_SCRIPT, ONE, "torc", import::import, "Serves PUT /v1/records"),
 ];

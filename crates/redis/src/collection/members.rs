@@ -12,20 +12,20 @@ use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
 use crate::number;
 
 /// Where a member is, or where it would be inserted.
-pub struct Found {
+pub(crate) struct Found {
     pub rank: u64,
     pub hash: u64,
     pub entry: Option<Entry>,
 }
 
 /// The order of a member. It is also a cursor, and has 48 bits because some clients keep cursors as floats.
-pub fn hash_of(member: &[u8]) -> u64 {
+pub(crate) fn hash_of(member: &[u8]) -> u64 {
     // In unit tests, members often collide.
     SipHasher13::new().hash(member) >> if cfg!(test) { 57 } else { 16 }
 }
 
 impl Collection<'_> {
-    pub async fn find(&mut self, member: &[u8]) -> Result<Found> {
+    pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Found> {
         self.tx.work(member.len() / 1024).await;
         let hash = hash_of(member);
         let mut rank = self.members.rank(&Side::Before.of_order(hash)).await?;
@@ -50,12 +50,12 @@ impl Collection<'_> {
         })
     }
 
-    pub async fn contains(&mut self, member: &[u8]) -> Result<bool> {
+    pub(crate) async fn contains(&mut self, member: &[u8]) -> Result<bool> {
         Ok(self.find(member).await?.entry.is_some())
     }
 
     /// The value of a field, for a reply.
-    pub async fn value(&mut self, field: &[u8]) -> Result<Option<Bytes>> {
+    pub(crate) async fn value(&mut self, field: &[u8]) -> Result<Option<Bytes>> {
         match self.find(field).await?.entry {
             Some(entry) => self.parts.hold(&entry.value).await.map(Some),
             None => Ok(self.tx.hold(0).map(|()| None)?),
@@ -63,7 +63,7 @@ impl Collection<'_> {
     }
 
     /// Sets a field of a hash. Returns whether it is new.
-    pub async fn put(&mut self, field: &Bytes, value: &Bytes) -> Result<bool> {
+    pub(crate) async fn put(&mut self, field: &Bytes, value: &Bytes) -> Result<bool> {
         if field.len() + value.len() > FIELD_BYTES_MAX {
             return Err(Error::new(format!(
                 "ERR a field and its value may have {FIELD_BYTES_MAX} bytes together; use shorter ones"
@@ -80,7 +80,7 @@ impl Collection<'_> {
     }
 
     /// Adds a member to a set. Returns whether it is new.
-    pub async fn add(&mut self, member: &Bytes) -> Result<bool> {
+    pub(crate) async fn add(&mut self, member: &Bytes) -> Result<bool> {
         let found = self.find(member).await?;
         if found.entry.is_some() {
             return Ok(false);
@@ -89,7 +89,7 @@ impl Collection<'_> {
     }
 
     /// Removes a field or member. Returns whether it was there.
-    pub async fn remove(&mut self, member: &Bytes) -> Result<bool> {
+    pub(crate) async fn remove(&mut self, member: &Bytes) -> Result<bool> {
         let found = self.find(member).await?;
         let Some(entry) = found.entry else { return Ok(false) };
         if self.kind == Kind::SortedSet {
@@ -103,7 +103,7 @@ impl Collection<'_> {
 
     /// The ranks of all members. A small collection has the order that Redis's clients are used to: a sorted set by
     /// score, a set of integers by value, any other by insertion.
-    pub async fn listing(&mut self) -> Result<Box<dyn Iterator<Item = u64>>> {
+    pub(crate) async fn listing(&mut self) -> Result<Box<dyn Iterator<Item = u64>>> {
         let length = self.members.len();
         if length > ORDERED_MEMBERS_MAX {
             return Ok(Box::new(0..length));

@@ -23,19 +23,20 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number};
 use torc_txn::{Head, Kind};
 
-pub use crate::collection::members::hash_of;
+pub(crate) use crate::collection::members::hash_of;
 use crate::collection::node::Node;
-pub use crate::collection::node::{Entry, Text};
+pub(crate) use crate::collection::node::{Entry, Text};
 use crate::collection::parts::Parts;
-pub use crate::collection::scores::{order_of, score_of};
-pub use crate::collection::tree::{Gap, Side};
+pub(crate) use crate::collection::scores::order_of;
+pub(crate) use crate::collection::scores::score_of;
+pub(crate) use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
 use crate::error::{Error, Result};
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
 use crate::tx::Tx;
 
 /// A key as one command sees it. A command that changes it ends with [`Collection::save`].
-pub struct Collection<'a> {
+pub(crate) struct Collection<'a> {
     pub tx: &'a Tx,
     pub kind: Kind,
     pub parts: Rc<Parts<'a>>,
@@ -59,12 +60,12 @@ struct Body {
 
 impl<'a> Collection<'a> {
     /// The collection at a key. It is empty if the key does not exist.
-    pub async fn open(tx: &'a Tx, key: &'a Bytes, kind: Kind) -> Result<Self> {
+    pub(crate) async fn open(tx: &'a Tx, key: &'a Bytes, kind: Kind) -> Result<Self> {
         Self::open_any(tx, key, &[kind]).await
     }
 
     /// Like [`Collection::open`], for a command that takes several types.
-    pub async fn open_any(tx: &'a Tx, key: &'a Bytes, kinds: &[Kind]) -> Result<Self> {
+    pub(crate) async fn open_any(tx: &'a Tx, key: &'a Bytes, kinds: &[Kind]) -> Result<Self> {
         let Some(head) = tx.head(key).await? else {
             return Ok(Self::of(tx, key, kinds[0], None, Body::default()));
         };
@@ -77,7 +78,7 @@ impl<'a> Collection<'a> {
     }
 
     /// An empty collection that replaces whatever the key holds when it is saved.
-    pub fn replacing(tx: &'a Tx, key: &'a Bytes, kind: Kind) -> Self {
+    pub(crate) fn replacing(tx: &'a Tx, key: &'a Bytes, kind: Kind) -> Self {
         let mut collection = Self::of(tx, key, kind, None, Body::default());
         collection.sequence.is_changed = true;
         collection
@@ -104,16 +105,16 @@ impl<'a> Collection<'a> {
     }
 
     /// Whether the key existed when it was opened.
-    pub fn exists(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
         self.head.is_some()
     }
 
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.sequence.len().max(self.members.len())
     }
 
     /// Writes what has changed, and returns the length. Only a stream can exist without elements.
-    pub async fn save(&mut self) -> Result<u64> {
+    pub(crate) async fn save(&mut self) -> Result<u64> {
         let length = self.len();
         if !self.sequence.is_changed && !self.members.is_changed {
             return Ok(length);
@@ -144,18 +145,18 @@ impl<'a> Collection<'a> {
     }
 
     /// The ranks between two places of the sequence.
-    pub async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
+    pub(crate) async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
         let start = self.sequence.rank(from).await?;
         Ok(start..self.sequence.rank(to).await?.max(start))
     }
 
     /// The value at a rank of the sequence, for a reply.
-    pub async fn value_at(&mut self, rank: u64) -> Result<Bytes> {
+    pub(crate) async fn value_at(&mut self, rank: u64) -> Result<Bytes> {
         self.parts.hold(&self.sequence.at(rank).await?.value).await
     }
 
     /// Inserts an element into a list.
-    pub async fn insert_at(&mut self, rank: u64, value: &Bytes) -> Result<()> {
+    pub(crate) async fn insert_at(&mut self, rank: u64, value: &Bytes) -> Result<()> {
         let value = self.parts.keep(value)?;
         self.sequence
             .insert(
@@ -169,7 +170,7 @@ impl<'a> Collection<'a> {
     }
 
     /// Removes the element at a rank of the sequence.
-    pub async fn remove_at(&mut self, rank: u64) -> Result<()> {
+    pub(crate) async fn remove_at(&mut self, rank: u64) -> Result<()> {
         let entry = self.sequence.remove(rank).await?;
         if self.kind == Kind::SortedSet {
             let found = self.find(&self.parts.read(&entry.key).await?).await?;
@@ -181,7 +182,7 @@ impl<'a> Collection<'a> {
     }
 
     /// Removes the elements at some ranks of the sequence.
-    pub async fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
+    pub(crate) async fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if self.rebuild([0..ranks.start, ranks.end..self.len()]).await? {
             return Ok(());
         }
@@ -192,7 +193,7 @@ impl<'a> Collection<'a> {
     }
 
     /// Removes all other elements of the sequence.
-    pub async fn keep_range(&mut self, ranks: Range<u64>) -> Result<()> {
+    pub(crate) async fn keep_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if !self.rebuild([ranks.clone(), 0..0]).await? {
             self.remove_range(ranks.end..self.len()).await?;
             self.remove_range(0..ranks.start).await?;

@@ -17,14 +17,14 @@ const COUNT_MAX: u64 = 1 << 48;
 
 /// A member, field or value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Text {
+pub(crate) enum Text {
     Short(Bytes),
     Long { part: u64, length: usize },
 }
 
 /// An element. [`crate::collection`] says what each type keeps in the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub order: u64,
     pub note: u64,
     pub key: Text,
@@ -33,7 +33,7 @@ pub struct Entry {
 
 /// A leaf has elements. Any other node has children, and for each an entry that sorts like the child's first element.
 #[derive(Debug, Default)]
-pub struct Node {
+pub(crate) struct Node {
     pub height: u8,
     pub entries: Vec<Entry>,
     pub children: Vec<Child>,
@@ -42,7 +42,7 @@ pub struct Node {
 }
 
 #[derive(Debug)]
-pub struct Child {
+pub(crate) struct Child {
     pub part: u64,
     /// The number of elements below it; never zero.
     pub count: u64,
@@ -52,7 +52,7 @@ pub struct Child {
 
 impl Node {
     /// The number of elements in or below it.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         match self.height {
             0 => self.entries.len() as u64,
             _ => self.children.iter().map(|child| child.count).sum(),
@@ -60,7 +60,7 @@ impl Node {
     }
 
     /// The child that has a rank, and the rank within it. The rank after the last element belongs to the last child.
-    pub fn child_at(&self, mut rank: u64) -> (usize, u64) {
+    pub(crate) fn child_at(&self, mut rank: u64) -> (usize, u64) {
         let mut at = 0;
         while at + 1 < self.children.len() && rank >= self.children[at].count {
             rank -= self.children[at].count;
@@ -69,14 +69,14 @@ impl Node {
         (at, rank)
     }
 
-    pub fn is_overfull(&self) -> bool {
+    pub(crate) fn is_overfull(&self) -> bool {
         let bytes = |entry: &Entry| entry.key.inline().len() + entry.value.inline().len();
         self.entries.len() > NODE_ENTRIES_MAX
             || (self.height == 0 && self.entries.iter().map(bytes).sum::<usize>() > LEAF_BYTES)
     }
 
     /// Moves the entries from `at` on to a new node.
-    pub fn split_off(&mut self, at: usize) -> Node {
+    pub(crate) fn split_off(&mut self, at: usize) -> Node {
         Node {
             height: self.height,
             entries: self.entries.split_off(at),
@@ -85,7 +85,7 @@ impl Node {
         }
     }
 
-    pub fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.height);
         put_number(out, self.entries.len() as u64);
         for (at, entry) in self.entries.iter().enumerate() {
@@ -97,7 +97,7 @@ impl Node {
         }
     }
 
-    pub fn decode(reader: &mut Reader) -> Option<Node> {
+    pub(crate) fn decode(reader: &mut Reader) -> Option<Node> {
         let height = reader.byte().filter(|height| *height <= HEIGHT_MAX)?;
         let lengths = u64::from(height > 0)..=NODE_ENTRIES_MAX as u64;
         let length = reader.number().filter(|length| lengths.contains(length))? as usize;
@@ -126,7 +126,7 @@ impl Node {
 
 impl Entry {
     /// The length of its key and value.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.value.len()
     }
 
@@ -170,7 +170,7 @@ impl Entry {
 }
 
 impl Text {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Text::Short(bytes) => bytes.len(),
             Text::Long { length, .. } => *length,
@@ -178,7 +178,7 @@ impl Text {
     }
 
     /// The bytes that stand in the node.
-    pub fn inline(&self) -> &[u8] {
+    pub(crate) fn inline(&self) -> &[u8] {
         match self {
             Text::Short(bytes) => bytes,
             Text::Long { .. } => &[],

@@ -11,7 +11,7 @@ use crate::limits::SHORT_TEXT_BYTES_MAX;
 use crate::tx::Tx;
 
 /// Reads and writes the parts of one collection.
-pub struct Parts<'a> {
+pub(crate) struct Parts<'a> {
     pub tx: &'a Tx,
     /// The id that their names begin with. The first part draws it.
     pub id: Cell<Option<u64>>,
@@ -21,30 +21,30 @@ pub struct Parts<'a> {
 
 impl Parts<'_> {
     /// The number for a new part.
-    pub fn draw(&self) -> u64 {
+    pub(crate) fn draw(&self) -> u64 {
         self.last.set(self.last.get().wrapping_add(1));
         self.last.get()
     }
 
-    pub async fn get(&self, part: u64) -> Result<Bytes> {
+    pub(crate) async fn get(&self, part: u64) -> Result<Bytes> {
         let name = self.name(self.id.get().ok_or(Error::DAMAGED)?, part);
         self.tx.get(&name).await.ok_or(Error::DAMAGED)
     }
 
-    pub fn put(&self, part: u64, record: Bytes) {
+    pub(crate) fn put(&self, part: u64, record: Bytes) {
         let id = self.id.get().unwrap_or_else(|| self.tx.new_id());
         self.id.set(Some(id));
         self.tx.put(self.name(id, part), record);
     }
 
-    pub fn delete(&self, part: u64) {
+    pub(crate) fn delete(&self, part: u64) {
         if let Some(id) = self.id.get() {
             self.tx.delete(self.name(id, part));
         }
     }
 
     /// Makes a text for an entry. A long one is written as a part.
-    pub fn keep(&self, bytes: &Bytes) -> Result<Text> {
+    pub(crate) fn keep(&self, bytes: &Bytes) -> Result<Text> {
         let length = bytes.len();
         self.tx.check_value(length)?;
         if length <= SHORT_TEXT_BYTES_MAX {
@@ -57,14 +57,14 @@ impl Parts<'_> {
     }
 
     /// Deletes the part of a text, if it has one.
-    pub fn release(&self, text: &Text) {
+    pub(crate) fn release(&self, text: &Text) {
         if let Text::Long { part, .. } = text {
             self.delete(*part);
         }
     }
 
     /// The bytes of a text, for a short look.
-    pub async fn read(&self, text: &Text) -> Result<Bytes> {
+    pub(crate) async fn read(&self, text: &Text) -> Result<Bytes> {
         match text {
             Text::Short(bytes) => Ok(bytes.clone()),
             Text::Long { part, length } => {
@@ -75,7 +75,7 @@ impl Parts<'_> {
     }
 
     /// The bytes of a text, counted against the memory of the command.
-    pub async fn hold(&self, text: &Text) -> Result<Bytes> {
+    pub(crate) async fn hold(&self, text: &Text) -> Result<Bytes> {
         self.tx.hold(text.len())?;
         match text {
             // A slice would keep its whole node in memory.
@@ -84,7 +84,7 @@ impl Parts<'_> {
         }
     }
 
-    pub async fn is_equal(&self, text: &Text, bytes: &[u8]) -> Result<bool> {
+    pub(crate) async fn is_equal(&self, text: &Text, bytes: &[u8]) -> Result<bool> {
         Ok(text.len() == bytes.len() && self.read(text).await? == bytes)
     }
 

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 const SIGN: u64 = 1 << 63;
 
 /// A number that sorts like the score. Both zeros give the same.
-pub fn order_of(score: f64) -> u64 {
+pub(crate) fn order_of(score: f64) -> u64 {
     if score < 0.0 {
         !score.to_bits()
     } else {
@@ -20,19 +20,19 @@ pub fn order_of(score: f64) -> u64 {
 }
 
 /// The inverse of [`order_of`].
-pub fn score_of(order: u64) -> f64 {
+pub(crate) fn score_of(order: u64) -> f64 {
     f64::from_bits(if order & SIGN == 0 { !order } else { order ^ SIGN })
 }
 
 impl Found {
-    pub fn score(&self) -> Option<f64> {
+    pub(crate) fn score(&self) -> Option<f64> {
         self.entry.as_ref().map(|entry| score_of(entry.note))
     }
 }
 
 impl Collection<'_> {
     /// The rank by score of a member that was found.
-    pub async fn rank_of(&mut self, member: &Bytes, found: &Entry) -> Result<u64> {
+    pub(crate) async fn rank_of(&mut self, member: &Bytes, found: &Entry) -> Result<u64> {
         let after = self.sequence.rank(&Side::After.of(found.note, member.clone())).await?;
         let rank = after.checked_sub(1).ok_or(Error::DAMAGED)?;
         let is_there = self.sequence.at(rank).await?.key == found.key;
@@ -40,13 +40,13 @@ impl Collection<'_> {
     }
 
     /// The member and score at a rank, for a reply.
-    pub async fn scored_at(&mut self, rank: u64) -> Result<(Bytes, f64)> {
+    pub(crate) async fn scored_at(&mut self, rank: u64) -> Result<(Bytes, f64)> {
         let entry = self.sequence.at(rank).await?;
         Ok((self.parts.hold(&entry.key).await?, score_of(entry.order)))
     }
 
     /// Fills an empty sorted set with members that are in order. Both trees grow only at their ends.
-    pub async fn fill(&mut self, sorted: Vec<(Bytes, f64)>) -> Result<()> {
+    pub(crate) async fn fill(&mut self, sorted: Vec<(Bytes, f64)>) -> Result<()> {
         let mut by_hash = BTreeMap::new();
         for (rank, (member, score)) in (0..).zip(sorted) {
             self.tx.work(1 + member.len() / 1024).await;
@@ -80,13 +80,13 @@ impl Collection<'_> {
     }
 
     /// Adds a member, or changes its score.
-    pub async fn put_score(&mut self, member: &Bytes, score: f64) -> Result<()> {
+    pub(crate) async fn put_score(&mut self, member: &Bytes, score: f64) -> Result<()> {
         let found = self.find(member).await?;
         self.put_score_at(found, member, score).await
     }
 
     /// Like [`Collection::put_score`], right after [`Collection::find`].
-    pub async fn put_score_at(&mut self, found: Found, member: &Bytes, score: f64) -> Result<()> {
+    pub(crate) async fn put_score_at(&mut self, found: Found, member: &Bytes, score: f64) -> Result<()> {
         let order = order_of(score);
         let key = match found.entry {
             Some(old) => {

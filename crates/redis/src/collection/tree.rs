@@ -16,9 +16,9 @@ use crate::error::{Error, Result};
 use crate::limits::{LEAF_BYTES, LOADED_NODES_MAX};
 
 /// About how many microseconds it takes to decode and encode a node.
-pub const NODE_WORK: usize = 5;
+pub(crate) const NODE_WORK: usize = 5;
 
-pub struct Tree<'a> {
+pub(crate) struct Tree<'a> {
     root: Node,
     nodes: Nodes<'a>,
     /// Whether an entry was added, changed or removed.
@@ -27,28 +27,28 @@ pub struct Tree<'a> {
 
 /// What a tree can be searched by.
 #[derive(Debug, Clone, Copy)]
-pub enum Sorted {
+pub(crate) enum Sorted {
     ByOrder,
     ByOrderAndKey,
 }
 
 /// A place between two entries: on one side of all that have this order and key. A field that is `None` is not compared.
 #[derive(Debug, Clone)]
-pub struct Gap {
+pub(crate) struct Gap {
     pub side: Side,
     pub order: Option<u64>,
     pub key: Option<Bytes>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Side {
+pub(crate) enum Side {
     Before,
     After,
 }
 
 impl Side {
     /// This side of the entries that have an order.
-    pub fn of_order(self, order: u64) -> Gap {
+    pub(crate) fn of_order(self, order: u64) -> Gap {
         Gap {
             side: self,
             order: Some(order),
@@ -57,7 +57,7 @@ impl Side {
     }
 
     /// This side of the entry that has an order and a key.
-    pub fn of(self, order: u64, key: Bytes) -> Gap {
+    pub(crate) fn of(self, order: u64, key: Bytes) -> Gap {
         Gap {
             key: Some(key),
             ..self.of_order(order)
@@ -69,7 +69,7 @@ impl Side {
 type Split = fn(usize) -> usize;
 
 impl<'a> Tree<'a> {
-    pub fn new(parts: Rc<Parts<'a>>, root: Node, sorted: Sorted) -> Self {
+    pub(crate) fn new(parts: Rc<Parts<'a>>, root: Node, sorted: Sorted) -> Self {
         let nodes = Nodes {
             parts,
             sorted,
@@ -82,12 +82,12 @@ impl<'a> Tree<'a> {
         }
     }
 
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.root.count()
     }
 
     /// The number of entries before a place.
-    pub async fn rank(&mut self, place: &Gap) -> Result<u64> {
+    pub(crate) async fn rank(&mut self, place: &Gap) -> Result<u64> {
         self.make_room().await;
         let (mut node, mut rank) = (&mut self.root, 0);
         loop {
@@ -101,12 +101,12 @@ impl<'a> Tree<'a> {
     }
 
     /// The entry at a rank, which must be below the length.
-    pub async fn at(&mut self, rank: u64) -> Result<Entry> {
+    pub(crate) async fn at(&mut self, rank: u64) -> Result<Entry> {
         let (leaf, at) = self.leaf(rank).await?;
         leaf.entries.get(at).cloned().ok_or(Error::DAMAGED)
     }
 
-    pub async fn insert(&mut self, rank: u64, entry: Entry) -> Result<()> {
+    pub(crate) async fn insert(&mut self, rank: u64, entry: Entry) -> Result<()> {
         self.edit(rank, |entries, at| {
             (at <= entries.len()).then(|| entries.insert(at, entry))
         })
@@ -114,13 +114,13 @@ impl<'a> Tree<'a> {
     }
 
     /// Returns the old entry. The caller releases its texts.
-    pub async fn replace(&mut self, rank: u64, entry: Entry) -> Result<Entry> {
+    pub(crate) async fn replace(&mut self, rank: u64, entry: Entry) -> Result<Entry> {
         self.edit(rank, |entries, at| Some(std::mem::replace(entries.get_mut(at)?, entry)))
             .await
     }
 
     /// Returns the entry. The caller releases its texts.
-    pub async fn remove(&mut self, rank: u64) -> Result<Entry> {
+    pub(crate) async fn remove(&mut self, rank: u64) -> Result<Entry> {
         let entry = self
             .edit(rank, |entries, at| (at < entries.len()).then(|| entries.remove(at)))
             .await?;
@@ -132,7 +132,7 @@ impl<'a> Tree<'a> {
     }
 
     /// Writes the nodes that have changed, and adds the root to the body of a head.
-    pub fn store(&mut self, body: &mut Vec<u8>) {
+    pub(crate) fn store(&mut self, body: &mut Vec<u8>) {
         self.nodes.unload_below(&mut self.root);
         self.root.encode(body);
     }

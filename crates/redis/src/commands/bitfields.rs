@@ -15,7 +15,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("bitfield", -2, WRITE | GROWS, ONE, "bitmap", bitfield, "Reads and changes numbers within a string"),
     spec!("bitfield_ro", -2, READ | FAST, ONE, "bitmap", bitfield, "Reads numbers within a string"),
 ];

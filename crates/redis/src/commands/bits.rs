@@ -17,7 +17,7 @@ use crate::word::Word;
 const CHUNK_BYTES: usize = 1024;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("bitcount", -2, READ, ONE, "bitmap", bitcount, "How many bits are set"),
     spec!("bitop", -4, WRITE | GROWS, (2, -1, 1), "bitmap", bitop, "Stores the AND, OR, XOR or NOT of strings"),
     spec!("bitpos", -3, READ, ONE, "bitmap", bitpos, "The first bit that is set, or clear"),
@@ -26,19 +26,19 @@ pub const SPECS: &[Spec] = &[
 ];
 
 /// The place of a bit, given in steps of `step` bits.
-pub fn offset(word: &[u8], step: u32) -> Result<usize> {
+pub(crate) fn offset(word: &[u8], step: u32) -> Result<usize> {
     let offset = number::integer(word).and_then(|number| u32::try_from(number).ok()?.checked_mul(step));
     Ok(offset.ok_or(Error::fixed("ERR bit offset is not an integer or out of range"))? as usize)
 }
 
 /// Bits beyond the end are clear.
-pub fn bit(value: &[u8], offset: usize) -> bool {
+pub(crate) fn bit(value: &[u8], offset: usize) -> bool {
     value
         .get(offset / 8)
         .is_some_and(|byte| byte & (0x80 >> (offset % 8)) != 0)
 }
 
-pub fn set_bit(value: &mut [u8], offset: usize, is_set: bool) {
+pub(crate) fn set_bit(value: &mut [u8], offset: usize, is_set: bool) {
     if bit(value, offset) != is_set {
         value[offset / 8] ^= 0x80 >> (offset % 8);
     }

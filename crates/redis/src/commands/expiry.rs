@@ -11,7 +11,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("expire", -3, WRITE | FAST, ONE, "generic", expire, "Sets the expiry, in seconds from now: NX XX GT LT"),
     spec!("expireat", -3, WRITE | FAST, ONE, "generic", expire, "Sets the expiry, in seconds since 1970"),
     spec!("expiretime", 2, READ | FAST, ONE, "generic", ttl, "When a key expires, in seconds since 1970"),
@@ -25,7 +25,7 @@ pub const SPECS: &[Spec] = &[
 
 /// How a command counts time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Unit {
+pub(crate) struct Unit {
     ms: i64,
     /// It counts from 1970, not from now.
     is_date: bool,
@@ -33,7 +33,7 @@ pub struct Unit {
 
 impl Unit {
     /// The name says it: `P...` counts milliseconds, `...AT` and `...TIME` count from 1970.
-    pub fn of_command(name: &[u8]) -> Self {
+    pub(crate) fn of_command(name: &[u8]) -> Self {
         let ends_with = |end: &str| name[name.len().saturating_sub(end.len())..].is(end);
         Self {
             ms: if name[..1].is("p") { 1 } else { 1000 },
@@ -41,7 +41,7 @@ impl Unit {
         }
     }
 
-    pub fn of_option(word: &[u8]) -> Option<Self> {
+    pub(crate) fn of_option(word: &[u8]) -> Option<Self> {
         ["ex", "px", "exat", "pxat"]
             .iter()
             .any(|option| word.is(option))
@@ -69,14 +69,14 @@ impl Unit {
 }
 
 /// When a client wants a key to end.
-pub enum Deadline {
+pub(crate) enum Deadline {
     Past,
     At(Expiry),
 }
 
 impl Deadline {
     /// The time at `words[at]`, which must be above 0.
-    pub fn positive(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<Self> {
+    pub(crate) fn positive(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<Self> {
         match unit.parse(tx, words, at)? {
             ..=0 => Err(invalid_time(words)),
             ms => Ok(Self::new(tx, unit, ms)),
@@ -90,7 +90,7 @@ impl Deadline {
         }
     }
 
-    pub async fn apply(self, tx: &Tx, key: &[u8], mut head: Head) -> Result<()> {
+    pub(crate) async fn apply(self, tx: &Tx, key: &[u8], mut head: Head) -> Result<()> {
         let Self::At(expiry) = self else {
             return Ok(tx.remove(key).await.map(drop)?);
         };
@@ -99,7 +99,7 @@ impl Deadline {
     }
 }
 
-pub fn invalid_time(words: &[Bytes]) -> Error {
+pub(crate) fn invalid_time(words: &[Bytes]) -> Error {
     Error::new(format!(
         "ERR invalid expire time in '{}' command",
         words[0].shown().to_lowercase()

@@ -13,7 +13,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("copy", -3, WRITE | GROWS, TWO, "generic", copy, "Copies a key within its bucket: REPLACE"),
     spec!("del", -2, WRITE, ALL, "generic", del, "Deletes keys; answers how many were there"),
     spec!("exists", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
@@ -28,7 +28,7 @@ pub const SPECS: &[Spec] = &[
 ];
 
 /// What TYPE answers.
-pub fn type_name(kind: Kind) -> &'static str {
+pub(crate) fn type_name(kind: Kind) -> &'static str {
     ["string", "hash", "list", "set", "zset", "stream"][kind as usize]
 }
 
@@ -116,7 +116,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 /// Puts a whole value at a key, and wakes the clients that wait there.
-pub async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
+pub(crate) async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
     if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
         tx.signal(head.kind, key);
     }

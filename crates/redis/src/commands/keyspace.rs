@@ -9,7 +9,7 @@ use crate::table::{NONE, Spec, spec};
 use crate::tx::Tx;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.keyspace", 1, READ, NONE, "torc", keyspace,
         "Keys, how many of them expire, and their mean ttl in milliseconds"),
 ];

@@ -13,7 +13,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("lcs", -3, READ, TWO, "string", lcs, "The longest common subsequence: LEN IDX MINMATCHLEN WITHMATCHLEN"),
 ];
 

@@ -12,7 +12,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.lock", 4, WRITE | GROWS | FAST, ONE, "torc", lock, "name ttl_ms owner: a token, or nil if it is held"),
     spec!("torc.renew", 4, WRITE | FAST, ONE, "torc", renew, "name token ttl_ms: gives a held lock a new ttl"),
     spec!("torc.unlock", 3, WRITE | FAST, ONE, "torc", unlock, "name token: frees a lock that this token holds"),

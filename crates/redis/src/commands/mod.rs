@@ -2,21 +2,21 @@
 
 mod bitfields;
 mod bits;
-pub mod collections;
+pub(crate) mod collections;
 mod expiry;
-pub mod keys;
+pub(crate) mod keys;
 mod keyspace;
 mod lcs;
 mod locks;
 mod scans;
-pub mod scripts;
+pub(crate) mod scripts;
 mod server;
-pub mod strings;
-pub mod values;
+pub(crate) mod strings;
+pub(crate) mod values;
 
 use crate::table::Spec;
 
-pub static FILES: &[&[Spec]] = &[
+pub(crate) static FILES: &[&[Spec]] = &[
     collections::algebra::SPECS,
     collections::hashes::SPECS,
     collections::listings::SPECS,

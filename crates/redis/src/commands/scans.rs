@@ -21,7 +21,7 @@ const RANDOM_AMONG: u32 = 16;
 const RANDOM_PAGES: usize = 4;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("keys", 2, READ, NONE, "generic", keys, "All keys that match a pattern"),
     spec!("randomkey", 1, READ, NONE, "generic", randomkey, "A key by chance"),
     spec!("scan", -2, READ, NONE, "generic", scan, "Keys, a page at a time: MATCH COUNT TYPE"),

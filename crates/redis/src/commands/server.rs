@@ -11,7 +11,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("dbsize", 1, READ | FAST, NONE, "server", dbsize, "How many keys the bucket has"),
     spec!("flushall", -1, WRITE, NONE, "server", flush, "Deletes all keys of this bucket, and of no other"),
     spec!("flushdb", -1, WRITE, NONE, "server", flush, "Deletes all keys of this bucket"),

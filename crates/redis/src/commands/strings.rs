@@ -13,7 +13,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("append", 3, WRITE | GROWS | FAST, ONE, "string", append, "Appends to a string; creates it if there is none"),
     spec!("decr", 2, WRITE | GROWS | FAST, ONE, "string", decr, "Subtracts 1 from a number"),
     spec!("decrby", 3, WRITE | GROWS | FAST, ONE, "string", decr, "Subtracts from a number"),
@@ -84,18 +84,18 @@ impl Options {
 }
 
 /// The string at a key.
-pub async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Bytes>> {
+pub(crate) async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Bytes>> {
     Ok(tx.head_of(key, Kind::String).await?.map(|head| head.body))
 }
 
 /// The head for a string that replaces whatever a key holds.
-pub fn fresh(tx: &Tx, value: Bytes) -> Result<Head> {
+pub(crate) fn fresh(tx: &Tx, value: Bytes) -> Result<Head> {
     tx.check_value(value.len())?;
     Ok(tx.new_head(Kind::String, value))
 }
 
 /// Changes the string at a key. Its expiry and content type stay.
-pub async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
+pub(crate) async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
     let mut head = fresh(tx, value)?;
     let old = tx.head(key).await?;
     if let Some(old) = &old {
@@ -105,7 +105,7 @@ pub async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
 }
 
 /// A copy of the string, filled with zeros up to `length`.
-pub fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
+pub(crate) fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
     tx.check_value(length)?;
     let mut copy = vec![0; length.max(value.len())];
     copy[..value.len()].copy_from_slice(value);
@@ -113,7 +113,7 @@ pub fn padded(tx: &Tx, value: &[u8], length: usize) -> Result<Vec<u8>> {
 }
 
 /// The places from `first` to `last`. Negative ones count from the end.
-pub fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usize> {
+pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usize> {
     let place = |index: i64| if index < 0 { (index + length as i64).max(0) } else { index } as usize;
     let end = (place(last) + 1).min(length);
     place(first).min(end)..end

@@ -15,7 +15,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.kvdel", 5, WRITE | NO_SCRIPT, ONE, "torc", write, "Serves DELETE /v1/kv"),
     spec!("torc.kvget", 2, READ | NO_SCRIPT, ONE, "torc", read, "Serves GET /v1/kv"),
     spec!("torc.kvkeys", -2, READ | NO_SCRIPT, NONE, "torc", keys, "Serves GET /v1/keys"),
@@ -70,6 +70,6 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::Array(vec![Reply::optional(listing.next), Reply::Array(keys)]))
 }
 
-pub fn page_size(count: &[u8]) -> Result<u32> {
+pub(crate) fn page_size(count: &[u8]) -> Result<u32> {
     Ok(count.integer()?.clamp(1, PAGE_RECORDS_MAX.into()) as u32)
 }

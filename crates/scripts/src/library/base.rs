@@ -35,7 +35,7 @@ const FUNCTIONS: Functions = &[
     ("xpcall", xpcall),
 ];
 
-pub fn library() -> Rc<Table> {
+pub(crate) fn library() -> Rc<Table> {
     let table = super::library(FUNCTIONS);
     table.set("_VERSION", "Lua 5.1");
     table.set(
@@ -50,7 +50,7 @@ pub fn library() -> Rc<Table> {
 }
 
 /// `tostring` without metamethods.
-pub fn plain_text(value: &Value) -> Text {
+pub(crate) fn plain_text(value: &Value) -> Text {
     value.to_text().unwrap_or_else(|| match (value, value.id()) {
         (_, Some(id)) => Text::new(format!("{}: {id:#014x}", value.kind())),
         (Value::Bool(flag), _) => Text::new(flag.to_string()),
@@ -60,7 +60,7 @@ pub fn plain_text(value: &Value) -> Text {
 }
 
 /// True and the results, or false and what `handle` makes of the error.
-pub fn protected(results: Results, handle: impl FnOnce(Value) -> Result<Value>) -> Results {
+pub(crate) fn protected(results: Results, handle: impl FnOnce(Value) -> Result<Value>) -> Results {
     match results {
         Ok(values) => {
             meter::work(values.len());

@@ -3,7 +3,7 @@
 use crate::library::{Call, Functions, Results, one};
 use crate::vm::Result;
 
-pub const FUNCTIONS: Functions = &[
+pub(crate) const FUNCTIONS: Functions = &[
     ("tobit", |call| one(bits(call, 1)?)),
     ("bnot", |call| one(!bits(call, 1)?)),
     ("bswap", |call| one(bits(call, 1)?.swap_bytes())),

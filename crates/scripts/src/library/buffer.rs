@@ -5,16 +5,16 @@ use crate::value::Value;
 use crate::vm::{Result, Vm};
 
 /// A long addition may pause after each piece.
-pub const PIECE_BYTES: usize = 64 << 10;
+pub(crate) const PIECE_BYTES: usize = 64 << 10;
 
-pub struct Buffer<'a> {
+pub(crate) struct Buffer<'a> {
     vm: &'a Vm<'a>,
     bytes: Vec<u8>,
     held: Held,
 }
 
 impl<'a> Buffer<'a> {
-    pub fn new(vm: &'a Vm<'a>) -> Buffer<'a> {
+    pub(crate) fn new(vm: &'a Vm<'a>) -> Buffer<'a> {
         Buffer {
             vm,
             bytes: Vec::new(),
@@ -22,7 +22,7 @@ impl<'a> Buffer<'a> {
         }
     }
 
-    pub fn push(&mut self, bytes: impl AsRef<[u8]>) -> Result<()> {
+    pub(crate) fn push(&mut self, bytes: impl AsRef<[u8]>) -> Result<()> {
         self.vm.reserve(bytes.as_ref().len())?;
         self.bytes.reserve(bytes.as_ref().len());
         for piece in bytes.as_ref().chunks(PIECE_BYTES) {
@@ -33,7 +33,7 @@ impl<'a> Buffer<'a> {
         self.vm.tick()
     }
 
-    pub fn repeat(&mut self, bytes: &[u8], count: usize) -> Result<()> {
+    pub(crate) fn repeat(&mut self, bytes: &[u8], count: usize) -> Result<()> {
         let mut left = bytes.len().saturating_mul(count);
         self.vm.reserve(left)?;
         self.bytes.reserve(left);
@@ -46,7 +46,7 @@ impl<'a> Buffer<'a> {
         Ok(())
     }
 
-    pub fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 }

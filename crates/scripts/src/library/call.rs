@@ -8,7 +8,7 @@ use crate::table::Table;
 use crate::value::{Text, Value};
 use crate::vm::{Fault, Result, Vm};
 
-pub struct Call<'a> {
+pub(crate) struct Call<'a> {
     pub vm: &'a Vm<'a>,
     pub arguments: &'a [Value],
     /// The value that the function was made with.
@@ -16,22 +16,22 @@ pub struct Call<'a> {
 }
 
 impl Call<'_> {
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.arguments.len()
     }
 
     /// Nil if it is missing.
-    pub fn value(&self, index: usize) -> &Value {
+    pub(crate) fn value(&self, index: usize) -> &Value {
         self.arguments.get(index - 1).unwrap_or(&Value::Nil)
     }
 
-    pub fn any(&self, index: usize) -> Result<&Value> {
+    pub(crate) fn any(&self, index: usize) -> Result<&Value> {
         self.arguments
             .get(index - 1)
             .ok_or_else(|| self.bad(index, "value expected"))
     }
 
-    pub fn number(&self, index: usize) -> Result<f64> {
+    pub(crate) fn number(&self, index: usize) -> Result<f64> {
         self.vm.tick()?;
         self.value(index)
             .to_number()
@@ -39,45 +39,45 @@ impl Call<'_> {
     }
 
     /// Within ±2⁵³, so that sums of a few can't overflow.
-    pub fn integer(&self, index: usize) -> Result<i64> {
+    pub(crate) fn integer(&self, index: usize) -> Result<i64> {
         Ok((self.number(index)? as i64).clamp(-1 << 53, 1 << 53))
     }
 
-    pub fn integer_or(&self, index: usize, default: i64) -> Result<i64> {
+    pub(crate) fn integer_or(&self, index: usize, default: i64) -> Result<i64> {
         Ok(self.optional(index, Self::integer)?.unwrap_or(default))
     }
 
-    pub fn text(&self, index: usize) -> Result<Text> {
+    pub(crate) fn text(&self, index: usize) -> Result<Text> {
         self.vm.tick()?;
         self.value(index)
             .to_text()
             .ok_or_else(|| self.expected(index, "string"))
     }
 
-    pub fn table(&self, index: usize) -> Result<&Rc<Table>> {
+    pub(crate) fn table(&self, index: usize) -> Result<&Rc<Table>> {
         match self.value(index) {
             Value::Table(table) => Ok(table),
             _ => Err(self.expected(index, "table")),
         }
     }
 
-    pub fn function(&self, index: usize) -> Result<Value> {
+    pub(crate) fn function(&self, index: usize) -> Result<Value> {
         match self.value(index) {
             function @ Value::Function(_) => Ok(function.clone()),
             _ => Err(self.expected(index, "function")),
         }
     }
 
-    pub fn optional<T>(&self, index: usize, read: fn(&Self, usize) -> Result<T>) -> Result<Option<T>> {
+    pub(crate) fn optional<T>(&self, index: usize, read: fn(&Self, usize) -> Result<T>) -> Result<Option<T>> {
         (!self.value(index).is_nil()).then(|| read(self, index)).transpose()
     }
 
-    pub fn check(&self, is_good: bool, index: usize, what: impl Display) -> Result<()> {
+    pub(crate) fn check(&self, is_good: bool, index: usize, what: impl Display) -> Result<()> {
         if is_good { Ok(()) } else { Err(self.bad(index, what)) }
     }
 
     /// Fails with `what` if the function may not return so many values.
-    pub fn check_results(&self, count: usize, what: &str) -> Result<()> {
+    pub(crate) fn check_results(&self, count: usize, what: &str) -> Result<()> {
         if count + self.count() <= RESULTS_MAX {
             Ok(())
         } else {
@@ -86,16 +86,16 @@ impl Call<'_> {
     }
 
     /// An error at the position of the caller.
-    pub fn error(&self, what: impl Display) -> Fault {
+    pub(crate) fn error(&self, what: impl Display) -> Fault {
         self.vm.raise(format!("{}{what}", self.vm.position(1)))
     }
 
     /// An error with a string of the script, which keeps all its bytes.
-    pub fn error_of(&self, text: &[u8]) -> Fault {
+    pub(crate) fn error_of(&self, text: &[u8]) -> Fault {
         self.vm.raise([self.vm.position(1).as_bytes(), text].concat())
     }
 
-    pub fn bad(&self, index: usize, what: impl Display) -> Fault {
+    pub(crate) fn bad(&self, index: usize, what: impl Display) -> Fault {
         self.error(match self.vm.callee(1) {
             Some(("method", name)) if index == 1 => format!("calling '{name}' on bad self ({what})"),
             Some(("method", name)) => format!("bad argument #{} to '{name}' ({what})", index - 1),

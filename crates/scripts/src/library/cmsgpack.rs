@@ -6,7 +6,7 @@ use crate::table::Table;
 use crate::value::Value;
 use crate::vm::{Result, Vm};
 
-pub const FUNCTIONS: Functions = &[
+pub(crate) const FUNCTIONS: Functions = &[
     ("pack", pack),
     ("unpack", |call| unpack(call, 0, 0)),
     ("unpack_one", |call| unpack(call, 1, call.integer_or(2, 0)?)),

@@ -14,7 +14,7 @@ use crate::meter::Held;
 use crate::value::{Code, Function, Value};
 use crate::vm::{Fault, Fiber, Need, Result, Resume, Vm};
 
-pub const FUNCTIONS: Functions = &[
+pub(crate) const FUNCTIONS: Functions = &[
     ("create", |call| one(create(call)?)),
     ("resume", |call| {
         protected(thread(call, call.value(1))?.resume(call.vm, &call.arguments[1..]), Ok)
@@ -25,7 +25,7 @@ pub const FUNCTIONS: Functions = &[
     ("yield", suspend),
 ];
 
-pub struct Thread {
+pub(crate) struct Thread {
     pub id: u64,
     /// Present while it is suspended, with the memory of its stack.
     fiber: RefCell<Option<(Fiber<Vec<Value>>, Held)>>,

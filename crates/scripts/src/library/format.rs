@@ -12,7 +12,7 @@ struct Directive<'a> {
     letter: u8,
 }
 
-pub fn format(call: &Call) -> Results {
+pub(crate) fn format(call: &Call) -> Results {
     let (template, mut out, mut index) = (call.text(1)?, Buffer::new(call.vm), 1);
     let mut rest = &template[..];
     while let Some(at) = memchr::memchr(b'%', rest) {

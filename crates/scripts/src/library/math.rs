@@ -37,7 +37,7 @@ const FUNCTIONS: Functions = &[
     ("tanh", |call| one(call.number(1)?.tanh())),
 ];
 
-pub fn library() -> Rc<Table> {
+pub(crate) fn library() -> Rc<Table> {
     let table = super::library(FUNCTIONS);
     table.set("pi", std::f64::consts::PI);
     table.set("huge", f64::INFINITY);

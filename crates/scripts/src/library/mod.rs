@@ -19,21 +19,21 @@ mod table;
 
 use std::rc::Rc;
 
-pub use base::plain_text;
+pub(crate) use base::plain_text;
 use buffer::Buffer;
-pub use call::Call;
-pub use coroutine::Thread;
-pub use registry::Registry;
+pub(crate) use call::Call;
+pub(crate) use coroutine::Thread;
+pub(crate) use registry::Registry;
 
 use crate::table::Table;
 use crate::value::{Function, Value};
 use crate::vm::Result;
 
 type Results = Result<Vec<Value>>;
-pub type Native = fn(&Call) -> Results;
+pub(crate) type Native = fn(&Call) -> Results;
 type Functions = &'static [(&'static str, Native)];
 
-pub struct Libraries {
+pub(crate) struct Libraries {
     /// The globals of a script or function.
     pub running: Rc<Table>,
     /// The globals of a library while it registers its functions.

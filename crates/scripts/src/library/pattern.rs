@@ -10,7 +10,7 @@ use crate::value::Value;
 use crate::vm::Result;
 use crate::{meter, number};
 
-pub struct Matcher<'a> {
+pub(crate) struct Matcher<'a> {
     call: &'a Call<'a>,
     text: &'a [u8],
     captures: Vec<Capture>,
@@ -27,7 +27,7 @@ enum Capture {
 type Matched = Result<Option<usize>>;
 
 impl<'a> Matcher<'a> {
-    pub fn new(call: &'a Call<'a>, text: &'a [u8]) -> Matcher<'a> {
+    pub(crate) fn new(call: &'a Call<'a>, text: &'a [u8]) -> Matcher<'a> {
         Matcher {
             call,
             text,
@@ -36,7 +36,11 @@ impl<'a> Matcher<'a> {
     }
 
     /// The first match that begins at one of `starts`.
-    pub fn search(&mut self, pattern: &[u8], starts: impl Iterator<Item = usize>) -> Result<Option<Range<usize>>> {
+    pub(crate) fn search(
+        &mut self,
+        pattern: &[u8],
+        starts: impl Iterator<Item = usize>,
+    ) -> Result<Option<Range<usize>>> {
         for start in starts {
             self.captures.clear();
             if let Some(end) = self.follow(pattern, start)? {
@@ -46,11 +50,11 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    pub fn captures(&self) -> Results {
+    pub(crate) fn captures(&self) -> Results {
         (0..self.captures.len()).map(|index| self.capture(index, &[])).collect()
     }
 
-    pub fn captures_or(&self, whole: &[u8]) -> Results {
+    pub(crate) fn captures_or(&self, whole: &[u8]) -> Results {
         if self.captures.is_empty() {
             one(whole)
         } else {
@@ -59,7 +63,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Without captures, the whole match counts as the first.
-    pub fn capture(&self, index: usize, whole: &[u8]) -> Result<Value> {
+    pub(crate) fn capture(&self, index: usize, whole: &[u8]) -> Result<Value> {
         self.call.vm.tick()?;
         match self.captures.get(index) {
             Some(&Capture::Closed(start, end)) => Ok(self.text[start..end].into()),

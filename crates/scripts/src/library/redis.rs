@@ -14,7 +14,7 @@ use crate::value::{Function, Value};
 use crate::vm::{Fault, Need, Result, Resume};
 use crate::{number, replies};
 
-pub const FUNCTIONS: Functions = &[
+pub(crate) const FUNCTIONS: Functions = &[
     ("call", |call| match command(call)? {
         error @ Reply::Error(_) => Err(call.vm.raise(replies::to_value(call.vm, error)?)),
         reply => one(replies::to_value(call.vm, reply)?),
@@ -46,7 +46,7 @@ const CONSTANTS: &[(&str, i32)] = &[
 ];
 
 /// These functions, and what both scripts and loading libraries have.
-pub fn library(functions: Functions) -> Rc<Table> {
+pub(crate) fn library(functions: Functions) -> Rc<Table> {
     let table = super::library(functions);
     table.set("log", Function::native(log, Value::Nil));
     table.set("REDIS_VERSION", "7.0.15");
@@ -55,7 +55,7 @@ pub fn library(functions: Functions) -> Rc<Table> {
 }
 
 /// The errors of this library are tables, and name no position.
-pub fn refuse(call: &Call, why: &str) -> Fault {
+pub(crate) fn refuse(call: &Call, why: &str) -> Fault {
     call.vm.raise(Table::of("err", format!("ERR {why}")))
 }
 

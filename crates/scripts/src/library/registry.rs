@@ -12,10 +12,10 @@ use crate::table::Table;
 use crate::value::{Text, Value};
 use crate::vm::Result;
 
-pub const FUNCTIONS: Functions = &[("register_function", register)];
+pub(crate) const FUNCTIONS: Functions = &[("register_function", register)];
 
 /// The functions that a library has registered.
-pub struct Registry {
+pub(crate) struct Registry {
     pub functions: Vec<Function>,
     /// By their names in lower case.
     pub callbacks: Rc<Table>,

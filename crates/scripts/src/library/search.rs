@@ -11,7 +11,7 @@ use crate::table::Table;
 use crate::value::{Function, Value};
 use crate::vm::{Result, Vm, first};
 
-pub fn find(call: &Call) -> Results {
+pub(crate) fn find(call: &Call) -> Results {
     let (text, pattern) = (call.text(1)?, call.text(2)?);
     let mut matcher = Matcher::new(call, &text);
     let found = if call.value(4).is_true() || is_plain(call.vm, &pattern)? {
@@ -36,7 +36,7 @@ fn is_plain(vm: &Vm, pattern: &[u8]) -> Result<bool> {
 }
 
 /// Where the needle first is, from `at` on. It looks for the needle's head in one piece of the text at a time.
-pub fn locate(vm: &Vm, text: &[u8], needle: &[u8], mut at: usize) -> Result<Option<usize>> {
+pub(crate) fn locate(vm: &Vm, text: &[u8], needle: &[u8], mut at: usize) -> Result<Option<usize>> {
     let head = &needle[..needle.len().min(32)];
     while at + needle.len() <= text.len() {
         let piece = &text[at..text.len().min(at + PIECE_BYTES + head.len())];
@@ -52,7 +52,7 @@ pub fn locate(vm: &Vm, text: &[u8], needle: &[u8], mut at: usize) -> Result<Opti
     Ok(None)
 }
 
-pub fn first_match(call: &Call) -> Results {
+pub(crate) fn first_match(call: &Call) -> Results {
     let text = call.text(1)?;
     let mut matcher = Matcher::new(call, &text);
     search(call, &mut matcher, &text)?.map_or_else(|| one(Value::Nil), |found| matcher.captures_or(&text[found]))
@@ -70,7 +70,7 @@ fn search(call: &Call, matcher: &mut Matcher, text: &[u8]) -> Result<Option<Rang
     }
 }
 
-pub fn all_matches(call: &Call) -> Results {
+pub(crate) fn all_matches(call: &Call) -> Results {
     let state = Table::list(vec![call.text(1)?.into(), call.text(2)?.into(), 0.into()]);
     one(Function::native(next_match, state.into()))
 }
@@ -88,7 +88,7 @@ fn next_match(call: &Call) -> Results {
     none()
 }
 
-pub fn substitute(call: &Call) -> Results {
+pub(crate) fn substitute(call: &Call) -> Results {
     let (text, pattern, count_max) = (call.text(1)?, call.text(2)?, call.integer_or(4, i64::MAX)?);
     let is_replacement = matches!(call.value(3).kind(), "string" | "number" | "function" | "table");
     call.check(is_replacement, 3, "string/function/table expected")?;

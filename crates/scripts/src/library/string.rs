@@ -4,7 +4,7 @@ use crate::library::buffer::PIECE_BYTES;
 use crate::library::{Buffer, Call, Functions, Results, format, one, search};
 use crate::meter;
 
-pub const FUNCTIONS: Functions = &[
+pub(crate) const FUNCTIONS: Functions = &[
     ("byte", codes),
     ("char", from_codes),
     // There is no bytecode. As in Redis, a dump is a string that nothing loads.
@@ -32,7 +32,7 @@ pub const FUNCTIONS: Functions = &[
 ];
 
 /// Positions count from 1, or from the end if they are negative.
-pub fn part(text: &[u8], first: i64, last: i64) -> &[u8] {
+pub(crate) fn part(text: &[u8], first: i64, last: i64) -> &[u8] {
     let length = text.len() as i64;
     let [first, last] = [first, last].map(|position| if position < 0 { length + position + 1 } else { position });
     text.get(first.max(1) as usize - 1..last.clamp(0, length) as usize)

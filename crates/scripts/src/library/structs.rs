@@ -6,7 +6,7 @@ use crate::number;
 use crate::value::{Text, Value};
 use crate::vm::Result;
 
-pub const FUNCTIONS: Functions = &[("pack", pack), ("unpack", unpack), ("size", size)];
+pub(crate) const FUNCTIONS: Functions = &[("pack", pack), ("unpack", unpack), ("size", size)];
 
 const INTEGER_BYTES_MAX: usize = 32;
 

@@ -6,7 +6,7 @@ use crate::syntax::Comparison;
 use crate::value::Value;
 use crate::vm::Result;
 
-pub const FUNCTIONS: Functions = &[
+pub(crate) const FUNCTIONS: Functions = &[
     ("concat", concat),
     ("foreach", |call| for_each(call, call.table(1)?.pairs())),
     ("foreachi", for_each_item),

@@ -33,7 +33,7 @@ fn binary(symbol: &str) -> Option<(u8, Join)> {
 }
 
 impl Parser<'_> {
-    pub fn expression(&mut self) -> Result<Id> {
+    pub(crate) fn expression(&mut self) -> Result<Id> {
         self.above(0)
     }
 
@@ -83,7 +83,7 @@ impl Parser<'_> {
     }
 
     /// A name or parentheses, followed by any number of indexes and calls.
-    pub fn suffixed(&mut self) -> Result<Id> {
+    pub(crate) fn suffixed(&mut self) -> Result<Id> {
         let mut id = match self.lexer.token {
             Token::Name(_) => self.variable()?,
             Token::Fixed("(") => self.between("(", ")").map(|inner| self.add(Expression::First(inner)))?,
@@ -108,7 +108,7 @@ impl Parser<'_> {
     }
 
     /// Reads a name as a key of `object`.
-    pub fn field(&mut self, object: Id) -> Result<Id> {
+    pub(crate) fn field(&mut self, object: Id) -> Result<Id> {
         let key = self.name_as_key()?;
         Ok(self.add(Expression::Index(object, key)))
     }

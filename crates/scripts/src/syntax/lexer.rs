@@ -17,10 +17,10 @@ const SYMBOLS: &[&str] = &[
     "#", "<", ">", ";", ":",
 ];
 
-pub const END: &str = "<eof>";
+pub(crate) const END: &str = "<eof>";
 
 #[derive(Clone)]
-pub enum Token {
+pub(crate) enum Token {
     /// A keyword, a symbol, or `END`.
     Fixed(&'static str),
     Name(Text),
@@ -30,7 +30,7 @@ pub enum Token {
 }
 
 #[derive(Clone)]
-pub struct Lexer<'a> {
+pub(crate) struct Lexer<'a> {
     vm: &'a Vm<'a>,
     source: &'a [u8],
     text: &'a [u8],
@@ -45,7 +45,7 @@ pub struct Lexer<'a> {
 
 impl<'a> Lexer<'a> {
     /// It stands before the first token.
-    pub fn new(vm: &'a Vm<'a>, source: &'a [u8], text: &'a [u8]) -> Lexer<'a> {
+    pub(crate) fn new(vm: &'a Vm<'a>, source: &'a [u8], text: &'a [u8]) -> Lexer<'a> {
         Lexer {
             vm,
             source,
@@ -59,7 +59,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// The token if it is a keyword or a symbol, or else an empty string.
-    pub fn fixed(&self) -> &'static str {
+    pub(crate) fn fixed(&self) -> &'static str {
         if let Token::Fixed(fixed) = self.token {
             fixed
         } else {
@@ -67,7 +67,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    pub fn advance(&mut self) -> Result<()> {
+    pub(crate) fn advance(&mut self) -> Result<()> {
         meter::work(8);
         self.last_line = self.line;
         self.skip_space()?;
@@ -92,12 +92,12 @@ impl<'a> Lexer<'a> {
         Ok(())
     }
 
-    pub fn error(&self, what: &str) -> Fault {
+    pub(crate) fn error(&self, what: &str) -> Fault {
         self.vm.raise(position(self.source, self.line) + what)
     }
 
     /// An error that shows the current token.
-    pub fn error_near(&self, what: &str) -> Fault {
+    pub(crate) fn error_near(&self, what: &str) -> Fault {
         match self.token {
             Token::Fixed(fixed) => self.error(&format!("{what} near '{fixed}'")),
             Token::Stray(byte) if byte.is_ascii_control() => self.error(&format!("{what} near 'char({byte})'")),

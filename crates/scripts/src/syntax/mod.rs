@@ -7,17 +7,17 @@ mod lexer;
 mod parser;
 mod statements;
 
-pub use parser::compile;
+pub(crate) use parser::compile;
 
 use crate::meter::Held;
 use crate::value::{Text, Value};
 
 /// The index of an expression.
-pub type Id = usize;
+pub(crate) type Id = usize;
 /// The index of a block.
-pub type Block = usize;
+pub(crate) type Block = usize;
 
-pub struct Chunk {
+pub(crate) struct Chunk {
     /// Its name as Lua keeps it: `@user_script`.
     pub source: Text,
     /// Each with its line.
@@ -30,7 +30,7 @@ pub struct Chunk {
 
 /// The code of a function.
 #[derive(Default)]
-pub struct Body {
+pub(crate) struct Body {
     pub parameters: usize,
     pub is_variadic: bool,
     /// It is variadic but never says `...`, so it gets the table `arg` of Lua 5.0.
@@ -42,12 +42,12 @@ pub struct Body {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Variable {
+pub(crate) enum Variable {
     Local(usize),
     Upvalue(usize),
 }
 
-pub enum Expression {
+pub(crate) enum Expression {
     Constant(Value),
     Rest,
     Variable(Variable, Text),
@@ -73,7 +73,7 @@ pub enum Expression {
 }
 
 #[derive(Clone, Copy)]
-pub enum Arithmetic {
+pub(crate) enum Arithmetic {
     Add,
     Subtract,
     Multiply,
@@ -83,7 +83,7 @@ pub enum Arithmetic {
 }
 
 #[derive(Clone, Copy)]
-pub enum Comparison {
+pub(crate) enum Comparison {
     Equal,
     Unequal,
     Less,
@@ -92,7 +92,7 @@ pub enum Comparison {
     AtLeast,
 }
 
-pub enum Statement {
+pub(crate) enum Statement {
     Call(Id),
     Local {
         slot: usize,
@@ -132,12 +132,12 @@ pub enum Statement {
 }
 
 impl Chunk {
-    pub fn expression(&self, id: Id) -> &Expression {
+    pub(crate) fn expression(&self, id: Id) -> &Expression {
         &self.expressions[id].0
     }
 
     /// What an error calls the expression: its kind and its name.
-    pub fn describe(&self, id: Id) -> Option<(&'static str, Text)> {
+    pub(crate) fn describe(&self, id: Id) -> Option<(&'static str, Text)> {
         match self.expression(id) {
             Expression::Variable(Variable::Local(_), name) => Some(("local", name.clone())),
             Expression::Variable(Variable::Upvalue(_), name) => Some(("upvalue", name.clone())),
@@ -151,7 +151,7 @@ impl Chunk {
     }
 
     /// The same for the function that the expression calls.
-    pub fn describe_callee(&self, id: Id) -> Option<(&'static str, Text)> {
+    pub(crate) fn describe_callee(&self, id: Id) -> Option<(&'static str, Text)> {
         match self.expression(id) {
             Expression::Call(callee, _) => self.describe(*callee),
             Expression::Method(_, name, _) => Some(("method", name.clone())),
@@ -161,7 +161,7 @@ impl Chunk {
 }
 
 /// How an error begins: `user_script:1: `.
-pub fn position(source: &[u8], line: u32) -> String {
+pub(crate) fn position(source: &[u8], line: u32) -> String {
     let start = String::from_utf8_lossy(&source[..source.len().min(43)]);
     if let Some(name) = start.strip_prefix(['@', '=']) {
         return format!("{name}:{line}: ");

@@ -10,7 +10,7 @@ use crate::value::Text;
 use crate::vm::{Fault, Result, Vm};
 
 /// Reads a script. Errors call it `source`.
-pub fn compile(vm: &Vm, source: &Text, text: &[u8]) -> Result<Rc<Chunk>> {
+pub(crate) fn compile(vm: &Vm, source: &Text, text: &[u8]) -> Result<Rc<Chunk>> {
     let chunk = Chunk {
         source: source.clone(),
         expressions: Vec::new(),
@@ -35,7 +35,7 @@ pub fn compile(vm: &Vm, source: &Text, text: &[u8]) -> Result<Rc<Chunk>> {
     Ok(Rc::new(chunk))
 }
 
-pub struct Parser<'a> {
+pub(crate) struct Parser<'a> {
     vm: &'a Vm<'a>,
     pub lexer: Lexer<'a>,
     pub chunk: Chunk,
@@ -45,7 +45,7 @@ pub struct Parser<'a> {
 }
 
 #[derive(Default)]
-pub struct Scope {
+pub(crate) struct Scope {
     pub body: Body,
     /// The index of a name is its slot.
     pub locals: Vec<Text>,
@@ -55,7 +55,7 @@ pub struct Scope {
 }
 
 impl Parser<'_> {
-    pub fn accept(&mut self, fixed: &str) -> Result<bool> {
+    pub(crate) fn accept(&mut self, fixed: &str) -> Result<bool> {
         let is_there = self.lexer.fixed() == fixed;
         if is_there {
             self.lexer.advance()?;
@@ -63,12 +63,12 @@ impl Parser<'_> {
         Ok(is_there)
     }
 
-    pub fn expect(&mut self, fixed: &str) -> Result<()> {
+    pub(crate) fn expect(&mut self, fixed: &str) -> Result<()> {
         self.close(fixed, "", self.lexer.line)
     }
 
     /// Expects the token that ends what `opener` began on `line`.
-    pub fn close(&mut self, closer: &str, opener: &str, line: u32) -> Result<()> {
+    pub(crate) fn close(&mut self, closer: &str, opener: &str, line: u32) -> Result<()> {
         match self.accept(closer)? {
             true => Ok(()),
             false if line == self.lexer.line => Err(self.lexer.error_near(&format!("'{closer}' expected"))),
@@ -78,7 +78,7 @@ impl Parser<'_> {
         }
     }
 
-    pub fn name(&mut self) -> Result<Text> {
+    pub(crate) fn name(&mut self) -> Result<Text> {
         let Token::Name(name) = self.lexer.token.clone() else {
             return Err(self.lexer.error_near("'<name>' expected"));
         };
@@ -87,7 +87,7 @@ impl Parser<'_> {
     }
 
     /// One item or more, with commas between them.
-    pub fn list<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Box<[T]>> {
+    pub(crate) fn list<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Box<[T]>> {
         let mut items = vec![item(self)?];
         while self.accept(",")? {
             items.push(item(self)?);
@@ -96,7 +96,7 @@ impl Parser<'_> {
     }
 
     /// Every recursion of the parser goes through here.
-    pub fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(crate) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.vm.descend()?;
         if self.depth == SYNTAX_DEPTH_MAX {
             return Err(self.lexer.error("chunk has too many syntax levels"));
@@ -107,24 +107,24 @@ impl Parser<'_> {
         parsed
     }
 
-    pub fn add(&mut self, expression: Expression) -> Id {
+    pub(crate) fn add(&mut self, expression: Expression) -> Id {
         self.add_on(self.lexer.last_line, expression)
     }
 
-    pub fn add_on(&mut self, line: u32, expression: Expression) -> Id {
+    pub(crate) fn add_on(&mut self, line: u32, expression: Expression) -> Id {
         self.chunk.held.add(size_of::<(Expression, u32, Option<Id>)>());
         self.chunk.expressions.push((expression, line));
         self.chunk.expressions.len() - 1
     }
 
-    pub fn scope(&mut self) -> &mut Scope {
+    pub(crate) fn scope(&mut self) -> &mut Scope {
         self.scopes
             .last_mut()
             .expect("the main function is open until the text ends")
     }
 
     /// Brings local variables into scope, and gives the slot of the first.
-    pub fn declare(&mut self, names: &[Text]) -> Result<usize> {
+    pub(crate) fn declare(&mut self, names: &[Text]) -> Result<usize> {
         let scope = self.scope();
         let slot = scope.locals.len();
         if slot + names.len() > LOCALS_MAX {
@@ -136,7 +136,7 @@ impl Parser<'_> {
     }
 
     /// Reads a name, and finds out which variable it means.
-    pub fn variable(&mut self) -> Result<Id> {
+    pub(crate) fn variable(&mut self) -> Result<Id> {
         let name = self.name()?;
         let owner = self.scopes.iter().enumerate().rev().find_map(|(level, scope)| {
             meter::work(1 + (scope.locals.len() + scope.body.captures.len()) / 4);
@@ -163,7 +163,7 @@ impl Parser<'_> {
     }
 
     /// A function from its parameters on. `names` is `self` or nothing.
-    pub fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<Id> {
+    pub(crate) fn function(&mut self, mut names: Vec<Text>, line: u32) -> Result<Id> {
         let mut body = Body::default();
         self.expect("(")?;
         let mut is_more = self.lexer.fixed() != ")";

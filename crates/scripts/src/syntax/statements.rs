@@ -7,7 +7,7 @@ use crate::value::Text;
 use crate::vm::Result;
 
 impl Parser<'_> {
-    pub fn block(&mut self) -> Result<Block> {
+    pub(crate) fn block(&mut self) -> Result<Block> {
         self.scoped(Self::statements)
     }
 

@@ -7,9 +7,9 @@ use crate::syntax::{Chunk, Id, position};
 use crate::value::{Code, Text, Value};
 use crate::vm::Vm;
 
-pub type Result<T> = std::result::Result<T, Fault>;
+pub(crate) type Result<T> = std::result::Result<T, Fault>;
 
-pub enum Fault {
+pub(crate) enum Fault {
     /// A Lua error. `pcall` catches only this.
     Raised(Box<Raised>),
     /// The script holds too much memory.
@@ -18,7 +18,7 @@ pub enum Fault {
     Stopped,
 }
 
-pub struct Raised {
+pub(crate) struct Raised {
     pub value: Value,
     /// The source and the line.
     pub place: Option<(Text, u32)>,
@@ -26,7 +26,7 @@ pub struct Raised {
 
 impl Fault {
     /// The value of an error that a script may catch.
-    pub fn caught(self) -> Result<Value> {
+    pub(crate) fn caught(self) -> Result<Value> {
         match self {
             Fault::Raised(raised) => Ok(raised.value),
             Fault::Memory | Fault::Stopped => Err(self),
@@ -37,7 +37,7 @@ impl Fault {
 impl Vm<'_> {
     /// An error with just this value.
     #[cold]
-    pub fn raise(&self, value: impl Into<Value>) -> Fault {
+    pub(crate) fn raise(&self, value: impl Into<Value>) -> Fault {
         let place = self.place(0).or_else(|| self.place(1));
         Fault::Raised(Box::new(Raised {
             value: value.into(),
@@ -47,19 +47,19 @@ impl Vm<'_> {
 
     /// An error at the position of the function that runs.
     #[cold]
-    pub fn error(&self, what: impl Display) -> Fault {
+    pub(crate) fn error(&self, what: impl Display) -> Fault {
         self.raise(format!("{}{what}", self.position(0)))
     }
 
     /// `user_script:1: ` for the function so many levels up, or nothing if it is not written in Lua.
-    pub fn position(&self, level: usize) -> String {
+    pub(crate) fn position(&self, level: usize) -> String {
         self.place(level)
             .map(|(source, line)| position(&source, line))
             .unwrap_or_default()
     }
 
     /// The kind and name of what the function so many levels up is calling.
-    pub fn callee(&self, level: usize) -> Option<(&'static str, Text)> {
+    pub(crate) fn callee(&self, level: usize) -> Option<(&'static str, Text)> {
         self.site(level).and_then(|(chunk, at)| chunk.describe_callee(at))
     }
 

@@ -12,7 +12,7 @@ use crate::vm::{Result, first};
 impl Frame<'_> {
     /// The first value of an expression.
     #[inline(always)]
-    pub fn value(&mut self, id: Id) -> Result<Value> {
+    pub(crate) fn value(&mut self, id: Id) -> Result<Value> {
         match self.chunk.expression(id) {
             Expression::Constant(value) => Ok(value.clone()),
             Expression::Variable(Variable::Upvalue(index), _) => Ok(self.upvalues[*index].value.borrow().clone()),
@@ -71,7 +71,7 @@ impl Frame<'_> {
     }
 
     /// All values of a call or of `...`.
-    pub fn values(&mut self, id: Id) -> Result<Vec<Value>> {
+    pub(crate) fn values(&mut self, id: Id) -> Result<Vec<Value>> {
         match self.prepare_call(id)? {
             Some((callee, arguments)) => self.vm.call(callee, arguments),
             None => Ok(self.rest.clone()),
@@ -79,7 +79,7 @@ impl Frame<'_> {
     }
 
     /// The function and its arguments, if the expression is a call.
-    pub fn prepare_call(&mut self, id: Id) -> Result<Option<(Value, Vec<Value>)>> {
+    pub(crate) fn prepare_call(&mut self, id: Id) -> Result<Option<(Value, Vec<Value>)>> {
         self.vm.descend()?;
         let (callee, object, arguments) = match self.chunk.expression(id) {
             Expression::Call(callee, arguments) => (self.value(*callee)?, None, arguments),
@@ -100,7 +100,7 @@ impl Frame<'_> {
     }
 
     /// `head`, one value of each expression, and all values of the last.
-    pub fn list(&mut self, head: Option<Value>, ids: &[Id]) -> Result<Vec<Value>> {
+    pub(crate) fn list(&mut self, head: Option<Value>, ids: &[Id]) -> Result<Vec<Value>> {
         let _held = Held::list::<Value>(ids.len());
         let mut values = Vec::with_capacity(ids.len() + usize::from(head.is_some()));
         values.extend(head);

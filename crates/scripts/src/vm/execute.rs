@@ -9,7 +9,7 @@ use crate::value::{Code, Function, Upvalue, Value};
 use crate::vm::{Result, Vm};
 
 /// A call of a Lua function.
-pub struct Frame<'a> {
+pub(crate) struct Frame<'a> {
     pub vm: &'a Vm<'a>,
     pub chunk: &'a Rc<Chunk>,
     pub upvalues: &'a [Rc<Upvalue>],
@@ -20,13 +20,13 @@ pub struct Frame<'a> {
 
 /// A local variable. It becomes shared when an inner function captures it. A declaration begins a new one.
 #[derive(Clone)]
-pub enum Slot {
+pub(crate) enum Slot {
     Own(Value),
     Shared(Rc<Upvalue>),
 }
 
 /// How a statement ends.
-pub enum Flow {
+pub(crate) enum Flow {
     Next,
     Break,
     Return(Vec<Value>),
@@ -44,7 +44,7 @@ enum Target {
 }
 
 impl Frame<'_> {
-    pub fn run(
+    pub(crate) fn run(
         vm: &Vm,
         chunk: &Rc<Chunk>,
         body: usize,

@@ -14,14 +14,14 @@ use crate::value::Value;
 use crate::vm::{Context, Fault, Result, Vm};
 
 /// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.
-pub enum Need {
+pub(crate) enum Need {
     Pause,
     Command(Vec<Bytes>),
     Yield(Vec<Value>),
 }
 
 /// What a fiber goes on with.
-pub enum Resume {
+pub(crate) enum Resume {
     Nothing,
     Reply(Reply),
     Values(Vec<Value>),
@@ -29,11 +29,11 @@ pub enum Resume {
     Stop,
 }
 
-pub struct Fiber<T>(Option<Coroutine<Resume, Need, Result<T>>>);
+pub(crate) struct Fiber<T>(Option<Coroutine<Resume, Need, Result<T>>>);
 
 impl<T: 'static> Fiber<T> {
     /// The stack has `stack_bytes`.
-    pub fn new(
+    pub(crate) fn new(
         context: Rc<Context>,
         stack: DefaultStack,
         stack_bytes: usize,
@@ -57,7 +57,7 @@ impl<T: 'static> Fiber<T> {
 }
 
 impl<T> Fiber<T> {
-    pub fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Need> {
+    pub(crate) fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Need> {
         match self
             .0
             .as_mut()
@@ -71,7 +71,7 @@ impl<T> Fiber<T> {
     }
 
     /// Ends it, and gives its stack back. An error leaves a deep stack much sooner than unwinding would.
-    pub fn stop(&mut self) -> Option<DefaultStack> {
+    pub(crate) fn stop(&mut self) -> Option<DefaultStack> {
         while self.resume(Resume::Stop).is_continue() {}
         self.0.take().map(Coroutine::into_stack)
     }
@@ -85,7 +85,7 @@ impl<T> Drop for Fiber<T> {
 
 /// Stacks grow downwards on every processor that `corosensei` supports.
 #[inline]
-pub fn stack_address() -> usize {
+pub(crate) fn stack_address() -> usize {
     let marker = 0u8;
     (&raw const marker).addr()
 }

@@ -14,8 +14,9 @@ use std::rc::Rc;
 
 use corosensei::Yielder;
 
-pub use errors::{Fault, Raised, Result};
-pub use fiber::{Fiber, Need, Resume};
+pub(crate) use errors::Result;
+pub(crate) use errors::{Fault, Raised};
+pub(crate) use fiber::{Fiber, Need, Resume};
 
 use crate::heap::Suspects;
 use crate::library::{Call, Libraries, Registry};
@@ -27,7 +28,7 @@ use crate::value::{Code, Function, Value};
 use execute::{Flow, Frame};
 
 /// What the coroutines of one script share. No other script sees it.
-pub struct Context {
+pub(crate) struct Context {
     pub libraries: Rc<Libraries>,
     pub globals: Rc<Table>,
     pub suspects: Suspects,
@@ -43,7 +44,7 @@ pub struct Context {
 }
 
 impl Context {
-    pub fn new(libraries: Rc<Libraries>, seed: u64) -> Context {
+    pub(crate) fn new(libraries: Rc<Libraries>, seed: u64) -> Context {
         let (globals, suspects) = (Table::new().frozen(), Suspects::default());
         suspects.add(&globals);
         Context {
@@ -61,7 +62,7 @@ impl Context {
 }
 
 /// The main line of a script, or one of its coroutines.
-pub struct Vm<'a> {
+pub(crate) struct Vm<'a> {
     pub context: Rc<Context>,
     yielder: &'a Yielder<Resume, Need>,
     /// The stack may grow down to this address.
@@ -81,7 +82,7 @@ struct Level {
 impl Vm<'_> {
     /// Counts a step, pauses if that is due, and ends a script that holds too much memory.
     #[inline]
-    pub fn tick(&self) -> Result<()> {
+    pub(crate) fn tick(&self) -> Result<()> {
         meter::work(1);
         if meter::steps() >= SLICE_STEPS {
             self.suspend(Need::Pause)?;
@@ -91,7 +92,7 @@ impl Vm<'_> {
 
     /// Ends the script unless its memory budget allows this many more bytes.
     #[inline]
-    pub fn reserve(&self, bytes: usize) -> Result<()> {
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<()> {
         match usize::try_from(meter::room()) {
             Ok(room) if room >= bytes => Ok(()),
             _ => Err(Fault::Memory),
@@ -100,7 +101,7 @@ impl Vm<'_> {
 
     /// A tick that also checks the stack.
     #[inline]
-    pub fn descend(&self) -> Result<()> {
+    pub(crate) fn descend(&self) -> Result<()> {
         if fiber::stack_address() < self.stack_floor {
             return Err(self.error("stack overflow"));
         }
@@ -108,14 +109,14 @@ impl Vm<'_> {
     }
 
     #[cold]
-    pub fn suspend(&self, need: Need) -> Result<Resume> {
+    pub(crate) fn suspend(&self, need: Need) -> Result<Resume> {
         match self.yielder.suspend(need) {
             Resume::Stop => Err(Fault::Stopped),
             resume => Ok(resume),
         }
     }
 
-    pub fn call(&self, mut callee: Value, mut arguments: Vec<Value>) -> Result<Vec<Value>> {
+    pub(crate) fn call(&self, mut callee: Value, mut arguments: Vec<Value>) -> Result<Vec<Value>> {
         let from = self.at.get();
         loop {
             self.descend()?;
@@ -150,7 +151,7 @@ impl Vm<'_> {
     }
 
     /// A call of which only the first result counts.
-    pub fn apply(&self, callee: &Value, arguments: &[&Value]) -> Result<Value> {
+    pub(crate) fn apply(&self, callee: &Value, arguments: &[&Value]) -> Result<Value> {
         self.call(callee.clone(), arguments.iter().copied().cloned().collect())
             .map(first)
     }
@@ -167,6 +168,6 @@ impl Vm<'_> {
     }
 }
 
-pub fn first(values: Vec<Value>) -> Value {
+pub(crate) fn first(values: Vec<Value>) -> Value {
     values.into_iter().next().unwrap_or_default()
 }

@@ -12,7 +12,7 @@ use crate::value::Value;
 use crate::vm::{Result, Vm};
 
 impl Arithmetic {
-    pub fn of(self, a: f64, b: f64) -> f64 {
+    pub(crate) fn of(self, a: f64, b: f64) -> f64 {
         match self {
             Arithmetic::Add => a + b,
             Arithmetic::Subtract => a - b,
@@ -29,7 +29,7 @@ impl Arithmetic {
 }
 
 impl Vm<'_> {
-    pub fn meta(&self, value: &Value) -> Option<Rc<Table>> {
+    pub(crate) fn meta(&self, value: &Value) -> Option<Rc<Table>> {
         match value {
             Value::Table(table) => table.meta(),
             Value::Text(_) => Some(self.context.libraries.string_meta.clone()),
@@ -37,11 +37,11 @@ impl Vm<'_> {
         }
     }
 
-    pub fn handler(&self, value: &Value, event: &str) -> Option<Value> {
+    pub(crate) fn handler(&self, value: &Value, event: &str) -> Option<Value> {
         Some(self.meta(value)?.field(event)).filter(|handler| !handler.is_nil())
     }
 
-    pub fn index(&self, mut object: Value, key: &Value, mut origin: Option<Id>) -> Result<Value> {
+    pub(crate) fn index(&self, mut object: Value, key: &Value, mut origin: Option<Id>) -> Result<Value> {
         for _ in 0..DELEGATIONS_MAX {
             if let Value::Table(table) = &object {
                 let value = table.get(key);
@@ -60,7 +60,7 @@ impl Vm<'_> {
         Err(self.error("loop in gettable"))
     }
 
-    pub fn assign(&self, mut object: Value, key: Value, value: Value, mut origin: Option<Id>) -> Result<()> {
+    pub(crate) fn assign(&self, mut object: Value, key: Value, value: Value, mut origin: Option<Id>) -> Result<()> {
         for _ in 0..DELEGATIONS_MAX {
             match (&object, self.handler(&object, "__newindex")) {
                 (Value::Table(table), handler) if handler.is_none() || !table.get(&key).is_nil() => {
@@ -77,14 +77,14 @@ impl Vm<'_> {
         Err(self.error("loop in settable"))
     }
 
-    pub fn raw_set(&self, table: &Rc<Table>, key: Value, value: Value) -> Result<()> {
+    pub(crate) fn raw_set(&self, table: &Rc<Table>, key: Value, value: Value) -> Result<()> {
         self.before_change(table, &[&key, &value])?;
         self.check_key(&key)?;
         table.set_in(self, key, value)?;
         self.tick()
     }
 
-    pub fn check_key(&self, key: &Value) -> Result<()> {
+    pub(crate) fn check_key(&self, key: &Value) -> Result<()> {
         match key {
             Value::Nil => Err(self.error("table index is nil")),
             Value::Number(number) if number.is_nan() => Err(self.error("table index is NaN")),
@@ -93,7 +93,7 @@ impl Vm<'_> {
     }
 
     /// Every change that a script makes to a table passes here, with the values that it puts in.
-    pub fn before_change(&self, table: &Rc<Table>, values: &[&Value]) -> Result<()> {
+    pub(crate) fn before_change(&self, table: &Rc<Table>, values: &[&Value]) -> Result<()> {
         if table.is_frozen.get() {
             return Err(self.error("Attempt to modify a readonly table"));
         }
@@ -103,21 +103,21 @@ impl Vm<'_> {
         Ok(())
     }
 
-    pub fn arithmetic(&self, operator: Arithmetic, a: &Value, b: &Value, origins: [Id; 2]) -> Result<Value> {
+    pub(crate) fn arithmetic(&self, operator: Arithmetic, a: &Value, b: &Value, origins: [Id; 2]) -> Result<Value> {
         match (a.to_number(), b.to_number()) {
             (Some(a), Some(b)) => Ok(operator.of(a, b).into()),
             (left, _) => self.delegate(operator.event(), [a, b], origins, usize::from(left.is_some())),
         }
     }
 
-    pub fn negate(&self, value: &Value, origin: Id) -> Result<Value> {
+    pub(crate) fn negate(&self, value: &Value, origin: Id) -> Result<Value> {
         match value.to_number() {
             Some(number) => Ok((-number).into()),
             None => self.delegate("__unm", [value; 2], [origin; 2], 0),
         }
     }
 
-    pub fn length(&self, value: &Value, origin: Id) -> Result<Value> {
+    pub(crate) fn length(&self, value: &Value, origin: Id) -> Result<Value> {
         match value {
             Value::Text(text) => Ok(text.len().into()),
             Value::Table(table) => Ok(table.border().into()),
@@ -125,7 +125,7 @@ impl Vm<'_> {
         }
     }
 
-    pub fn concat(&self, a: &Value, b: &Value, origins: [Id; 2]) -> Result<Value> {
+    pub(crate) fn concat(&self, a: &Value, b: &Value, origins: [Id; 2]) -> Result<Value> {
         match (a.to_text(), b.to_text()) {
             (Some(a), Some(b)) => {
                 self.reserve(a.len() + b.len())?;
@@ -148,7 +148,7 @@ impl Vm<'_> {
         }
     }
 
-    pub fn compare(&self, comparison: Comparison, a: &Value, b: &Value) -> Result<bool> {
+    pub(crate) fn compare(&self, comparison: Comparison, a: &Value, b: &Value) -> Result<bool> {
         let is_strict = matches!(comparison, Comparison::Less | Comparison::Greater);
         let (a, b) = match comparison {
             Comparison::Equal => return self.equal(a, b),

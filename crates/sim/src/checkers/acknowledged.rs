@@ -7,7 +7,13 @@ use crate::history::{History, PutId};
 use crate::world::{World, data_centres};
 
 /// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its answer names.
-pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(
+    history: &History,
+    id: PutId,
+    asked: usize,
+    part_n: Option<u8>,
+    world: &World,
+) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     if key.lost_at_us.is_some_and(|at| at >= put.started_us) {

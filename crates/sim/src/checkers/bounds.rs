@@ -8,7 +8,7 @@ use crate::world::membership::Standing;
 const SLACK_US: u64 = 200_000;
 
 /// Judges how long a request took that was sent to a host at `sent_us`.
-pub fn check_time(host: usize, sent_us: u64, timeout_ms: u64, world: &World) -> Result<(), Violation> {
+pub(crate) fn check_time(host: usize, sent_us: u64, timeout_ms: u64, world: &World) -> Result<(), Violation> {
     let is_undisturbed = world.hosts[host].undisturbed_since_us <= sent_us && !world.hosts[host].is_paused;
     let took_us = world.now_us - sent_us;
     if !is_undisturbed || took_us <= timeout_ms * 1_000 + SLACK_US {
@@ -21,7 +21,7 @@ pub fn check_time(host: usize, sent_us: u64, timeout_ms: u64, world: &World) -> 
 }
 
 /// Judges a cluster that has come to rest.
-pub fn check_rest(world: &World) -> Result<(), Violation> {
+pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
     for index in world.standing(Standing::Wanted) {
         let Some(node) = &world.hosts[index].node else {
             return Violation::new("bounds", format!("host {index} is down after the faults have stopped"));

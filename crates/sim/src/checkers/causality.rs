@@ -8,7 +8,7 @@ use crate::world::World;
 use crate::world::disk::Changed;
 
 /// Judges one change in a store.
-pub fn check(history: &History, host: usize, changed: &Changed, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, host: usize, changed: &Changed, world: &World) -> Result<(), Violation> {
     let (Some(Record::Siblings(before)), Record::Siblings(after)) = (changed.before.as_deref(), &*changed.after) else {
         return Ok(());
     };

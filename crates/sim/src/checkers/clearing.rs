@@ -5,7 +5,7 @@ use crate::checkers::quorums::StrictRead;
 use crate::history::{Fate, Flush, History, KeyId, PutId, PutTrace};
 
 /// Judges what a strict read showed.
-pub fn check_read(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
+pub(crate) fn check_read(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
     let info = &history.keys[key];
     if info.keeps_siblings() {
         return Ok(());
@@ -60,7 +60,7 @@ fn check_hidden(history: &History, key: KeyId, read: &StrictRead) -> Result<(), 
 /// True if some clear may have hidden a put that was acknowledged: any that may have been applied and was not over when the
 /// put began.
 #[must_use]
-pub fn may_be_cleared(history: &History, id: PutId) -> bool {
+pub(crate) fn may_be_cleared(history: &History, id: PutId) -> bool {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     history.flushes.iter().any(|flush| {

@@ -10,7 +10,7 @@ use crate::history::History;
 use crate::world::World;
 
 /// Judges a cluster whose every key was read.
-pub fn check_repaired(history: &History, world: &World) -> Result<(), Violation> {
+pub(crate) fn check_repaired(history: &History, world: &World) -> Result<(), Violation> {
     for key in &history.keys {
         if let Some(replica) = key
             .replicas
@@ -25,7 +25,7 @@ pub fn check_repaired(history: &History, world: &World) -> Result<(), Violation>
 }
 
 /// Judges a cluster that has come to rest.
-pub fn check(world: &World) -> Result<(), Violation> {
+pub(crate) fn check(world: &World) -> Result<(), Violation> {
     let names: BTreeSet<RecordKey> = world.hosts.iter().flat_map(|host| host.disk.all_names()).collect();
     for name in names {
         let replicas = world.ring.replicas(world.ring.partitions().place_of(&name));

@@ -6,7 +6,7 @@ use crate::checkers::Violation;
 use crate::world::World;
 
 /// Checks a host's notice to its operator.
-pub fn check(host: usize, notice: &Notice, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(host: usize, notice: &Notice, world: &World) -> Result<(), Violation> {
     if *notice == Notice::Regressed && !world.has_lost_disk {
         return Violation::new(
             "damage",

@@ -11,13 +11,13 @@ use crate::world::disk::Changed;
 
 /// What each dot of each key was first seen to name.
 #[derive(Debug, Default)]
-pub struct Dots {
+pub(crate) struct Dots {
     known: BTreeMap<(RecordKey, Dot), Payload>,
 }
 
 impl Dots {
     /// Judges one change in a store.
-    pub fn check(&mut self, changed: &Changed) -> Result<(), Violation> {
+    pub(crate) fn check(&mut self, changed: &Changed) -> Result<(), Violation> {
         match &*changed.after {
             Record::Siblings(record) => {
                 let before = changed.before.as_deref().and_then(Record::as_siblings);

@@ -5,7 +5,7 @@ use crate::history::shown::Shown;
 use crate::history::{Fate, History, KeyId, PutId, clock_of};
 
 /// Judges what a last read of a key showed.
-pub fn check(history: &History, key: KeyId, shown: &Shown, now_us: u64) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, now_us: u64) -> Result<(), Violation> {
     for &id in &history.keys[key].puts {
         let put = &history.puts[id];
         if put.fate != Fate::Acknowledged || put.is_void {

@@ -6,7 +6,13 @@ use crate::history::{History, KeyId};
 use crate::world::World;
 
 /// Judges a read that was just answered, sent at `sent_us`.
-pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(
+    history: &History,
+    key: KeyId,
+    shown: &Shown,
+    sent_us: u64,
+    world: &World,
+) -> Result<(), Violation> {
     let key = &history.keys[key];
     if !key.is_synced() || key.lost_at_us.is_some_and(|at| at >= sent_us) {
         return Ok(());

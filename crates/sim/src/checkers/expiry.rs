@@ -10,7 +10,7 @@ use crate::world::clock::EPOCH_MS;
 const SKEW_MS_MAX: u64 = 7_200_000;
 
 /// Judges what a read showed.
-pub fn check(history: &History, key: KeyId, shown: &Shown, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, world: &World) -> Result<(), Violation> {
     for (&id, expires_at) in shown.puts.iter().zip(&shown.expiries) {
         let put = &history.puts[id];
         let name = &history.keys[key].name;

@@ -13,7 +13,7 @@ use crate::world::disk::Changed;
 
 /// How a record's context shrank.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Forgot {
+pub(crate) enum Forgot {
     /// It did not.
     Nothing,
     /// Some entries, in a put.
@@ -23,7 +23,7 @@ pub enum Forgot {
 }
 
 /// Judges one change in a store.
-pub fn check(history: &History, host: usize, changed: &Changed, world: &World) -> Result<Forgot, Violation> {
+pub(crate) fn check(history: &History, host: usize, changed: &Changed, world: &World) -> Result<Forgot, Violation> {
     let Record::Siblings(after) = &*changed.after else {
         return Ok(Forgot::Nothing);
     };

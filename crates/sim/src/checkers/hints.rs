@@ -10,7 +10,12 @@ use crate::history::{History, answers_of};
 use crate::world::World;
 
 /// Judges a host that keeps a hint no longer.
-pub fn check_delivered(history: &History, host: usize, hint: &HintMemory, world: &World) -> Result<(), Violation> {
+pub(crate) fn check_delivered(
+    history: &History,
+    host: usize,
+    hint: &HintMemory,
+    world: &World,
+) -> Result<(), Violation> {
     let Some(key) = history.key_of(&hint.key) else {
         return Ok(());
     };
@@ -50,7 +55,7 @@ pub fn check_delivered(history: &History, host: usize, hint: &HintMemory, world:
 }
 
 /// Judges a cluster that has come to rest.
-pub fn check_rest(world: &World) -> Result<(), Violation> {
+pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
     for (index, host) in world.hosts.iter().enumerate() {
         let known = host.node.as_ref().map_or(0, |node| node.hints().pending());
         if host.disk.hints() > 0 || known > 0 {

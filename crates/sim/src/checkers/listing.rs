@@ -5,15 +5,20 @@ use crate::history::History;
 use crate::history::shown::Shown;
 
 /// One listed record: partition key and sort key.
-pub type Listed = (Vec<u8>, Vec<u8>);
+pub(crate) type Listed = (Vec<u8>, Vec<u8>);
 
 /// Judges a walk over the bucket with siblings, by what reads of its keys showed.
-pub fn check_keys(history: &History, shown: &[Shown], listed: &[Listed]) -> Result<(), Violation> {
+pub(crate) fn check_keys(history: &History, shown: &[Shown], listed: &[Listed]) -> Result<(), Violation> {
     compare("a walk over the keys", &expected(history, shown, None), listed)
 }
 
 /// Judges the sort keys of one key, in the order in which they came.
-pub fn check_sort_keys(history: &History, shown: &[Shown], key: &[u8], listed: &[Listed]) -> Result<(), Violation> {
+pub(crate) fn check_sort_keys(
+    history: &History,
+    shown: &[Shown],
+    key: &[u8],
+    listed: &[Listed],
+) -> Result<(), Violation> {
     if !listed.is_sorted() {
         return Violation::new("listing", format!("sort keys came in the order {}", words(listed)));
     }

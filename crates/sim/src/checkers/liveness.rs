@@ -9,7 +9,7 @@ use crate::world::World;
 ///
 /// # Errors
 /// Who believes otherwise.
-pub fn check_rest(world: &World) -> Result<(), Violation> {
+pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
     for (at, host) in world.hosts.iter().enumerate() {
         let Some(node) = &host.node else { continue };
         for (of, other) in world.hosts.iter().enumerate().filter(|other| other.1.node.is_some()) {

@@ -5,7 +5,7 @@ use crate::world::World;
 
 /// What a node may hold, in bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     /// Handed to its disk.
     pub of_disk: usize,
     /// In the core, for both modes of bucket.
@@ -13,7 +13,7 @@ pub struct Bounds {
 }
 
 /// Judges a host, if it runs.
-pub fn check(index: usize, bounds: Bounds, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(index: usize, bounds: Bounds, world: &World) -> Result<(), Violation> {
     let host = &world.hosts[index];
     let Some(node) = &host.node else { return Ok(()) };
     let in_core = node.backlog_bytes() + node.group_bytes() as usize;

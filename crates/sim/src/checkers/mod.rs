@@ -1,29 +1,29 @@
 //! The checkers, one property per file. A checker sees what clients see. Where it must look into stores it reasons for itself: it shares no decision with the core that it checks.
 
-pub mod acknowledged;
-pub mod bounds;
-pub mod causality;
-pub mod clearing;
-pub mod convergence;
-pub mod damage;
-pub mod dots;
-pub mod durability;
-pub mod durable_reads;
-pub mod expiry;
+pub(crate) mod acknowledged;
+pub(crate) mod bounds;
+pub(crate) mod causality;
+pub(crate) mod clearing;
+pub(crate) mod convergence;
+pub(crate) mod damage;
+pub(crate) mod dots;
+pub(crate) mod durability;
+pub(crate) mod durable_reads;
+pub(crate) mod expiry;
 pub(crate) mod final_reads;
-pub mod forgetting;
-pub mod hints;
-pub mod listing;
-pub mod liveness;
-pub mod memory;
-pub mod moving;
-pub mod outcomes;
-pub mod quorums;
-pub mod reading_first;
-pub mod request_ids;
-pub mod resurrection;
-pub mod scrubbing;
-pub mod tombstone_gc;
+pub(crate) mod forgetting;
+pub(crate) mod hints;
+pub(crate) mod listing;
+pub(crate) mod liveness;
+pub(crate) mod memory;
+pub(crate) mod moving;
+pub(crate) mod outcomes;
+pub(crate) mod quorums;
+pub(crate) mod reading_first;
+pub(crate) mod request_ids;
+pub(crate) mod resurrection;
+pub(crate) mod scrubbing;
+pub(crate) mod tombstone_gc;
 
 use std::any::Any;
 use std::fmt;
@@ -44,7 +44,7 @@ impl Violation {
 
     /// An assertion failed.
     #[must_use]
-    pub fn of_panic(panic: &(dyn Any + Send)) -> Self {
+    pub(crate) fn of_panic(panic: &(dyn Any + Send)) -> Self {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
         Self {

@@ -6,7 +6,7 @@ use crate::world::membership::Standing;
 use crate::world::{World, data_centres};
 
 /// Judges a key whose replicas have just changed.
-pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violation> {
     let key = &history.keys[key];
     for &id in &key.puts {
         let put = &history.puts[id];
@@ -39,7 +39,7 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
 
 /// What keeps the ring from being at rest, as text.
 #[must_use]
-pub fn unrest(world: &World) -> Option<String> {
+pub(crate) fn unrest(world: &World) -> Option<String> {
     let cluster = world.ring.cluster();
     let mut parts = world
         .ring

@@ -5,7 +5,7 @@ use crate::history::shown::Shown;
 use crate::history::{History, KeyId};
 
 /// Judges what a read showed.
-pub fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
     for &id in &shown.puts {
         if !history.puts[id].may_exist() {
             return Violation::new(

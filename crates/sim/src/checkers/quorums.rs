@@ -8,7 +8,7 @@ use crate::history::{Fate, History, KeyId, PutId, clock_of};
 
 /// A strict read that was answered.
 #[derive(Clone, Debug)]
-pub struct StrictRead {
+pub(crate) struct StrictRead {
     /// When it began.
     pub started_us: u64,
     /// When it was answered.
@@ -26,7 +26,12 @@ impl StrictRead {
 }
 
 /// Judges a strict read by the puts and strict reads before it, and adds it to those. They are sorted by their clocks.
-pub fn check(history: &History, key: KeyId, read: StrictRead, earlier: &mut Vec<StrictRead>) -> Result<(), Violation> {
+pub(crate) fn check(
+    history: &History,
+    key: KeyId,
+    read: StrictRead,
+    earlier: &mut Vec<StrictRead>,
+) -> Result<(), Violation> {
     check_puts(history, key, &read)?;
     let info = &history.keys[key];
     if info.keeps_siblings() {

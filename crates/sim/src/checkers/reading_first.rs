@@ -13,13 +13,13 @@ use crate::world::World;
 
 /// Which versions have been stamped so far.
 #[derive(Debug, Default)]
-pub struct Stamps {
+pub(crate) struct Stamps {
     known: BTreeSet<(KeyId, Dot)>,
 }
 
 impl Stamps {
     /// Notes what a host asks its store for: a version that nobody has asked for before was stamped there just now.
-    pub fn check(
+    pub(crate) fn check(
         &mut self,
         history: &mut History,
         name: &RecordKey,
@@ -56,7 +56,7 @@ impl Stamps {
 }
 
 /// Judges a put that was just acknowledged: if it is a delete, it is known now what it stamped.
-pub fn check_answered(history: &mut History, id: PutId) -> Result<(), Violation> {
+pub(crate) fn check_answered(history: &mut History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     if !put.is_delete {
         return Ok(());

@@ -7,7 +7,7 @@ use crate::history::shown::Shown;
 use crate::history::{History, KeyId, PutId, covers, own_dots};
 
 /// Judges what a last read of a key showed.
-pub fn check_end(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
+pub(crate) fn check_end(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
     let mut seen: Vec<PutId> = shown.puts.clone();
     seen.sort_unstable();
     for pair in seen.windows(2) {
@@ -22,7 +22,7 @@ pub fn check_end(history: &History, key: KeyId, shown: &Shown) -> Result<(), Vio
 }
 
 /// Judges a put without a request id, which nobody may have tried twice.
-pub fn check_once(history: &History, id: PutId) -> Result<(), Violation> {
+pub(crate) fn check_once(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     if put.request.is_some() || put.dots.len() <= 1 || !history.keys[put.key].keeps_siblings() {
         return Ok(());
@@ -34,7 +34,7 @@ pub fn check_once(history: &History, id: PutId) -> Result<(), Violation> {
 }
 
 /// Judges the answers of one request. A later one may name the put under more dots, if several replicas had stamped it.
-pub fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
+pub(crate) fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     // Fallbacks are not asked for the request while their replica is there.

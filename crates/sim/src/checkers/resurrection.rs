@@ -5,7 +5,7 @@ use crate::history::shown::Shown;
 use crate::history::{Fate, History, KeyId};
 
 /// Judges what a last read of a key showed.
-pub fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
+pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
     let info = &history.keys[key];
     if !info.keeps_siblings() {
         return Ok(());

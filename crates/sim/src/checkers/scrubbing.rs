@@ -4,7 +4,7 @@ use crate::checkers::Violation;
 use crate::world::World;
 
 /// Judges a cluster that was scrubbed at rest.
-pub fn check(world: &World) -> Result<(), Violation> {
+pub(crate) fn check(world: &World) -> Result<(), Violation> {
     match world.hosts.iter().position(|host| host.disk.has_damage()) {
         Some(host) => Violation::new(
             "scrubbing",

@@ -15,7 +15,7 @@ use crate::world::clock::EPOCH_MS;
 const SKEW_MS_MAX: u64 = 30_000;
 
 /// Checks a host that has collected a record.
-pub fn check_removed(
+pub(crate) fn check_removed(
     history: &History,
     host: usize,
     name: &RecordKey,

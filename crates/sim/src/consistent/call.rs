@@ -12,12 +12,12 @@ use torc_redis::{Job, JobBuilder, RedisReplies, Reply};
 
 use crate::consistent::model::Order;
 
-pub const JOURNAL: &str = "journal";
+pub(crate) const JOURNAL: &str = "journal";
 /// The list on which clients block.
-pub const QUEUE: &str = "list0";
+pub(crate) const QUEUE: &str = "list0";
 
 #[derive(Clone, Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     pub key: String,
     pub revision: u64,
     /// The journal's length when the key was read.
@@ -25,7 +25,7 @@ pub struct Watch {
 }
 
 #[derive(Clone, Debug)]
-pub enum Shape {
+pub(crate) enum Shape {
     Read,
     /// A read that a follower may answer.
     Stale,
@@ -38,7 +38,7 @@ pub enum Shape {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Fate {
+pub(crate) enum Fate {
     Unknown,
     NotApplied,
     /// The journal's length, and the answers of the orders that ran.
@@ -49,7 +49,7 @@ pub enum Fate {
 }
 
 #[derive(Clone, Debug)]
-pub struct Call {
+pub(crate) struct Call {
     pub number: usize,
     pub host: usize,
     pub shape: Shape,
@@ -61,11 +61,11 @@ pub struct Call {
 }
 
 impl Call {
-    pub fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         matches!(self.shape, Shape::Read | Shape::Stale | Shape::Watch)
     }
 
-    pub fn job(&self) -> Job {
+    pub(crate) fn job(&self) -> Job {
         let mut job = match &self.shape {
             Shape::Transaction(Some(watch)) => {
                 JobBuilder::transaction(&[(Bytes::from(watch.key.clone()), watch.revision)])
@@ -93,7 +93,7 @@ impl Call {
     }
 
     /// Notes the outcome, and hands out the error that has ended the job, if one has.
-    pub fn end(&mut self, outcome: &Outcome, now_us: u64) -> Option<String> {
+    pub(crate) fn end(&mut self, outcome: &Outcome, now_us: u64) -> Option<String> {
         let mut replies = match outcome {
             Outcome::Replies(replies, _) => replies.decode().expect("replies can be decoded"),
             Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => Vec::new(),

@@ -29,7 +29,7 @@ struct Client {
     tokens: Vec<(String, i64)>,
 }
 
-pub struct Clients {
+pub(crate) struct Clients {
     /// By number.
     pub calls: Vec<Call>,
     /// The numbers of calls without an answer.
@@ -44,7 +44,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    pub fn new(plan: &GroupPlan, world: &mut World) -> Self {
+    pub(crate) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
         (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
         Self {
@@ -60,7 +60,7 @@ impl Clients {
     }
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
-    pub fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
+    pub(crate) fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
         if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -81,7 +81,13 @@ impl Clients {
     }
 
     /// `None` if nobody listens at that host.
-    pub fn send(&mut self, host: usize, shape: Shape, orders: Vec<Order>, world: &mut World) -> Option<RequestId> {
+    pub(crate) fn send(
+        &mut self,
+        host: usize,
+        shape: Shape,
+        orders: Vec<Order>,
+        world: &mut World,
+    ) -> Option<RequestId> {
         let (number, began_us, wait_ms) = (self.calls.len(), world.now_us, wait_ms(&shape));
         let call = Call {
             number,
@@ -111,7 +117,12 @@ impl Clients {
         Some(request)
     }
 
-    pub fn on_reply(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<(), Violation> {
+    pub(crate) fn on_reply(
+        &mut self,
+        request: RequestId,
+        outcome: &Outcome,
+        world: &mut World,
+    ) -> Result<(), Violation> {
         let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
         let error = call.end(outcome, world.now_us);
         let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));

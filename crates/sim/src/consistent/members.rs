@@ -16,7 +16,7 @@ use crate::consistent::{BUCKET, LOG, view};
 use crate::world::World;
 use crate::world::membership::Standing;
 
-pub struct Members {
+pub(crate) struct Members {
     /// The committed entries, each with the digest of all records after it.
     pub log: Vec<(Entry, u64)>,
     /// When the last one was committed.
@@ -38,7 +38,7 @@ pub struct Members {
 }
 
 impl Members {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             log: Vec::new(),
             committed_us: 0,
@@ -53,14 +53,18 @@ impl Members {
     }
 
     /// A host has lost its disk, or has an older one.
-    pub fn on_loss(&mut self, host: usize, node: NodeId) {
+    pub(crate) fn on_loss(&mut self, host: usize, node: NodeId) {
         self.forgetful.push(host);
         self.lost
             .extend(self.member_ids.iter().filter(|member_id| member_id.node == node));
     }
 
     /// Checks a host after a step. If its member's view has changed, returns the views before and after.
-    pub fn check(&mut self, host: usize, world: &mut World) -> Result<Option<(MemberView, MemberView)>, Violation> {
+    pub(crate) fn check(
+        &mut self,
+        host: usize,
+        world: &mut World,
+    ) -> Result<Option<(MemberView, MemberView)>, Violation> {
         let Some(GroupView {
             copy: Some(copy),
             voters,
@@ -160,7 +164,7 @@ impl Members {
         self.log.push((entry, sum));
     }
 
-    pub fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
+    pub(crate) fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
         let held = world.hosts[host].disk.applied().iter();
         let sum = held.fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));
         if sum == self.log[..index as usize].last().map_or(0, |last| last.1) {
@@ -173,7 +177,7 @@ impl Members {
     }
 
     /// Why the group is not at full strength, which means that the voters are the replicas, are caught up, and know this entry as committed.
-    pub fn weakness(&self, index: u64, world: &World) -> Option<String> {
+    pub(crate) fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
         let part = cluster.part(cluster.place_of_group(LOG)?)?;
         // Its successor may vote already, but the operator can still call that off.

@@ -5,7 +5,7 @@ mod clients;
 mod members;
 mod model;
 mod order;
-pub mod plan;
+pub(crate) mod plan;
 mod replay;
 mod shown;
 mod strikes;

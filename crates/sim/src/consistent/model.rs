@@ -5,11 +5,11 @@
 use std::fmt;
 
 /// A clock may run this much too fast, in parts per million. A ttl may end so much earlier, and no more.
-pub const DRIFT_PPM_MAX: u64 = 500;
+pub(crate) const DRIFT_PPM_MAX: u64 = 500;
 
 /// One command on one key.
 #[derive(Clone, Debug)]
-pub struct Order {
+pub(crate) struct Order {
     /// Its words. `K` stands for the key, and `A` and `B` for the numbers.
     pub form: &'static str,
     pub key: String,
@@ -17,7 +17,7 @@ pub struct Order {
 }
 
 impl Order {
-    pub fn new(form: &'static str, key: &str, a: i64, b: i64) -> Self {
+    pub(crate) fn new(form: &'static str, key: &str, a: i64, b: i64) -> Self {
         Self {
             form,
             key: key.to_owned(),
@@ -25,7 +25,7 @@ impl Order {
         }
     }
 
-    pub fn words(&self) -> Vec<String> {
+    pub(crate) fn words(&self) -> Vec<String> {
         let fill = |word| match word {
             "K" => self.key.clone(),
             "A" => self.numbers[0].to_string(),
@@ -42,15 +42,15 @@ impl fmt::Display for Order {
     }
 }
 
-pub const LOCK: &str = "TORC.LOCK K B A";
-pub const RENEW: &str = "TORC.RENEW K A B";
-pub const UNLOCK: &str = "TORC.UNLOCK K A";
+pub(crate) const LOCK: &str = "TORC.LOCK K B A";
+pub(crate) const RENEW: &str = "TORC.RENEW K A B";
+pub(crate) const UNLOCK: &str = "TORC.UNLOCK K A";
 
 /// A kind of key: the beginning of its names, the command that reads all of it, and those that write.
-pub type Kind = (&'static str, &'static str, &'static [&'static str]);
+pub(crate) type Kind = (&'static str, &'static str, &'static [&'static str]);
 
 /// `A` is a value, a member, an owner or a token. `B` is a ttl in milliseconds.
-pub const KINDS: [Kind; 6] = [
+pub(crate) const KINDS: [Kind; 6] = [
     (
         "register",
         "GET K",
@@ -87,7 +87,7 @@ pub const KINDS: [Kind; 6] = [
 
 /// One state of a key.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Key {
+pub(crate) struct Key {
     /// The value or the elements; none if the key is absent.
     pub items: Vec<i64>,
     /// It may expire from this true time on.
@@ -98,7 +98,7 @@ pub struct Key {
 
 impl Key {
     /// Runs a command that was sent at `began_us`. The server chooses tokens: `token` is the one that the client was given.
-    pub fn run(&mut self, order: &Order, began_us: u64, token: Option<i64>) -> Vec<i64> {
+    pub(crate) fn run(&mut self, order: &Order, began_us: u64, token: Option<i64>) -> Vec<i64> {
         let [a, ttl_ms] = order.numbers;
         let ttl = Some(began_us + ttl_ms as u64 * 1_000_000_000 / (1_000_000 + DRIFT_PPM_MAX));
         let first = self.items.first().copied();

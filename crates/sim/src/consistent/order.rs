@@ -7,7 +7,7 @@ use crate::consistent::call::{Call, Fate, Shape};
 
 /// The time during which the journal had one length.
 #[derive(Default)]
-pub struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     /// The call that began the turn, and what it added to the journal. The first turn has none.
     pub write: Option<(&'a Call, i64)>,
     pub reads: Vec<&'a Call>,
@@ -16,7 +16,7 @@ pub struct Turn<'a> {
 }
 
 impl<'a> Turn<'a> {
-    pub fn calls(&self) -> impl Iterator<Item = &'a Call> {
+    pub(crate) fn calls(&self) -> impl Iterator<Item = &'a Call> {
         self.write
             .map(|write| write.0)
             .into_iter()
@@ -25,7 +25,7 @@ impl<'a> Turn<'a> {
 }
 
 /// Gives every call that ran its turn.
-pub fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'a>>, Violation> {
+pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'a>>, Violation> {
     let mut turns = vec![Turn::default()];
     let mut ran = BTreeSet::new();
     let mut silent_pops = calls

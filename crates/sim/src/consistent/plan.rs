@@ -95,7 +95,7 @@ impl Setup {
 
     /// True if a consistent bucket must be able to bear the loss of a disk.
     #[must_use]
-    pub fn keeps_three_voters(&self) -> bool {
+    pub(crate) fn keeps_three_voters(&self) -> bool {
         self.group.as_ref().is_some_and(|plan| plan.has_losses)
     }
 }

@@ -18,7 +18,7 @@ struct Replay {
 }
 
 /// Replays all turns. The last calls must have read every key, after all ttls.
-pub fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
+pub(crate) fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
     // Each turn had begun by then.
     let mut begun_us = vec![u64::MAX; turns.len() + 1];
     for (place, turn) in turns.iter().enumerate().rev() {

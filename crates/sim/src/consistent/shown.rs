@@ -9,7 +9,7 @@ use crate::consistent::members::Members;
 use crate::setup::Setup;
 
 /// Judges a call that has just ended.
-pub fn check(call: &Call, members: &mut Members, setup: &Setup) -> Result<(), Violation> {
+pub(crate) fn check(call: &Call, members: &mut Members, setup: &Setup) -> Result<(), Violation> {
     if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
         return Ok(());
     }

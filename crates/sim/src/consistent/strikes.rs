@@ -11,7 +11,7 @@ use crate::world::membership::Standing;
 use crate::world::{Alarm, Event};
 
 /// Recognizes such a moment from a member's view before and after a step.
-pub type Moment = fn(MemberView, MemberView) -> bool;
+pub(crate) type Moment = fn(MemberView, MemberView) -> bool;
 
 const MOMENTS: [Moment; 8] = [
     |before, after| after.is_leading && after.last > before.last,

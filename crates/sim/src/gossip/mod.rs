@@ -172,7 +172,7 @@ impl GossipSim {
 
     /// The mean length of a message with all that goes around it, in bytes, and how many a node sends a second.
     #[must_use]
-    pub fn bytes_a_message(&self) -> f64 {
+    pub(crate) fn bytes_a_message(&self) -> f64 {
         self.measured.1 as f64 / self.measured.0.max(1) as f64
     }
 

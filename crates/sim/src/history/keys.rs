@@ -13,7 +13,7 @@ use crate::history::PutId;
 use crate::history::lookup::Lookup;
 
 #[derive(Debug)]
-pub struct Key {
+pub(crate) struct Key {
     pub bucket: Arc<Bucket>,
     /// The replication factor, for telling whether quorums overlap (`Setup::copies`).
     pub n: u8,
@@ -51,19 +51,19 @@ pub struct Key {
 impl Key {
     /// Some context of it was pruned.
     #[must_use]
-    pub fn is_pruned(&self) -> bool {
+    pub(crate) fn is_pruned(&self) -> bool {
         !self.pruned.is_empty()
     }
 
     /// Acknowledged means synced.
     #[must_use]
-    pub fn is_synced(&self) -> bool {
+    pub(crate) fn is_synced(&self) -> bool {
         self.bucket.durability == Durability::Synced && self.bucket.storage == StorageClass::Disk
     }
 
     /// Keeps siblings.
     #[must_use]
-    pub fn keeps_siblings(&self) -> bool {
+    pub(crate) fn keeps_siblings(&self) -> bool {
         self.bucket.conflict == Conflict::Siblings
     }
 }

@@ -8,7 +8,7 @@ use torc_core::model::causality::Dot;
 use crate::history::{Fate, History, PutId};
 
 #[derive(Debug, Default)]
-pub struct Lookup {
+pub(crate) struct Lookup {
     /// Puts of values, until a put that had seen them is acknowledged.
     pub standing: BTreeSet<PutId>,
     /// Puts by the clocks that they were answered (lww).
@@ -20,7 +20,7 @@ pub struct Lookup {
 
 impl History {
     /// A put travels under this dot.
-    pub fn name(&mut self, id: PutId, dot: Dot) {
+    pub(crate) fn name(&mut self, id: PutId, dot: Dot) {
         let Some(put) = self.puts.get_mut(id) else { return };
         if !put.dots.insert(dot) {
             return;

@@ -1,10 +1,10 @@
 //! The history of a run, as its clients know it: every put with what its client had seen, how it ended, and what is promised of it. It is built from commands and outcomes, and uses none of the core's own reasoning.
 
-pub mod keys;
-pub mod lookup;
+pub(crate) mod keys;
+pub(crate) mod lookup;
 pub(crate) mod replicas;
-pub mod shown;
-pub mod stamps;
+pub(crate) mod shown;
+pub(crate) mod stamps;
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ use crate::world::image::Records;
 use crate::world::{Loss, World};
 
 /// What orders lww writes: clock, then the actor's node, actor epoch and key epoch, then its counter.
-pub type Order = (u64, u32, u64, u64, u64);
+pub(crate) type Order = (u64, u32, u64, u64, u64);
 
 fn order_of(timestamp: Timestamp) -> Order {
     let actor = timestamp.dot.actor;
@@ -42,13 +42,13 @@ fn order_of(timestamp: Timestamp) -> Order {
 }
 
 /// Index of a put or delete.
-pub type PutId = usize;
+pub(crate) type PutId = usize;
 /// Index of a key.
-pub type KeyId = usize;
+pub(crate) type KeyId = usize;
 
 /// How a put ended, as far as its client knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fate {
+pub(crate) enum Fate {
     /// Not yet.
     Pending,
     /// Its quorum has it.
@@ -61,7 +61,7 @@ pub enum Fate {
 
 /// One put or delete.
 #[derive(Debug)]
-pub struct PutTrace {
+pub(crate) struct PutTrace {
     pub key: KeyId,
     /// Writes a tombstone.
     pub is_delete: bool,
@@ -115,7 +115,7 @@ pub struct PutTrace {
 impl PutTrace {
     /// A put that is about to be sent for the first time.
     #[must_use]
-    pub fn new(key: KeyId, now_us: u64) -> Self {
+    pub(crate) fn new(key: KeyId, now_us: u64) -> Self {
         Self {
             key,
             is_delete: false,
@@ -147,19 +147,19 @@ impl PutTrace {
 
     /// The clock that an lww bucket answered.
     #[must_use]
-    pub fn clock(&self) -> Option<Hlc> {
+    pub(crate) fn clock(&self) -> Option<Hlc> {
         self.answers.iter().filter_map(clock_of).max()
     }
 
     /// May be anywhere.
     #[must_use]
-    pub fn may_exist(&self) -> bool {
+    pub(crate) fn may_exist(&self) -> bool {
         self.fate != Fate::NotApplied || self.may_be_applied
     }
 
     /// It may have expired by `now_us`, on the fastest sound clock.
     #[must_use]
-    pub fn may_have_expired(&self, now_us: u64) -> bool {
+    pub(crate) fn may_have_expired(&self, now_us: u64) -> bool {
         const SKEW_MS_MAX: u64 = 30_000;
         self.ttl_ms
             .is_some_and(|ttl_ms| self.started_us / 1_000 + ttl_ms <= now_us / 1_000 + SKEW_MS_MAX)
@@ -168,7 +168,7 @@ impl PutTrace {
 
 /// One clear of the bucket of registers.
 #[derive(Debug)]
-pub struct Flush {
+pub(crate) struct Flush {
     /// When it was sent.
     pub started_us: u64,
     /// When its client knew how it had ended.
@@ -185,7 +185,7 @@ pub struct Flush {
 }
 
 #[derive(Debug, Default)]
-pub struct History {
+pub(crate) struct History {
     pub keys: Vec<Key>,
     /// All puts and deletes.
     pub puts: Vec<PutTrace>,
@@ -199,7 +199,7 @@ pub struct History {
 impl History {
     /// The keys of a setup.
     #[must_use]
-    pub fn new(world: &World) -> Self {
+    pub(crate) fn new(world: &World) -> Self {
         let mut history = Self::default();
         for bucket in world.catalog.iter() {
             for number in 0..world.setup.load.keys {
@@ -215,7 +215,7 @@ impl History {
     }
 
     /// One more key.
-    pub fn add_key(&mut self, bucket: &Arc<Bucket>, key: &str, sort: &str, world: &World) -> KeyId {
+    pub(crate) fn add_key(&mut self, bucket: &Arc<Bucket>, key: &str, sort: &str, world: &World) -> KeyId {
         let hash = placement_hash(&bucket.name, key.as_bytes());
         let name = RecordKey::new(bucket.id, hash, key.as_bytes(), sort.as_bytes());
         let n = world.setup.copies(bucket);
@@ -248,12 +248,12 @@ impl History {
 
     /// The key of a record, if clients use it.
     #[must_use]
-    pub fn key_of(&self, name: &RecordKey) -> Option<KeyId> {
+    pub(crate) fn key_of(&self, name: &RecordKey) -> Option<KeyId> {
         self.by_name.get(name).copied()
     }
 
     /// A put is about to be sent.
-    pub fn begin(&mut self, put: PutTrace) -> PutId {
+    pub(crate) fn begin(&mut self, put: PutTrace) -> PutId {
         let id = self.puts.len();
         let key = &mut self.keys[put.key];
         key.puts.push(id);
@@ -269,7 +269,7 @@ impl History {
     }
 
     /// An attempt of a put is over.
-    pub fn end(&mut self, id: PutId, fate: Fate, answer: Option<ClientContext>, world: &World) {
+    pub(crate) fn end(&mut self, id: PutId, fate: Fate, answer: Option<ClientContext>, world: &World) {
         let put = &mut self.puts[id];
         put.ended_us = world.now_us;
         put.may_be_applied |= fate == Fate::Unknown;
@@ -290,7 +290,7 @@ impl History {
     }
 
     /// A record changed in a store: learn under which dots values travel.
-    pub fn learn(&mut self, changed: &Changed) {
+    pub(crate) fn learn(&mut self, changed: &Changed) {
         match &*changed.after {
             Record::Siblings(record) => {
                 for (dot, version) in &record.siblings {
@@ -310,7 +310,7 @@ impl History {
     }
 
     /// A host lost some of what it was believed to hold.
-    pub fn on_lost(&mut self, host: usize, before: &Records, loss: Loss, world: &World) {
+    pub(crate) fn on_lost(&mut self, host: usize, before: &Records, loss: Loss, world: &World) {
         for (name, record) in before {
             let after = world.believed(host, name);
             if after == Some(record) || !world.takes_writes(host, name) {
@@ -355,7 +355,7 @@ impl History {
     }
 
     /// A replica has collected a dead record: the only promise left is that it does not come back.
-    pub fn on_collected(&mut self, name: &RecordKey, record: &Record) {
+    pub(crate) fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
             if self.holds(id, Some(record)) {
@@ -369,7 +369,7 @@ impl History {
 
     /// A replica has taken entries out of a context because all replicas hold the same. What they stood for is promised no more,
     /// but that it does not come back.
-    pub fn on_folded(&mut self, changed: &Changed) {
+    pub(crate) fn on_folded(&mut self, changed: &Changed) {
         let Some(key) = self.key_of(&changed.key) else { return };
         for id in self.keys[key].puts.clone() {
             if self.holds(id, changed.before.as_deref()) && !self.holds(id, Some(&changed.after)) {
@@ -382,21 +382,21 @@ impl History {
     }
 
     /// A host has said that it pruned a context.
-    pub fn on_pruned(&mut self, host: usize, name: &RecordKey, dropped: &[ActorId]) {
+    pub(crate) fn on_pruned(&mut self, host: usize, name: &RecordKey, dropped: &[ActorId]) {
         let Some(key) = self.key_of(name) else { return };
         self.keys[key].pruned.extend(dropped.iter().map(|actor| (host, *actor)));
     }
 
     /// True if some replica has pruned a dot of this put: whether others hold it does not show any more.
     #[must_use]
-    pub fn was_pruned(&self, id: PutId) -> bool {
+    pub(crate) fn was_pruned(&self, id: PutId) -> bool {
         let put = &self.puts[id];
         let mut pruned = self.keys[put.key].pruned.iter();
         pruned.any(|(_, actor)| put.dots.iter().any(|dot| dot.actor == *actor))
     }
 
     /// A host lost its hints of these records. They may have been all there was.
-    pub fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
+    pub(crate) fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
         for key in names.iter().filter_map(|name| self.key_of(name)).collect::<Vec<_>>() {
             self.on_copy_gone(key, world);
         }
@@ -409,7 +409,7 @@ impl History {
 
     /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on an older
     /// disk delivers nothing that it finds there.
-    pub fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
+    pub(crate) fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
         let Some(key) = self.key_of(name) else { return };
         if self.keys[key].lost_at_us.is_some() {
             self.void_what_is_gone(key, world);
@@ -471,19 +471,19 @@ impl History {
 
     /// The replicas that hold a put, or something that replaced it.
     #[must_use]
-    pub fn holders(&self, id: PutId, world: &World) -> Vec<usize> {
+    pub(crate) fn holders(&self, id: PutId, world: &World) -> Vec<usize> {
         let key = &self.keys[self.puts[id].key];
         let holds = |&&replica: &&usize| self.holds(id, world.believed(replica, &key.name).map(AsRef::as_ref));
         key.replicas.iter().filter(holds).copied().collect()
     }
 
     /// The fallbacks that keep a put, or something that replaced it, for some replica.
-    pub fn keepers<'a>(&'a self, id: PutId, world: &'a World) -> impl Iterator<Item = usize> + 'a {
+    pub(crate) fn keepers<'a>(&'a self, id: PutId, world: &'a World) -> impl Iterator<Item = usize> + 'a {
         self.keepers_for(id, world, |_| true)
     }
 
     /// Those that keep it for replicas of a kind.
-    pub fn keepers_for<'a>(
+    pub(crate) fn keepers_for<'a>(
         &'a self,
         id: PutId,
         world: &'a World,
@@ -499,7 +499,7 @@ impl History {
 
     /// True if a record holds a put, or something that replaced it.
     #[must_use]
-    pub fn holds(&self, id: PutId, record: Option<&Record>) -> bool {
+    pub(crate) fn holds(&self, id: PutId, record: Option<&Record>) -> bool {
         let put = &self.puts[id];
         match record {
             None => false,
@@ -514,7 +514,7 @@ impl History {
 
     /// Every put of a key, as text.
     #[must_use]
-    pub fn trace_of(&self, key: KeyId) -> String {
+    pub(crate) fn trace_of(&self, key: KeyId) -> String {
         let mut trace = format!(
             "{:?}, n={}, replicas {:?}:",
             self.keys[key].name, self.keys[key].n, self.keys[key].replicas
@@ -541,14 +541,14 @@ impl History {
 
     /// True if some put that may have been applied had seen this one.
     #[must_use]
-    pub fn was_seen(&self, id: PutId) -> bool {
+    pub(crate) fn was_seen(&self, id: PutId) -> bool {
         self.puts[id].seen_by.iter().any(|&other| self.puts[other].may_exist()) || self.may_be_found(id)
     }
 }
 
 /// A dot in a few characters.
 #[must_use]
-pub fn short(dot: Dot) -> String {
+pub(crate) fn short(dot: Dot) -> String {
     let Dot { actor, counter } = dot;
     format!(
         "{:02x}-{:04x}.{}:{counter}",
@@ -560,7 +560,7 @@ pub fn short(dot: Dot) -> String {
 
 /// The put that wrote a version.
 #[must_use]
-pub fn payload_of(payload: &Payload) -> Option<PutId> {
+pub(crate) fn payload_of(payload: &Payload) -> Option<PutId> {
     match payload {
         Payload::Value(value) => put_of(&value.data),
         Payload::Tombstone | Payload::HashHead => None,
@@ -569,7 +569,7 @@ pub fn payload_of(payload: &Payload) -> Option<PutId> {
 
 /// The clock of an lww token.
 #[must_use]
-pub fn clock_of(context: &ClientContext) -> Option<Hlc> {
+pub(crate) fn clock_of(context: &ClientContext) -> Option<Hlc> {
     match context {
         ClientContext::Clock(hlc) => Some(*hlc),
         ClientContext::Dots(_) => None,
@@ -578,7 +578,7 @@ pub fn clock_of(context: &ClientContext) -> Option<Hlc> {
 
 /// Whether a context has seen a dot, by the definition: up to its actor's counter in the vector, or as a single dot.
 #[must_use]
-pub fn covers(context: &Context, dot: Dot) -> bool {
+pub(crate) fn covers(context: &Context, dot: Dot) -> bool {
     context
         .vector()
         .iter()
@@ -588,7 +588,7 @@ pub fn covers(context: &Context, dot: Dot) -> bool {
 
 /// How many answers a quorum asks for, of `n` in one data centre.
 #[must_use]
-pub fn answers_of(size: QuorumSize, n: u8) -> u8 {
+pub(crate) fn answers_of(size: QuorumSize, n: u8) -> u8 {
     match size {
         QuorumSize::Count(count) => count,
         QuorumSize::One | QuorumSize::LocalOne | QuorumSize::OneIn(_) => 1,
@@ -599,7 +599,7 @@ pub fn answers_of(size: QuorumSize, n: u8) -> u8 {
 
 /// The dots that an answer names beyond what was sent: the put's own.
 #[must_use]
-pub fn own_dots(sent: Option<&ClientContext>, answer: &ClientContext) -> Vec<Dot> {
+pub(crate) fn own_dots(sent: Option<&ClientContext>, answer: &ClientContext) -> Vec<Dot> {
     let ClientContext::Dots(answer) = answer else {
         return Vec::new();
     };

@@ -9,7 +9,7 @@ use crate::world::{World, data_centres};
 impl Key {
     /// How many of its n replicas a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
     #[must_use]
-    pub fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
+    pub(crate) fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
         match asked {
             _ if dcs == 1 => answers_of(size, self.n),
             Some(host) => data_centres::asks(size, &self.replicas, host, dcs)
@@ -22,7 +22,7 @@ impl Key {
 
     /// Its replicas by the ring on which a host acts.
     #[must_use]
-    pub fn replicas_known_to(&self, host: usize, world: &World) -> Option<Vec<usize>> {
+    pub(crate) fn replicas_known_to(&self, host: usize, world: &World) -> Option<Vec<usize>> {
         let ring = world.hosts[host].node.as_ref()?.ring();
         let part = ring.part(ring.partitions().place_of(&self.name))?;
         Some(part.readers().iter().map(|node| world.index_of(*node)).collect())
@@ -31,7 +31,7 @@ impl Key {
 
 impl History {
     /// A key's replicas are those that reads ask. True if they are other nodes than before.
-    pub fn follow(&mut self, id: KeyId, world: &World) -> bool {
+    pub(crate) fn follow(&mut self, id: KeyId, world: &World) -> bool {
         let key = &mut self.keys[id];
         let Some(part) = world.ring.part(world.ring.partitions().place_of(&key.name)) else {
             return false;

@@ -10,7 +10,7 @@ use crate::history::PutId;
 
 /// What a read showed its client.
 #[derive(Clone, Debug, Default)]
-pub struct Shown {
+pub(crate) struct Shown {
     /// Values of these puts.
     pub puts: Vec<PutId>,
     /// When each expires.
@@ -22,7 +22,7 @@ pub struct Shown {
 impl Shown {
     /// Reads an outcome.
     #[must_use]
-    pub fn of(found: &Found) -> Self {
+    pub(crate) fn of(found: &Found) -> Self {
         let values = found.siblings.iter();
         Self {
             puts: values
@@ -37,13 +37,13 @@ impl Shown {
 
 /// The value that a put writes.
 #[must_use]
-pub fn value_of(id: PutId, padding: usize) -> Bytes {
+pub(crate) fn value_of(id: PutId, padding: usize) -> Bytes {
     Bytes::from(format!("p{id}.{}", "x".repeat(padding)))
 }
 
 /// The put that wrote a value.
 #[must_use]
-pub fn put_of(value: &[u8]) -> Option<PutId> {
+pub(crate) fn put_of(value: &[u8]) -> Option<PutId> {
     let text = std::str::from_utf8(value).ok()?;
     text.strip_prefix('p')?.split('.').next()?.parse().ok()
 }

@@ -9,7 +9,7 @@ use crate::world::World;
 
 /// What a new version replaced when it was stamped.
 #[derive(Clone, Debug, Default)]
-pub struct Stamp {
+pub(crate) struct Stamp {
     /// The puts so far that it did not replace: its record shows them, or has not seen them.
     pub others: Vec<PutId>,
     /// Those that it replaced, and that a read could find at that moment.
@@ -19,7 +19,7 @@ pub struct Stamp {
 impl History {
     /// Somebody has stamped this record, for a put that was sent at `since_us`: what its newest version replaced.
     #[must_use]
-    pub fn stamp_of(&self, key: KeyId, record: &SiblingsRecord, since_us: u64, world: &World) -> Stamp {
+    pub(crate) fn stamp_of(&self, key: KeyId, record: &SiblingsRecord, since_us: u64, world: &World) -> Stamp {
         // What was found may have been lost before the put was stamped.
         let was_lost = self.keys[key].lost_at_us.is_some_and(|at| at >= since_us);
         let is_shown = |dot: &Dot| record.siblings.iter().any(|shown| shown.0 == *dot);
@@ -60,7 +60,7 @@ impl History {
 
     /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first had replaced? Only its own
     /// record says so, and what merged that: the context that its client goes on with names the put alone.
-    pub fn look_for_covers(&mut self, key: KeyId, world: &World) {
+    pub(crate) fn look_for_covers(&mut self, key: KeyId, world: &World) {
         for id in self.keys[key].puts.clone() {
             let put = &self.puts[id];
             let is_gone = put.reads_first && put.fate == Fate::Acknowledged && !self.is_cover_held(id, world);
@@ -99,7 +99,7 @@ impl History {
     }
 
     /// A put that read first has replaced these.
-    pub fn found(&mut self, id: PutId, found: &[PutId]) {
+    pub(crate) fn found(&mut self, id: PutId, found: &[PutId]) {
         for &seen in found {
             if seen != id && !self.puts[id].saw.contains(&seen) {
                 self.puts[id].saw.push(seen);
@@ -111,14 +111,14 @@ impl History {
 
     /// When the first of the deletes was sent that read first and of which nobody knows what they have stamped.
     #[must_use]
-    pub fn first_unclaimed_us(&self, key: KeyId) -> Option<u64> {
+    pub(crate) fn first_unclaimed_us(&self, key: KeyId) -> Option<u64> {
         let mut puts = self.keys[key].puts.iter().map(|&put| &self.puts[put]);
         puts.find(|put| is_unclaimed(put)).map(|put| put.started_us)
     }
 
     /// True if a tombstone that may be one of a delete that read first replaced what its read could find, this put too.
     #[must_use]
-    pub fn may_be_found(&self, id: PutId) -> bool {
+    pub(crate) fn may_be_found(&self, id: PutId) -> bool {
         let key = self.puts[id].key;
         let mut tombstones = self.unclaimed.iter().filter(|((of, _), _)| *of == key);
         tombstones.any(|(_, stamp)| stamp.found.contains(&id)) && self.first_unclaimed_us(key).is_some()

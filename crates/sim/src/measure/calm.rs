@@ -20,7 +20,7 @@ use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::Envelope;
 
 /// How many nodes clients speak to. Most often there are no others.
-pub const NODES: usize = 3;
+pub(crate) const NODES: usize = 3;
 
 #[derive(Debug)]
 pub struct Calm {
@@ -115,14 +115,14 @@ impl Calm {
     }
 
     /// Everything happens that does not wait for time.
-    pub fn drain(&mut self) {
+    pub(crate) fn drain(&mut self) {
         while let Some((node, input)) = self.inputs.pop_front() {
             self.step(node, input);
         }
     }
 
     /// A client asks a node; it is heard in the next turn.
-    pub fn ask(&mut self, node: usize, id: RequestId, command: Command) {
+    pub(crate) fn ask(&mut self, node: usize, id: RequestId, command: Command) {
         self.inputs
             .push_back((node, Input::Request(Box::new(Request { id, command }))));
     }
@@ -143,7 +143,7 @@ impl Calm {
     }
 
     /// Alters or drops the messages that a node has sent since the last turn.
-    pub fn alter_words(&mut self, of: usize, mut alter: impl FnMut(&Envelope) -> Option<Envelope>) {
+    pub(crate) fn alter_words(&mut self, of: usize, mut alter: impl FnMut(&Envelope) -> Option<Envelope>) {
         let speaker = self.ids[of];
         self.inputs.retain_mut(|(_, input)| match input {
             Input::Message { from, envelope } if *from == speaker => {
@@ -158,7 +158,7 @@ impl Calm {
 
     /// True if nothing happens before time passes.
     #[must_use]
-    pub fn is_quiet(&self) -> bool {
+    pub(crate) fn is_quiet(&self) -> bool {
         self.inputs.is_empty()
     }
 

@@ -10,7 +10,7 @@ use torc_core::protocol::work::Work;
 use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, goal, id};
 use crate::world::lifecycle::Death;
 
-pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
+pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     let mut set = Set::new(seed, &[A, SOURCE]);
     let gc = |set: &mut Set| {
         for _ in 0..20 {
@@ -32,7 +32,7 @@ pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
 }
 
 /// The source has not heard that it has left, and has missed a write since.
-pub fn the_source_is_wanted_back_at_once(seed: u64) {
+pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.decide(goal(&[TARGET], &[]));
     set.until_known(Stage::Leaving, &[SOURCE]);
@@ -49,7 +49,7 @@ pub fn the_source_is_wanted_back_at_once(seed: u64) {
 }
 
 /// The transferred records show the first write that the target has stamped. The second one is still a hint when it stamps the third.
-pub fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
+pub(crate) fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
     set.decide(goal(&[SOURCE], &[TARGET]));
@@ -67,7 +67,7 @@ pub fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
 }
 
 /// The source can't reach the replica from which it could repair the record.
-pub fn a_record_of_the_source_is_damaged(seed: u64) {
+pub(crate) fn a_record_of_the_source_is_damaged(seed: u64) {
     move_what_one_replica_has_missed(seed, |set| {
         let name = set.name();
         assert!(set.world.hosts[SOURCE].disk.flip_bit(&name));
@@ -75,7 +75,7 @@ pub fn a_record_of_the_source_is_damaged(seed: u64) {
     });
 }
 
-pub fn the_source_is_lost(seed: u64) {
+pub(crate) fn the_source_is_lost(seed: u64) {
     move_what_one_replica_has_missed(seed, |set| set.lose(SOURCE));
 }
 
@@ -88,7 +88,7 @@ fn move_what_one_replica_has_missed(seed: u64, harm_source: fn(&mut Set)) {
     assert_eq!(set.get(A, Quorum, &[B]), ["v"]);
 }
 
-pub fn the_source_alone_has_a_write_and_is_away(seed: u64) {
+pub(crate) fn the_source_alone_has_a_write_and_is_away(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.put(SOURCE, "v", One, &[A, B]);
     set.keep_news_from(&[SOURCE]);
@@ -102,7 +102,7 @@ pub fn the_source_alone_has_a_write_and_is_away(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
-pub fn the_disk_of_the_target_fills(seed: u64) {
+pub(crate) fn the_disk_of_the_target_fills(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.put(SOURCE, "v", All, &[]);
     set.world.hosts[TARGET].disk.space = DiskSpace::Scarce;
@@ -117,7 +117,7 @@ pub fn the_disk_of_the_target_fills(seed: u64) {
 }
 
 /// One replica hears of both at once.
-pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
+pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     let mut set = Set::new(seed, &[A, B]);
     let create = |set: &mut Set| {
         let bucket = Bucket::available(set.bucket, "carts", Conflict::Siblings);
@@ -137,7 +137,7 @@ pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
 }
 
 /// If the plan dismissed the fallbacks at once, while the replicas that they substitute for can't leave, requests would fail.
-pub fn n_is_lowered_while_replicas_are_down(seed: u64) {
+pub(crate) fn n_is_lowered_while_replicas_are_down(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.is_strict = false;
     set.replan();
@@ -159,7 +159,7 @@ pub fn n_is_lowered_while_replicas_are_down(seed: u64) {
 }
 
 /// If the source switched as soon as the empty target is back, it would clean up the only copy.
-pub fn the_target_is_ready_and_loses_its_disk(seed: u64) {
+pub(crate) fn the_target_is_ready_and_loses_its_disk(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.put(SOURCE, "v", All, &[]);
     set.decide(goal(&[TARGET], &[]));

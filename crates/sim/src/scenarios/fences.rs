@@ -8,7 +8,7 @@ use crate::scenarios::set::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
 use crate::world::lifecycle::Death;
 
 /// The source acknowledges, leaves, and returns in the place of a replica that the write has not reached yet.
-pub fn a_replica_leaves_and_returns_within_a_put(seed: u64) {
+pub(crate) fn a_replica_leaves_and_returns_within_a_put(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.world.network.slow_down(A, 6_000_000);
     let put = set.world.request(B, set.to_write(Some("v"), All)).expect("it runs");
@@ -25,11 +25,11 @@ pub fn a_replica_leaves_and_returns_within_a_put(seed: u64) {
     assert!(matches!(set.outcomes[&put], Outcome::Written(_)) && set.holds(SOURCE));
 }
 
-pub fn a_late_reader_asks_the_source(seed: u64) {
+pub(crate) fn a_late_reader_asks_the_source(seed: u64) {
     read_late(seed, |_| {});
 }
 
-pub fn a_late_reader_asks_a_removed_source(seed: u64) {
+pub(crate) fn a_late_reader_asks_a_removed_source(seed: u64) {
     read_late(seed, |set| set.decide(|_| Command::Remove(id(SOURCE))));
 }
 
@@ -51,7 +51,7 @@ fn read_late(seed: u64, after_switch: fn(&mut Set)) {
 }
 
 /// The target has caught up. Then a write reaches the source alone, and a read finds it there.
-pub fn a_strict_read_comes_just_before_the_switch(seed: u64) {
+pub(crate) fn a_strict_read_comes_just_before_the_switch(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.decide(goal(&[A, B, TARGET], &[]));
     set.until_known(Stage::Joining, &[A, SOURCE, TARGET]);
@@ -67,7 +67,7 @@ pub fn a_strict_read_comes_just_before_the_switch(seed: u64) {
 }
 
 /// The repeated step arrives in the next move, whose target has not caught up yet.
-pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
+pub(crate) fn the_leader_dies_and_a_step_comes_again(seed: u64) {
     let mut set = Set::new(seed, &[A, B, TARGET]);
     set.decide(goal(&[A, B, SOURCE], &[]));
     set.until_known(Stage::Joining, &[SOURCE]);
@@ -86,7 +86,7 @@ pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
 }
 
 /// The node must not acknowledge a write on its old ring, hear of the new one, and then clean the write up.
-pub fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
+pub(crate) fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.world.hosts[SOURCE].copy = Some(set.world.hosts[SOURCE].disk.copy());
     set.move_to(&[TARGET]);
@@ -111,7 +111,7 @@ pub fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
 }
 
 /// A replica's answer to the first put of one boot arrives during the first put of the next.
-pub fn an_answer_outlasts_a_restart(seed: u64) {
+pub(crate) fn an_answer_outlasts_a_restart(seed: u64) {
     let mut set = Set::new(seed, &[A, B]);
     let restart_and_put = |set: &mut Set, value| {
         set.kill(A);

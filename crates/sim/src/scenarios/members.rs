@@ -11,7 +11,7 @@ use torc_core::protocol::effect::Input;
 use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
 
 /// It was paused, so its connections are open, and its partition has not changed yet.
-pub fn a_removed_node_returns(seed: u64) {
+pub(crate) fn a_removed_node_returns(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.keep_news_from(&[SOURCE]);
     set.world.pause(SOURCE, 200_000);
@@ -27,7 +27,7 @@ pub fn a_removed_node_returns(seed: u64) {
 }
 
 /// The operator first asks a survivor whose ring names a replica that has cleaned up since.
-pub fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
+pub(crate) fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     let mut set = Set::new(seed, &[A]);
     set.put(A, "v", All, &[]);
     set.keep_news_from(&[B]);
@@ -46,7 +46,7 @@ pub fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
 }
 
 /// No abort, long absence of the target or other plan may make the target clean up the last copy.
-pub fn the_only_replica_is_removed_in_a_move(seed: u64) {
+pub(crate) fn the_only_replica_is_removed_in_a_move(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.put(SOURCE, "v", All, &[]);
     set.decide(goal(&[TARGET], &[]));
@@ -69,7 +69,7 @@ pub fn the_only_replica_is_removed_in_a_move(seed: u64) {
 }
 
 /// If the goal became void, the other target would clean up the last copy.
-pub fn all_replicas_and_a_target_are_removed(seed: u64) {
+pub(crate) fn all_replicas_and_a_target_are_removed(seed: u64) {
     let mut set = Set::new(seed, &[A, SOURCE]);
     set.put(SOURCE, "v", All, &[]);
     set.kill(B);
@@ -89,7 +89,7 @@ pub fn all_replicas_and_a_target_are_removed(seed: u64) {
 }
 
 /// If the plan dismissed the fallback, it would find no living replica, and drop an acknowledged write.
-pub fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
+pub(crate) fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
     set.decide(goal(&[SOURCE], &[A]));
@@ -105,7 +105,7 @@ pub fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
 }
 
 /// Each asks another member at the same moment, and asks again.
-pub fn two_nodes_join_under_one_name(seed: u64) {
+pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
     let mut set = Set::founded(seed, 3, 3);
     let ask = |set: &Set, host: usize| {
         let address = format!("machine{host}").into();
@@ -131,7 +131,7 @@ pub fn two_nodes_join_under_one_name(seed: u64) {
 }
 
 /// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the planner.
-pub fn the_load_swings_across_the_thresholds(seed: u64) {
+pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
     let mut set = Set::founded(seed, 3, 3);
     let times = Times {
         grow_after_ms: 6_000,

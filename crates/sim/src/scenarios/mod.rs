@@ -79,7 +79,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
 
 /// The scenario that fails with this bug, if there is one.
 #[must_use]
-pub fn catching(mutant: Mutant) -> Option<Scenario> {
+pub(crate) fn catching(mutant: Mutant) -> Option<Scenario> {
     SCENARIOS
         .iter()
         .find(|scenario| scenario.0 == mutant)

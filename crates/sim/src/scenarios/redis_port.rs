@@ -20,7 +20,7 @@ const NODES: usize = 5;
 const STRONG: BucketId = BucketId(1);
 
 /// All hosts use a database at once, for the first time. Later its bucket is dropped.
-pub fn a_database_is_used_and_dropped(seed: u64) {
+pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
     let mut set = Set::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
     for host in 0..NODES {
         assert!(set.world.ring.catalog().named("db.5").is_none(), "not all are upgraded");
@@ -52,7 +52,7 @@ pub fn a_database_is_used_and_dropped(seed: u64) {
 }
 
 /// Tables of several pages change while messages are lost, repeated and late, and while a host restarts.
-pub fn presence_changes_on_a_bad_network(seed: u64) {
+pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
     let mut set = serving(seed);
     let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
     (set.world.network.plan.loss, set.world.network.plan.duplicates) = (150, 100);
@@ -100,7 +100,7 @@ pub fn presence_changes_on_a_bad_network(seed: u64) {
 }
 
 /// The leader is named by all. It dies, returns, and its successor withdraws.
-pub fn the_primary_dies(seed: u64) {
+pub(crate) fn the_primary_dies(seed: u64) {
     let mut set = serving(seed);
     let first = set.world.request(0, to_count(STRONG)).expect("the host runs");
     set.until(|set| set.outcomes.contains_key(&first));

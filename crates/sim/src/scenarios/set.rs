@@ -23,26 +23,26 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Happening, World};
 
-pub const VOTERS: Range<usize> = 0..5;
+pub(crate) const VOTERS: Range<usize> = 0..5;
 /// Replicas that stay.
-pub const A: usize = 5;
-pub const B: usize = 6;
-pub const SOURCE: usize = 7;
-pub const TARGET: usize = 8;
-pub const PLACE: PartId = PartId {
+pub(crate) const A: usize = 5;
+pub(crate) const B: usize = 6;
+pub(crate) const SOURCE: usize = 7;
+pub(crate) const TARGET: usize = 8;
+pub(crate) const PLACE: PartId = PartId {
     placement: PlacementId(1),
     partition: PartitionId(0),
 };
-pub const BUCKET: &str = "default";
+pub(crate) const BUCKET: &str = "default";
 const KEY: &[u8] = b"k";
 /// Longer than any scenario, in microseconds.
 const EVER_US: u64 = 3_600_000_000;
 
-pub fn id(host: usize) -> NodeId {
+pub(crate) fn id(host: usize) -> NodeId {
     NodeId(host as u32 + 1)
 }
 
-pub struct Set {
+pub(crate) struct Set {
     pub world: World,
     /// Of the key.
     pub bucket: BucketId,
@@ -55,7 +55,7 @@ pub struct Set {
 
 impl Set {
     /// Nine nodes, of which these are the replicas. A first copy comes from the first of them.
-    pub fn new(seed: u64, replicas: &[usize]) -> Self {
+    pub(crate) fn new(seed: u64, replicas: &[usize]) -> Self {
         let mut set = Self::founded(seed, TARGET + 1, replicas.len() as u8);
         set.move_to(replicas);
         let founder = set.world.hosts[0].node.as_ref().expect("it runs");
@@ -68,7 +68,7 @@ impl Set {
     }
 
     /// So many nodes, and two spare hosts.
-    pub fn founded(seed: u64, nodes: usize, n: u8) -> Self {
+    pub(crate) fn founded(seed: u64, nodes: usize, n: u8) -> Self {
         let bucket = Bucket {
             n,
             ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
@@ -77,7 +77,7 @@ impl Set {
     }
 
     /// The same with any bucket.
-    pub fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
+    pub(crate) fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
         let bucket = only.id;
         let mut setup = Setup {
             nodes,
@@ -105,7 +105,7 @@ impl Set {
         set
     }
 
-    pub fn pass_ms(&mut self, ms: u64) {
+    pub(crate) fn pass_ms(&mut self, ms: u64) {
         let until_us = self.world.now_us + ms * 1_000;
         while self.world.advance(until_us).is_some() {}
         for happening in self.world.happenings.drain(..) {
@@ -116,7 +116,7 @@ impl Set {
     }
 
     #[track_caller]
-    pub fn until(&mut self, holds: impl Fn(&Self) -> bool) {
+    pub(crate) fn until(&mut self, holds: impl Fn(&Self) -> bool) {
         let give_up_us = self.world.now_us + 90_000_000;
         while !holds(self) {
             assert!(
@@ -130,22 +130,22 @@ impl Set {
 
     /// Until these hosts know that a change is in this stage.
     #[track_caller]
-    pub fn until_known(&mut self, stage: Stage, hosts: &[usize]) {
+    pub(crate) fn until_known(&mut self, stage: Stage, hosts: &[usize]) {
         let known = |set: &Self, host| Some(set.world.cluster_at(host)?.part(PLACE)?.change?.stage);
         self.until(|set| hosts.iter().all(|host| known(set, *host) == Some(stage)));
     }
 
     #[track_caller]
-    pub fn come_to_rest(&mut self) {
+    pub(crate) fn come_to_rest(&mut self) {
         self.until(|set| set.cluster().is_at_rest());
         self.pass_ms(200);
     }
 
-    pub fn cluster(&self) -> &Cluster {
+    pub(crate) fn cluster(&self) -> &Cluster {
         self.world.ring.cluster()
     }
 
-    pub fn part(&self) -> &Part {
+    pub(crate) fn part(&self) -> &Part {
         self.world
             .ring
             .part((PLACE.partition, self.bucket))
@@ -154,7 +154,7 @@ impl Set {
 
     /// Hands the leader the command that is made for the newest epoch; true if it changes something.
     #[track_caller]
-    pub fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
+    pub(crate) fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
         let leader = |set: &Self| {
             let mut hosts = set.world.hosts.iter();
             hosts.position(|host| {
@@ -169,12 +169,12 @@ impl Set {
     }
 
     #[track_caller]
-    pub fn decide(&mut self, command: impl FnOnce(u64) -> cluster::Command) {
+    pub(crate) fn decide(&mut self, command: impl FnOnce(u64) -> cluster::Command) {
         assert!(self.propose(command), "the group refuses it at {:?}", self.part());
     }
 
     #[track_caller]
-    pub fn move_to(&mut self, replicas: &[usize]) {
+    pub(crate) fn move_to(&mut self, replicas: &[usize]) {
         // A primary replica that has not heard of the goal would be passed over.
         replicas
             .iter()
@@ -187,7 +187,7 @@ impl Set {
     }
 
     /// The plan that a planner would make.
-    pub fn replan(&mut self) {
+    pub(crate) fn replan(&mut self) {
         let goals = Plan::new(self.cluster(), &Conditions::default())
             .expect("there is room")
             .goals;
@@ -195,34 +195,34 @@ impl Set {
     }
 
     /// From now on exactly these hosts hear nothing of the cluster group.
-    pub fn keep_news_from(&mut self, hosts: &[usize]) {
+    pub(crate) fn keep_news_from(&mut self, hosts: &[usize]) {
         for (at, host) in self.world.hosts.iter_mut().enumerate() {
             host.hears_late_us = if hosts.contains(&at) { EVER_US } else { 0 };
         }
     }
 
     /// A host dies, and its peers notice it.
-    pub fn kill(&mut self, host: usize) {
+    pub(crate) fn kill(&mut self, host: usize) {
         self.world.kill(host, Death::Process, EVER_US);
         self.pass_ms(2_100);
     }
 
-    pub fn start(&mut self, host: usize) {
+    pub(crate) fn start(&mut self, host: usize) {
         self.world.add(host);
         self.pass_ms(3_000);
     }
 
     /// A host is lost with its disk, and is removed.
-    pub fn lose(&mut self, host: usize) {
+    pub(crate) fn lose(&mut self, host: usize) {
         self.world.destroy(host);
         self.decide(|_| cluster::Command::Remove(id(host)));
     }
 
-    pub fn name(&self) -> RecordKey {
+    pub(crate) fn name(&self) -> RecordKey {
         RecordKey::new(self.bucket, placement_hash(BUCKET, KEY), KEY, b"")
     }
 
-    pub fn holds(&self, host: usize) -> bool {
+    pub(crate) fn holds(&self, host: usize) -> bool {
         self.world.current(host, &self.name()).is_some()
     }
 
@@ -239,7 +239,7 @@ impl Set {
     }
 
     /// A put that replaces nothing; without a value, a delete of all that there is.
-    pub fn to_write(&self, value: Option<&'static str>, w: QuorumSize) -> Command {
+    pub(crate) fn to_write(&self, value: Option<&'static str>, w: QuorumSize) -> Command {
         let (target, options) = self.about(w);
         let (action, context) = match value {
             Some(value) => (
@@ -258,7 +258,7 @@ impl Set {
     }
 
     /// An import of a value that another cluster has stamped.
-    pub fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
+    pub(crate) fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
         let mut other = Self::founded(0, 1, 1);
         other.put(0, value, w, &[]);
         let record = Box::new(Record::clone(
@@ -272,13 +272,13 @@ impl Set {
         })
     }
 
-    pub fn to_read(&self, r: QuorumSize) -> Command {
+    pub(crate) fn to_read(&self, r: QuorumSize) -> Command {
         let (target, options) = self.about(r);
         Command::Get(Get { target, options })
     }
 
     /// What a host answers within 50 ms, in which all its messages to the `unreached` are lost.
-    pub fn ask(&mut self, host: usize, command: Command, unreached: &[usize]) -> Option<Outcome> {
+    pub(crate) fn ask(&mut self, host: usize, command: Command, unreached: &[usize]) -> Option<Outcome> {
         unreached.iter().for_each(|other| self.world.network.cut(host, *other));
         let request = self.world.request(host, command).expect("the host runs");
         self.pass_ms(50);
@@ -289,14 +289,14 @@ impl Set {
     }
 
     #[track_caller]
-    pub fn put(&mut self, host: usize, value: &'static str, w: QuorumSize, unreached: &[usize]) {
+    pub(crate) fn put(&mut self, host: usize, value: &'static str, w: QuorumSize, unreached: &[usize]) {
         let outcome = self.ask(host, self.to_write(Some(value), w), unreached);
         assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
     }
 
     /// The values, in order.
     #[track_caller]
-    pub fn get(&mut self, host: usize, r: QuorumSize, unreached: &[usize]) -> Vec<Bytes> {
+    pub(crate) fn get(&mut self, host: usize, r: QuorumSize, unreached: &[usize]) -> Vec<Bytes> {
         let outcome = self.ask(host, self.to_read(r), unreached);
         let Some(Outcome::Found(found)) = outcome else {
             panic!("a read gave {outcome:?}")
@@ -308,7 +308,7 @@ impl Set {
 }
 
 /// The partition is to have these replicas and fallbacks.
-pub fn goal(replicas: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
+pub(crate) fn goal(replicas: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
     let [replicas, fallbacks] = [replicas, fallbacks].map(|hosts| hosts.iter().copied().map(id).collect());
     let goals = vec![(PLACE, Copies { replicas, fallbacks })];
     |expected| cluster::Command::Plan { expected, goals }

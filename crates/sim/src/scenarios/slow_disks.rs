@@ -42,7 +42,7 @@ const PUTS: usize = 400;
 const SLOW_SYNC_US: u64 = 3_000_000;
 
 /// It falls behind, no client notices, and anti-entropy makes it complete.
-pub fn one_replica_of_three_is_slow(seed: u64) {
+pub(crate) fn one_replica_of_three_is_slow(seed: u64) {
     let mut set = small_set(seed, 3, 3, Conflict::Lww);
     // As with syncs just under the limit, the store does not say that it is slow. The node has to find that out.
     set.world.hosts[2].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
@@ -58,7 +58,7 @@ pub fn one_replica_of_three_is_slow(seed: u64) {
 }
 
 /// Clients wait or are told `busy`, and then nothing was written.
-pub fn the_only_replica_is_slow(seed: u64) {
+pub(crate) fn the_only_replica_is_slow(seed: u64) {
     let mut set = small_set(seed, 1, 1, Conflict::Lww);
     set.world.hosts[0].disk.mode = SyncMode::Slow(1_000_000);
     let outcomes = set.flood(5, |set, at| (0, set.to_put(at, growing(at), One)));
@@ -75,7 +75,7 @@ pub fn the_only_replica_is_slow(seed: u64) {
 }
 
 /// Each put adds a short sibling to a long record, which is written whole. All are let in before the first record is loaded.
-pub fn short_puts_make_long_records(seed: u64) {
+pub(crate) fn short_puts_make_long_records(seed: u64) {
     const KEYS: usize = 50;
     let mut set = small_set(seed, 1, 1, Conflict::Siblings);
     for key in 0..KEYS {
@@ -87,7 +87,7 @@ pub fn short_puts_make_long_records(seed: u64) {
 }
 
 /// A replica is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
-pub fn the_fallback_is_slow(seed: u64) {
+pub(crate) fn the_fallback_is_slow(seed: u64) {
     let mut set = small_set(seed, 4, 3, Conflict::Lww);
     set.is_strict = false;
     let replicas: Vec<usize> = set
@@ -104,7 +104,7 @@ pub fn the_fallback_is_slow(seed: u64) {
 }
 
 /// All nodes stamp at once, and each of them is full for a moment. Every write needs them all.
-pub fn a_burst_meets_sound_disks(seed: u64) {
+pub(crate) fn a_burst_meets_sound_disks(seed: u64) {
     let mut set = small_set(seed, 5, 5, Conflict::Lww);
     set.world.hosts[0].disk.mode = SyncMode::Slow(10_000);
     assert_all_written(&set.flood(0, |set, at| (at % 5, set.to_put(at, growing(at), All))));
@@ -113,7 +113,7 @@ pub fn a_burst_meets_sound_disks(seed: u64) {
 }
 
 /// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs no snapshot transfer.
-pub fn a_follower_is_slow(seed: u64) {
+pub(crate) fn a_follower_is_slow(seed: u64) {
     let mut set = Set::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
     let first = set.world.request(0, set.to_set(0, 1)).expect("the host runs");
     set.until(|set| set.outcomes.contains_key(&first));

@@ -13,7 +13,7 @@ use crate::scenarios::set::{Set, id};
 const STRONG: BucketId = BucketId(1);
 
 /// The others go on writing. The follower shows the old value for a while, then nothing, and in the end the new one.
-pub fn a_follower_is_cut_off(seed: u64) {
+pub(crate) fn a_follower_is_cut_off(seed: u64) {
     let mut set = Set::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
     assert_eq!(ask(&mut set, 0, b"INCR"), Some(Reply::Integer(1)));
     set.pass_ms(1_000);

@@ -12,11 +12,11 @@ use crate::rng::Rng;
 use crate::setup::{FaultKind, Setup, draw_network};
 
 /// In all runs from this seed on, partitions move beside all faults.
-pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
+pub(crate) const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
 /// Those of them in which clients also delete their keys, and tombstone GC collects them.
-pub const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
+pub(crate) const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
 /// From this seed up to those of consistent buckets, the ring changes and nothing else goes wrong.
-pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
+pub(crate) const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 /// A separate random stream, so that it shifts no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
@@ -199,19 +199,19 @@ impl Setup {
 
     /// The ring changes, and nothing else goes wrong.
     #[must_use]
-    pub fn is_about_the_ring(&self) -> bool {
+    pub(crate) fn is_about_the_ring(&self) -> bool {
         self.ring.as_ref().is_some_and(|plan| plan.is_all)
     }
 
     /// True if the members or the replication factor change. Then the leader's planner makes plans.
     #[must_use]
-    pub fn has_planner(&self) -> bool {
+    pub(crate) fn has_planner(&self) -> bool {
         self.ring.as_ref().is_some_and(|plan| plan.spares > 0)
     }
 
     /// How many machines there are, spare ones included.
     #[must_use]
-    pub fn hosts(&self) -> usize {
+    pub(crate) fn hosts(&self) -> usize {
         self.nodes + self.ring.as_ref().map_or(0, |plan| plan.spares)
     }
 

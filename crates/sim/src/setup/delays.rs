@@ -12,9 +12,9 @@ use crate::setup::changes::{Action, CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM
 use crate::setup::{FaultKind, GcPlan, Setup};
 
 /// Partitions move while writes wait in the queues of the stores.
-pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
+pub(crate) const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
 /// Keys are deleted and collected while older writes are still in the network.
-pub const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
+pub(crate) const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
 /// Disks are slow, and nodes have a memory budget for very few writes: they refuse those of others, and make their own wait. In the second range the ring changes, too.
 pub const BACKLOG_SEEDS: [Range<u64>; 2] = [900_000_000..MOVING_SEEDS_FROM, 1_300_000_000..QUEUED_SEEDS.start];
 

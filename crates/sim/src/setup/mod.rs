@@ -1,6 +1,6 @@
 //! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and clocks behave, which faults strike, and what the clients do.
 
-pub mod changes;
+pub(crate) mod changes;
 pub mod delays;
 
 use torc_core::base::id::BucketId;
@@ -323,7 +323,7 @@ impl Setup {
 
     /// Nothing goes wrong in this run, not even a message.
     #[must_use]
-    pub fn is_calm(&self) -> bool {
+    pub(crate) fn is_calm(&self) -> bool {
         self.faults.is_empty() && self.network.loss == 0 && self.network.tail == 0
     }
 }

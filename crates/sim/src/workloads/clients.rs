@@ -72,7 +72,7 @@ struct Client {
 }
 
 #[derive(Debug)]
-pub struct Clients {
+pub(crate) struct Clients {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, usize>,
     /// The last token anybody had of each key.
@@ -89,7 +89,7 @@ pub struct Clients {
 impl Clients {
     /// Clients that begin soon and stop asking at `until_us`.
     #[must_use]
-    pub fn new(world: &mut World, history: &History, until_us: u64) -> Self {
+    pub(crate) fn new(world: &mut World, history: &History, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, 4);
         let clients: Vec<Client> = (0..world.setup.load.clients).map(|_| Client::default()).collect();
         for index in 0..clients.len() {
@@ -110,12 +110,12 @@ impl Clients {
 
     /// True once nobody waits for anything.
     #[must_use]
-    pub fn are_done(&self) -> bool {
+    pub(crate) fn are_done(&self) -> bool {
         self.clients.iter().all(|client| client.busy.is_none())
     }
 
     /// A client's wait is over.
-    pub fn on_alarm(
+    pub(crate) fn on_alarm(
         &mut self,
         client: usize,
         wait: u64,
@@ -139,7 +139,7 @@ impl Clients {
     }
 
     /// A node hung up.
-    pub fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
+    pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         let Some(client) = self.asked.remove(&request) else {
             return;
         };
@@ -150,7 +150,7 @@ impl Clients {
     }
 
     /// A node answered.
-    pub fn on_reply(
+    pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
         outcome: Outcome,

@@ -12,13 +12,13 @@ const CHANGES_MAX: usize = 3;
 
 /// Choices, one byte after another; zeros once it is over.
 #[derive(Clone, Debug)]
-pub struct Script<'a> {
+pub(crate) struct Script<'a> {
     left: &'a [u8],
 }
 
 /// What is at the end of bytes that a node gave a client, and must fit them.
 #[derive(Clone, Copy, Debug)]
-pub enum Ending<'a> {
+pub(crate) enum Ending<'a> {
     /// A seal of this thing, which clients of a cluster without a secret can make.
     Seal(&'a Seal),
     /// A CRC32C.
@@ -42,7 +42,7 @@ impl Ending<'_> {
 }
 
 /// Something that a node gave a client.
-pub trait Given: Sized {
+pub(crate) trait Given: Sized {
     /// Its bytes, as far as they can be changed.
     fn opened(&self) -> Vec<u8>;
     /// The same of changed bytes.
@@ -72,13 +72,13 @@ impl Given for Bytes {
 impl<'a> Script<'a> {
     /// From its beginning.
     #[must_use]
-    pub fn new(script: &'a [u8]) -> Self {
+    pub(crate) fn new(script: &'a [u8]) -> Self {
         Self { left: script }
     }
 
     /// True if nothing is left.
     #[must_use]
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.left.is_empty()
     }
 
@@ -91,17 +91,17 @@ impl<'a> Script<'a> {
     }
 
     /// A number in `0..bound`, which is at most 256.
-    pub fn below(&mut self, bound: usize) -> usize {
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
         usize::from(self.byte()) % bound
     }
 
     /// One of these.
-    pub fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+    pub(crate) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.below(of.len())]
     }
 
     /// Some bytes.
-    pub fn bytes(&mut self) -> &'a [u8] {
+    pub(crate) fn bytes(&mut self) -> &'a [u8] {
         let count = self.below(40).min(self.left.len());
         let (bytes, rest) = self.left.split_at(count);
         self.left = rest;
@@ -109,7 +109,7 @@ impl<'a> Script<'a> {
     }
 
     /// A number of any size: most are small, some are at an end.
-    pub fn number(&mut self) -> u64 {
+    pub(crate) fn number(&mut self) -> u64 {
         let (bits, byte) = (self.below(65) as u32, u64::from(self.byte()));
         match bits {
             0..=8 => byte,
@@ -119,7 +119,7 @@ impl<'a> Script<'a> {
     }
 
     /// One of these, as it was given, or changed with an ending that fits; `None` if there is none, or if nothing is sent.
-    pub fn pick_changed<T: Given + Clone>(&mut self, of: &[T], ending: Ending<'_>) -> Option<T> {
+    pub(crate) fn pick_changed<T: Given + Clone>(&mut self, of: &[T], ending: Ending<'_>) -> Option<T> {
         let choice = self.below(8);
         if choice == 0 || of.is_empty() {
             return None;
@@ -137,7 +137,7 @@ impl<'a> Script<'a> {
     }
 
     /// A node's message, altered now and then; `None` if it can't be decoded. Its ring epoch stays right, or nobody would listen.
-    pub fn altered(&mut self, envelope: &Envelope) -> Option<Envelope> {
+    pub(crate) fn altered(&mut self, envelope: &Envelope) -> Option<Envelope> {
         if self.below(4) != 1 {
             return Some(envelope.clone());
         }

@@ -57,7 +57,7 @@ struct Ask {
 }
 
 #[derive(Debug)]
-pub struct HotKeyWorkload {
+pub(crate) struct HotKeyWorkload {
     is_there: bool,
     bucket: BucketId,
     rng: Rng,
@@ -85,7 +85,7 @@ fn have_all_met(world: &World) -> bool {
 impl HotKeyWorkload {
     /// A workload that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of the bucket overlaps each write and nobody clears it.
     #[must_use]
-    pub fn new(world: &mut World, until_us: u64) -> Self {
+    pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
         let n = world.setup.copies(&bucket);
         let is_quorate = answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
@@ -115,12 +115,12 @@ impl HotKeyWorkload {
 
     /// True once nobody waits for anything.
     #[must_use]
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.pending.is_empty() && self.look.is_none()
     }
 
     /// A wait is over.
-    pub fn on_alarm(&mut self, turn: u64, world: &mut World) -> Result<(), Violation> {
+    pub(crate) fn on_alarm(&mut self, turn: u64, world: &mut World) -> Result<(), Violation> {
         if !self.is_there || turn != self.turn {
             return Ok(());
         }
@@ -142,14 +142,14 @@ impl HotKeyWorkload {
     }
 
     /// A replica lost something of a record.
-    pub fn on_lost(&mut self, name: &RecordKey, world: &mut World) {
+    pub(crate) fn on_lost(&mut self, name: &RecordKey, world: &mut World) {
         if self.is_there && name.bucket() == self.bucket && name.partition_key() == self.name().as_bytes() {
             self.start_over(world);
         }
     }
 
     /// A record changed in a store.
-    pub fn on_applied(&mut self, changed: &Changed) {
+    pub(crate) fn on_applied(&mut self, changed: &Changed) {
         let is_there = self.is_there && changed.key.bucket() == self.bucket;
         if is_there
             && changed.key.partition_key() == self.name().as_bytes()
@@ -160,7 +160,7 @@ impl HotKeyWorkload {
     }
 
     /// A node hung up.
-    pub fn on_hung_up(&mut self, request: RequestId, world: &mut World) {
+    pub(crate) fn on_hung_up(&mut self, request: RequestId, world: &mut World) {
         if self.look == Some(request) {
             self.look = None;
             self.look_later(world);
@@ -170,7 +170,7 @@ impl HotKeyWorkload {
     }
 
     /// A node answered; `None` if the request is not one of these.
-    pub fn on_reply(
+    pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
         outcome: &Outcome,

@@ -53,7 +53,7 @@ struct Client {
 }
 
 #[derive(Debug)]
-pub struct Leavers {
+pub(crate) struct Leavers {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, usize>,
     keys: usize,
@@ -64,7 +64,7 @@ pub struct Leavers {
 impl Leavers {
     /// Clients that begin soon and stop asking at `until_us`, in the runs that have them.
     #[must_use]
-    pub fn new(world: &mut World, until_us: u64) -> Self {
+    pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         let count = if world.setup.has_leavers { CLIENTS } else { 0 };
         for client in 0..count {
@@ -82,12 +82,12 @@ impl Leavers {
 
     /// True once nobody waits for anything.
     #[must_use]
-    pub fn are_done(&self) -> bool {
+    pub(crate) fn are_done(&self) -> bool {
         self.clients.iter().all(|client| client.busy.is_none())
     }
 
     /// A client's wait is over.
-    pub fn on_alarm(
+    pub(crate) fn on_alarm(
         &mut self,
         client: usize,
         wait: u64,
@@ -108,7 +108,7 @@ impl Leavers {
     }
 
     /// A node hung up.
-    pub fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
+    pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         if let Some(client) = self.asked.remove(&request) {
             self.clients[client].busy = None;
             self.on_failed(client, Fate::Unknown, history, world);
@@ -116,7 +116,7 @@ impl Leavers {
     }
 
     /// A node answered; `None` if the request is not one of these.
-    pub fn on_reply(
+    pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
         outcome: &Outcome,

@@ -30,7 +30,7 @@ const CAUGHT_US: u64 = 230_000_000;
 const RETURN_US: u64 = 10_000_000;
 
 #[derive(Debug)]
-pub struct Operator {
+pub(crate) struct Operator {
     /// The cluster can bear the loss of a node now.
     pub may_lose: bool,
     rng: Rng,
@@ -46,7 +46,7 @@ pub struct Operator {
 impl Operator {
     /// An operator that begins soon, and wants the cluster at rest from `until_us` on.
     #[must_use]
-    pub fn new(world: &mut World, until_us: u64) -> Self {
+    pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let begins_us = world.setup.ring.as_ref().map_or(until_us, |plan| plan.gap_us.1);
         world.schedule(begins_us, Event::Outside(Alarm::Ring));
         world.schedule(begins_us, Event::Outside(Alarm::Tend));
@@ -61,7 +61,7 @@ impl Operator {
     }
 
     /// Does the next action.
-    pub fn change_ring(&mut self, world: &mut World) {
+    pub(crate) fn change_ring(&mut self, world: &mut World) {
         let Some(plan) = world.setup.ring.clone().filter(|_| world.now_us < self.until_us) else {
             return;
         };
@@ -83,7 +83,7 @@ impl Operator {
     }
 
     /// Partitions move once more, in the calm.
-    pub fn move_again(&mut self, world: &mut World) {
+    pub(crate) fn move_again(&mut self, world: &mut World) {
         let command = self.plan(Self::moved, world);
         self.propose(command, world);
     }
@@ -204,7 +204,7 @@ impl Operator {
     }
 
     /// Looks after the cluster.
-    pub fn tend(&mut self, world: &mut World) {
+    pub(crate) fn tend(&mut self, world: &mut World) {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
         if world.now_us < world.setup.hostile_us {
             scratch::ask(&mut self.rng, world);

@@ -65,7 +65,7 @@ struct Client {
 }
 
 #[derive(Debug)]
-pub struct RedisClients {
+pub(crate) struct RedisClients {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, usize>,
     bucket: BucketId,
@@ -86,7 +86,7 @@ pub struct RedisClients {
 impl RedisClients {
     /// Clients that begin soon and stop asking at `until_us`.
     #[must_use]
-    pub fn new(world: &mut World, until_us: u64) -> Self {
+    pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
         let n = world.setup.copies(&bucket);
         let mut rng = Rng::new(world.setup.seed, 6);
@@ -113,12 +113,12 @@ impl RedisClients {
 
     /// True once nobody waits for anything.
     #[must_use]
-    pub fn are_done(&self) -> bool {
+    pub(crate) fn are_done(&self) -> bool {
         self.clients.iter().all(|client| client.busy.is_none())
     }
 
     /// A client's wait is over.
-    pub fn on_alarm(
+    pub(crate) fn on_alarm(
         &mut self,
         client: usize,
         wait: u64,
@@ -140,7 +140,7 @@ impl RedisClients {
     }
 
     /// A node hung up.
-    pub fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
+    pub(crate) fn on_hung_up(&mut self, request: RequestId, history: &mut History, world: &mut World) {
         if let Some(client) = self.asked.remove(&request) {
             if let Some(busy) = self.clients[client].busy.take() {
                 self.on_silence(client, &busy, history, world);
@@ -158,7 +158,7 @@ impl RedisClients {
     }
 
     /// A replica lost something of a record.
-    pub fn on_lost(&mut self, name: &RecordKey) {
+    pub(crate) fn on_lost(&mut self, name: &RecordKey) {
         for client in 0..self.clients.len() {
             let is_its_own = name.partition_key() == self.key(client).as_bytes();
             if name.bucket() == self.bucket && (is_its_own || name.is_partition_head()) {
@@ -168,7 +168,7 @@ impl RedisClients {
     }
 
     /// A node answered; `None` if the request is not one of these.
-    pub fn on_reply(
+    pub(crate) fn on_reply(
         &mut self,
         request: RequestId,
         outcome: &Outcome,

@@ -11,11 +11,11 @@ use torc_core::protocol::presence::{Topology, Update};
 use crate::world::World;
 
 /// A node's table of presence.
-pub type Table = BTreeMap<Bytes, Bytes>;
+pub(crate) type Table = BTreeMap<Bytes, Bytes>;
 
 /// What a node has reported in its effects.
 #[derive(Debug, Default)]
-pub struct Told {
+pub(crate) struct Told {
     /// Where clients are sent.
     pub topology: Arc<Topology>,
     /// Of its peers.
@@ -39,7 +39,7 @@ impl Told {
 
 impl World {
     /// A running host begins to serve clients, as a server does when it starts.
-    pub fn serve_clients(&mut self, host: usize) {
+    pub(crate) fn serve_clients(&mut self, host: usize) {
         let (now, mut out) = (self.hosts[host].clock.now(self.now_us), Outbox::new());
         self.hosts[host].told = Told::default();
         let node = self.hosts[host].node.as_mut().expect("it runs");

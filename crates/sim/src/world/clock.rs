@@ -3,11 +3,11 @@
 use torc_core::base::time::{Now, Time, Wall};
 
 /// The wall-clock time at which a run begins, in milliseconds since the Unix epoch.
-pub const EPOCH_MS: u64 = 1_800_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// The clocks of one host.
 #[derive(Clone, Debug)]
-pub struct Clock {
+pub(crate) struct Clock {
     /// Added to the true time, in milliseconds.
     pub offset_ms: i64,
     /// How much faster it runs, in parts per million.
@@ -21,7 +21,7 @@ pub struct Clock {
 impl Clock {
     /// Both clocks at a true time.
     #[must_use]
-    pub fn now(&self, true_us: u64) -> Now {
+    pub(crate) fn now(&self, true_us: u64) -> Now {
         let wall = EPOCH_MS as i64 + (self.fast(true_us) / 1_000) as i64 + self.offset_ms;
         Now {
             time: Time(self.origin_us + self.fast(true_us - self.booted_us)),
@@ -31,7 +31,7 @@ impl Clock {
 
     /// The true time at which the monotonic clock has reached `time`.
     #[must_use]
-    pub fn true_us(&self, time: Time) -> u64 {
+    pub(crate) fn true_us(&self, time: Time) -> u64 {
         let passed = time.0.saturating_sub(self.origin_us);
         let slowed = passed as i64 - passed as i64 * self.drift_ppm / (1_000_000 + self.drift_ppm);
         let mut at = self.booted_us + (slowed as u64).saturating_sub(1);

@@ -6,14 +6,14 @@ use crate::history::answers_of;
 
 /// The data centre of a host; neighbours are in different ones.
 #[must_use]
-pub fn dc_of(host: usize, dcs: usize) -> usize {
+pub(crate) fn dc_of(host: usize, dcs: usize) -> usize {
     host % dcs
 }
 
 /// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together. Empty: it
 /// can't be met there.
 #[must_use]
-pub fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<(Option<usize>, u8)> {
+pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<(Option<usize>, u8)> {
     let copies = |dc: usize| replicas.iter().filter(|&&replica| dc_of(replica, dcs) == dc).count() as u8;
     let here = dc_of(asked, dcs);
     match size {
@@ -34,7 +34,7 @@ pub fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> V
 
 /// How many that is, whichever host is asked: no host asks for fewer.
 #[must_use]
-pub fn least(size: QuorumSize, replicas: &[usize], dcs: usize) -> u8 {
+pub(crate) fn least(size: QuorumSize, replicas: &[usize], dcs: usize) -> u8 {
     let total = |asked: usize| {
         let counts = asks(size, replicas, asked, dcs);
         counts.iter().map(|&(_, count)| count).sum::<u8>()

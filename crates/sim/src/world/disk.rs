@@ -25,7 +25,7 @@ use crate::world::image::{Entry, Hints, Image, Records, put};
 
 /// How syncs go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SyncMode {
+pub(crate) enum SyncMode {
     /// As they should.
     Honest,
     /// They say that they succeeded and did nothing.
@@ -45,7 +45,7 @@ struct Asked {
 
 /// One record that a batch changed.
 #[derive(Clone, Debug)]
-pub struct Changed {
+pub(crate) struct Changed {
     pub key: RecordKey,
     /// What reads gave before.
     pub before: Option<Arc<Record>>,
@@ -55,7 +55,7 @@ pub struct Changed {
 
 /// What applying a batch did.
 #[derive(Debug, Default)]
-pub struct Batch {
+pub(crate) struct Batch {
     /// In order.
     pub changed: Vec<Changed>,
     /// Records that were removed, as they were.
@@ -71,7 +71,7 @@ pub struct Batch {
 }
 
 #[derive(Debug)]
-pub struct Disk {
+pub(crate) struct Disk {
     /// Survives everything but a wipe.
     durable: Image,
     /// What whoever trusts the answers believes to be durable.
@@ -152,7 +152,7 @@ impl AtHand for Disk {
 
 impl Disk {
     /// Queues a commit; true if the writer must be woken.
-    pub fn ask(&mut self, token: Token, op: StoreOp) -> bool {
+    pub(crate) fn ask(&mut self, token: Token, op: StoreOp) -> bool {
         let (entry, must_sync) = match op {
             StoreOp::Commit { writes, durability, .. } => {
                 let on_disk = writes.iter().any(|write| write.class == StorageClass::Disk);
@@ -178,7 +178,7 @@ impl Disk {
     }
 
     /// Applies everything that was asked for.
-    pub fn apply_batch(&mut self) -> Batch {
+    pub(crate) fn apply_batch(&mut self) -> Batch {
         let mut batch = Batch::default();
         self.asked_bytes = 0;
         for asked in std::mem::take(&mut self.asked) {
@@ -204,7 +204,7 @@ impl Disk {
     }
 
     /// The sync in flight is over. True if more was asked for meanwhile.
-    pub fn finish_sync(&mut self) -> (Vec<(Token, StoreReply)>, bool) {
+    pub(crate) fn finish_sync(&mut self) -> (Vec<(Token, StoreReply)>, bool) {
         let waiting = std::mem::take(&mut self.waiting);
         self.waiting_bytes = 0;
         let reply = match self.mode {
@@ -232,7 +232,7 @@ impl Disk {
     }
 
     /// The periodic sync of buffered commits.
-    pub fn sync_in_background(&mut self) {
+    pub(crate) fn sync_in_background(&mut self) {
         let is_honest = matches!(self.mode, SyncMode::Honest | SyncMode::Slow(_));
         if is_honest && !self.is_busy && !self.is_out_of_service {
             self.make_durable(self.log.len());
@@ -241,18 +241,18 @@ impl Disk {
 
     /// The bytes that it was handed and has not answered for: a store keeps them in memory.
     #[must_use]
-    pub fn unanswered_bytes(&self) -> usize {
+    pub(crate) fn unanswered_bytes(&self) -> usize {
         self.asked_bytes + self.waiting_bytes
     }
 
     /// True if nothing is asked for or in flight.
     #[must_use]
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         !self.is_busy && self.asked.is_empty()
     }
 
     /// The process died. A prefix of the write-ahead log survives: all of it, if only the process died.
-    pub fn crash(&mut self, loses_power: bool, rng: &mut Rng) {
+    pub(crate) fn crash(&mut self, loses_power: bool, rng: &mut Rng) {
         let kept = if loses_power {
             rng.index(self.log.len() + 1)
         } else {
@@ -263,7 +263,7 @@ impl Disk {
     }
 
     /// Everything is gone.
-    pub fn wipe(&mut self) {
+    pub(crate) fn wipe(&mut self) {
         self.durable = Image::default();
         self.damaged.clear();
         self.corrupt.clear();
@@ -272,12 +272,12 @@ impl Disk {
 
     /// A copy of what is durable.
     #[must_use]
-    pub fn copy(&self) -> Image {
+    pub(crate) fn copy(&self) -> Image {
         self.durable.clone()
     }
 
     /// The disk is replaced by a copy.
-    pub fn restore(&mut self, image: Image) {
+    pub(crate) fn restore(&mut self, image: Image) {
         self.durable = image;
         self.damaged.clear();
         self.corrupt.clear();
@@ -285,7 +285,7 @@ impl Disk {
     }
 
     /// A record's bytes are changed. False if there is no such record.
-    pub fn flip_bit(&mut self, key: &RecordKey) -> bool {
+    pub(crate) fn flip_bit(&mut self, key: &RecordKey) -> bool {
         // What is still in the log would be written again over the damage.
         if !self.log.is_empty() || !self.durable.records.contains_key(key) {
             return false;
@@ -295,7 +295,7 @@ impl Disk {
     }
 
     /// A file is damaged that may hold every name from `first` to `last`. False if it can't be told what would be in it.
-    pub fn corrupt(&mut self, first: &RecordKey, last: &RecordKey) -> bool {
+    pub(crate) fn corrupt(&mut self, first: &RecordKey, last: &RecordKey) -> bool {
         if !self.log.is_empty() {
             return false;
         }
@@ -311,7 +311,7 @@ impl Disk {
     }
 
     /// Gives up what lies within a damaged file, newer records of other files too; what is in memory alone stays.
-    pub fn discard(&mut self, corrupt: &Corruption) {
+    pub(crate) fn discard(&mut self, corrupt: &Corruption) {
         let in_memory: BTreeSet<RecordKey> = self
             .log
             .iter()
@@ -332,47 +332,47 @@ impl Disk {
 
     /// True if something on it is damaged.
     #[must_use]
-    pub fn has_damage(&self) -> bool {
+    pub(crate) fn has_damage(&self) -> bool {
         !self.damaged.is_empty() || !self.corrupt.is_empty()
     }
 
     /// True if the record is damaged.
     #[must_use]
-    pub fn is_damaged(&self, key: &RecordKey) -> bool {
+    pub(crate) fn is_damaged(&self, key: &RecordKey) -> bool {
         self.damaged.contains(key)
     }
 
     /// What a damaged record held.
     #[must_use]
-    pub fn damaged_record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn damaged_record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         self.believed.get(key)
     }
 
     /// Names of all records that reads see, of disk and of memory buckets.
     #[must_use]
-    pub fn all_names(&self) -> Vec<RecordKey> {
+    pub(crate) fn all_names(&self) -> Vec<RecordKey> {
         self.applied.keys().chain(self.memory.keys()).cloned().collect()
     }
 
     /// The cluster group's log begins, before the node starts.
-    pub fn begin_log(&mut self, change: LogChange) {
+    pub(crate) fn begin_log(&mut self, change: LogChange) {
         self.durable.apply(&Entry::Log(Box::new(change)));
     }
 
     /// True if it knows a cluster.
     #[must_use]
-    pub fn has_log(&self) -> bool {
+    pub(crate) fn has_log(&self) -> bool {
         !self.durable.logs.is_empty()
     }
 
     /// True if it says that a partition is being cleaned up.
     #[must_use]
-    pub fn is_clearing(&self, place: Place) -> bool {
+    pub(crate) fn is_clearing(&self, place: Place) -> bool {
         self.durable.replica_states.get(&place) == Some(&ReplicaState::Clearing)
     }
 
     /// What the next boot finds. Its number is durable, and the marker gone, before the node starts.
-    pub fn boot(&mut self, nonce: u64) -> Image {
+    pub(crate) fn boot(&mut self, nonce: u64) -> Image {
         let found = self.durable.clone();
         for entry in [
             Entry::Meta(Meta::Incarnation(found.incarnation + 1)),
@@ -389,7 +389,7 @@ impl Disk {
     }
 
     /// A clean stop writes its marker and syncs.
-    pub fn stop_cleanly(&mut self, marker: Option<CleanMarker>, trees: Vec<u8>) {
+    pub(crate) fn stop_cleanly(&mut self, marker: Option<CleanMarker>, trees: Vec<u8>) {
         if let Some(marker) = marker {
             self.log.push_back(Entry::Trees(trees));
             self.log.push_back(Entry::Marker(Some(marker)));
@@ -401,7 +401,7 @@ impl Disk {
 
     /// What a running process would read: the record and whether it can be read.
     #[must_use]
-    pub fn current(&self, key: &RecordKey, class: StorageClass) -> Option<&Arc<Record>> {
+    pub(crate) fn current(&self, key: &RecordKey, class: StorageClass) -> Option<&Arc<Record>> {
         if class == StorageClass::Disk && self.is_unreadable(key) {
             return None;
         }
@@ -419,7 +419,7 @@ impl Disk {
 
     /// What whoever trusts the disk's answers believes to be durable.
     #[must_use]
-    pub fn believed(&self, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn believed(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         if self.damaged.contains(key) {
             return None;
         }
@@ -428,13 +428,13 @@ impl Disk {
 
     /// The hints that are believed to be durable.
     #[must_use]
-    pub fn believed_hints(&self) -> &Hints {
+    pub(crate) fn believed_hints(&self) -> &Hints {
         &self.believed_hints
     }
 
     /// The number of hints.
     #[must_use]
-    pub fn hints(&self) -> usize {
+    pub(crate) fn hints(&self) -> usize {
         self.hints.len()
     }
 

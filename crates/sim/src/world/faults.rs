@@ -36,7 +36,7 @@ enum Ongoing {
 }
 
 #[derive(Debug)]
-pub struct Faults {
+pub(crate) struct Faults {
     rng: Rng,
     /// Decides when a whole data centre is cut off.
     places_rng: Rng,
@@ -49,7 +49,7 @@ pub struct Faults {
 impl Faults {
     /// Faults that begin soon and end at `until_us`.
     #[must_use]
-    pub fn new(world: &mut World, until_us: u64) -> Self {
+    pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let mut rng = Rng::new(world.setup.seed, 5);
         if !world.setup.faults.is_empty() {
             let at = 500_000 + rng.below(2_000_000);
@@ -65,7 +65,7 @@ impl Faults {
     }
 
     /// The next fault strikes.
-    pub fn strike(&mut self, history: &History, world: &mut World) {
+    pub(crate) fn strike(&mut self, history: &History, world: &mut World) {
         if world.now_us >= self.until_us {
             return;
         }
@@ -83,7 +83,7 @@ impl Faults {
     }
 
     /// A fault ends.
-    pub fn repair(&mut self, index: usize, world: &mut World) {
+    pub(crate) fn repair(&mut self, index: usize, world: &mut World) {
         match self.ongoing[index].take() {
             None => {}
             Some(Ongoing::Cut(ways)) => ways.iter().for_each(|&(from, to)| world.network.repair(from, to)),
@@ -114,7 +114,7 @@ impl Faults {
     }
 
     /// Everything that lasts ends.
-    pub fn stop(&mut self, world: &mut World) {
+    pub(crate) fn stop(&mut self, world: &mut World) {
         world.network.calm();
         for index in 0..self.ongoing.len() {
             self.repair(index, world);
@@ -136,7 +136,7 @@ impl Faults {
     }
 
     /// A fault strikes a host. If it ends the host's process, that starts again after `down_us`.
-    pub fn inflict(&mut self, kind: FaultKind, host: usize, down_us: u64, world: &mut World) {
+    pub(crate) fn inflict(&mut self, kind: FaultKind, host: usize, down_us: u64, world: &mut World) {
         match kind {
             FaultKind::Crash => {
                 let death = self.rng.pick(&[Death::Process, Death::Machine, Death::Machine]);

@@ -12,14 +12,14 @@ use torc_core::model::storage::{
 };
 
 /// Records by name.
-pub type Records = BTreeMap<RecordKey, Arc<Record>>;
+pub(crate) type Records = BTreeMap<RecordKey, Arc<Record>>;
 
 /// Hints, by replica and name.
-pub type Hints = BTreeMap<(NodeId, RecordKey), Arc<Record>>;
+pub(crate) type Hints = BTreeMap<(NodeId, RecordKey), Arc<Record>>;
 
 /// What a disk holds when nothing is in flight.
 #[derive(Clone, Debug, Default)]
-pub struct Image {
+pub(crate) struct Image {
     /// Records of disk buckets.
     pub records: Records,
     /// The last boot number.
@@ -45,7 +45,7 @@ pub struct Image {
 
 /// What one log entry says.
 #[derive(Clone, Debug)]
-pub enum Entry {
+pub(crate) enum Entry {
     Writes(Vec<Write>),
     /// A fact.
     Meta(Meta),
@@ -107,7 +107,7 @@ pub(super) fn put(records: &mut Records, write: &Write) -> Option<Arc<Record>> {
 impl Entry {
     /// The bytes of its records, or of the entries that it adds to a group's log.
     #[must_use]
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Writes(writes) => {
                 let records = writes.iter().filter_map(|write| write.record.as_ref());

@@ -22,7 +22,7 @@ const JOIN_AGAIN_US: u64 = 50_000;
 
 /// How a process ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Death {
+pub(crate) enum Death {
     /// The process alone: the operating system keeps what it was given.
     Process,
     /// The machine: what was not synced may be lost.
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Ends a host's process, and starts it again after `down_us`.
-    pub fn kill(&mut self, host: usize, death: Death, down_us: u64) {
+    pub(crate) fn kill(&mut self, host: usize, death: Death, down_us: u64) {
         if self.hosts[host].node.is_some() {
             self.end(host, death);
             self.schedule_boot(host, down_us);
@@ -112,7 +112,7 @@ impl World {
     }
 
     /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the newest ring.
-    pub fn restore(&mut self, host: usize, down_us: u64) {
+    pub(crate) fn restore(&mut self, host: usize, down_us: u64) {
         // A disk that says that its node is alone waits for nobody, and decides anew.
         let old = self.hosts[host]
             .copy
@@ -163,7 +163,7 @@ impl World {
     }
 
     /// Stops a host in order: no more clients, then wait for what is in flight, then the marker.
-    pub fn stop(&mut self, host: usize) {
+    pub(crate) fn stop(&mut self, host: usize) {
         if self.hosts[host].node.is_some() && !self.hosts[host].is_paused {
             self.hosts[host].is_closed = true;
             let boot = self.hosts[host].boot;
@@ -234,7 +234,7 @@ impl World {
     }
 
     /// An operator asks a host to scrub.
-    pub fn scrub(&mut self, host: usize) {
+    pub(crate) fn scrub(&mut self, host: usize) {
         if self.hosts[host].node.is_some() && !self.hosts[host].is_paused {
             let change = PaceChange {
                 run_now: true,
@@ -246,7 +246,7 @@ impl World {
     }
 
     /// A host starts a tombstone GC run at once.
-    pub fn gc(&mut self, host: usize) {
+    pub(crate) fn gc(&mut self, host: usize) {
         self.control(
             host,
             Work::TombstoneGc,
@@ -258,7 +258,7 @@ impl World {
     }
 
     /// An operator pauses a host's background work, or lets it go on.
-    pub fn pause_work(&mut self, host: usize, work: Work, paused: bool) {
+    pub(crate) fn pause_work(&mut self, host: usize, work: Work, paused: bool) {
         let change = PaceChange {
             paused: Some(paused),
             ..PaceChange::default()
@@ -267,14 +267,14 @@ impl World {
     }
 
     /// An operator changes how a host's background work goes.
-    pub fn control(&mut self, host: usize, work: Work, change: PaceChange) {
+    pub(crate) fn control(&mut self, host: usize, work: Work, change: PaceChange) {
         if self.hosts[host].node.is_some() {
             self.step(host, Input::Control { work, change });
         }
     }
 
     /// Pauses a process.
-    pub fn pause(&mut self, host: usize, for_us: u64) {
+    pub(crate) fn pause(&mut self, host: usize, for_us: u64) {
         if self.hosts[host].node.is_some() && !self.hosts[host].is_paused {
             self.trace.event(self.now_us, host, || "stands still".into());
             self.hosts[host].is_paused = true;
@@ -284,7 +284,7 @@ impl World {
     }
 
     /// A process goes on and finds what has come in meanwhile.
-    pub fn resume(&mut self, host: usize) {
+    pub(crate) fn resume(&mut self, host: usize) {
         if !self.hosts[host].is_paused {
             return;
         }
@@ -299,7 +299,7 @@ impl World {
     }
 
     /// A host's process, clock and disk work as they should from now on.
-    pub fn heal(&mut self, host: usize) {
+    pub(crate) fn heal(&mut self, host: usize) {
         self.resume(host);
         let this = &mut self.hosts[host];
         (this.hears_late_us, this.clock.offset_ms) = (0, 0);
@@ -312,7 +312,7 @@ impl World {
     }
 
     /// Tells a node how its store is.
-    pub fn tell_health(&mut self, host: usize) {
+    pub(crate) fn tell_health(&mut self, host: usize) {
         let disk = &self.hosts[host].disk;
         let health = StoreHealth {
             space: disk.space,
@@ -323,7 +323,7 @@ impl World {
     }
 
     /// Connects two hosts, if both run and nothing keeps them apart.
-    pub fn connect(&mut self, a: usize, b: usize) {
+    pub(crate) fn connect(&mut self, a: usize, b: usize) {
         let both_run = self.hosts[a].node.is_some() && self.hosts[b].node.is_some();
         if !both_run || self.network.is_severed(a, b) {
             return;
@@ -338,7 +338,7 @@ impl World {
     }
 
     /// Breaks the connection of two hosts; each end hears of it in its own time.
-    pub fn disconnect(&mut self, a: usize, b: usize) {
+    pub(crate) fn disconnect(&mut self, a: usize, b: usize) {
         for (host, peer) in [(a, b), (b, a)] {
             self.break_end(host, peer);
         }

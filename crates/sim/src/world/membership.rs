@@ -14,7 +14,7 @@ use crate::world::{Event, Happening, Loss, World};
 
 /// What a host is to its operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
+pub(crate) enum Standing {
     /// It has not been started yet.
     Spare,
     /// It is a member, or asks to be one.
@@ -44,26 +44,26 @@ fn member(host: usize, dcs: usize) -> Member {
 
 impl World {
     /// Hosts of a standing.
-    pub fn standing(&self, standing: Standing) -> impl Iterator<Item = usize> {
+    pub(crate) fn standing(&self, standing: Standing) -> impl Iterator<Item = usize> {
         (0..self.hosts.len()).filter(move |host| self.hosts[*host].standing == standing)
     }
 
     /// True if the cluster has removed a host's node: nothing that it holds counts.
     #[must_use]
-    pub fn is_removed(&self, host: usize) -> bool {
+    pub(crate) fn is_removed(&self, host: usize) -> bool {
         let id = self.hosts[host].id;
         id != NodeId(0) && self.ring.cluster().was_removed(id)
     }
 
     /// The cluster as a running host knows it.
     #[must_use]
-    pub fn cluster_at(&self, host: usize) -> Option<&Cluster> {
+    pub(crate) fn cluster_at(&self, host: usize) -> Option<&Cluster> {
         Some(self.hosts[host].node.as_ref()?.group().cluster())
     }
 
     /// True if another host that stays runs and knows the newest ring.
     #[must_use]
-    pub fn is_ring_known_beside(&self, host: usize) -> bool {
+    pub(crate) fn is_ring_known_beside(&self, host: usize) -> bool {
         let knows = |other| {
             self.cluster_at(other)
                 .is_some_and(|known| known.epoch() >= self.ring.epoch().number)
@@ -73,13 +73,13 @@ impl World {
     }
 
     /// Starts a spare host.
-    pub fn add(&mut self, host: usize) {
+    pub(crate) fn add(&mut self, host: usize) {
         self.hosts[host].standing = Standing::Wanted;
         self.boot(host);
     }
 
     /// A host and its disk are gone for good.
-    pub fn destroy(&mut self, host: usize) {
+    pub(crate) fn destroy(&mut self, host: usize) {
         self.hosts[host].standing = Standing::Gone;
         self.end(host, Death::Wipe);
     }
@@ -121,7 +121,7 @@ impl World {
     }
 
     /// Hosts dial the members to which they have no connection. If only one of two knows the other, they hand over their snapshots.
-    pub fn dial(&mut self) {
+    pub(crate) fn dial(&mut self) {
         let count = self.hosts.len();
         for (a, b) in (0..count).flat_map(|a| (a + 1..count).map(move |b| (a, b))) {
             let runs = |host: usize| self.hosts[host].node.is_some() && !self.hosts[host].is_paused;

@@ -1,19 +1,19 @@
 //! The simulated world: hosts with a node, a disk and clocks each, and a network between them, driven by one queue of
 //! events in virtual time. Everything that happens follows from the seed.
 
-pub mod clients;
-pub mod clock;
-pub mod data_centres;
-pub mod disk;
-pub mod faults;
-pub mod image;
-pub mod lifecycle;
-pub mod membership;
-pub mod network;
+pub(crate) mod clients;
+pub(crate) mod clock;
+pub(crate) mod data_centres;
+pub(crate) mod disk;
+pub(crate) mod faults;
+pub(crate) mod image;
+pub(crate) mod lifecycle;
+pub(crate) mod membership;
+pub(crate) mod network;
 mod queue;
-pub mod sending;
+pub(crate) mod sending;
 mod storing;
-pub mod trace;
+pub(crate) mod trace;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ use crate::world::trace::Trace;
 
 /// One machine.
 #[derive(Debug)]
-pub struct Host {
+pub(crate) struct Host {
     /// Of its node; 0 until it has joined.
     pub id: NodeId,
     /// What it is to its operator.
@@ -81,7 +81,7 @@ pub struct Host {
 
 /// What a host knows of what it has lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Loss {
+pub(crate) enum Loss {
     /// It rebuilds, or knows that a record is damaged.
     Known,
     /// Its disk had lied about syncs: of synced buckets it knows nothing.
@@ -92,7 +92,7 @@ pub enum Loss {
 
 /// Something that those outside a node can see, or that checkers must know.
 #[derive(Debug)]
-pub enum Happening {
+pub(crate) enum Happening {
     /// A client's request is answered.
     Replied(RequestId, Outcome),
     /// The node that had a client's request is gone.
@@ -126,7 +126,7 @@ pub enum Happening {
 
 /// What waits in the queue.
 #[derive(Debug)]
-pub enum Event {
+pub(crate) enum Event {
     /// A message arrives.
     Deliver(usize, NodeId, Parcel),
     /// A node's deadline.
@@ -153,7 +153,7 @@ pub enum Event {
 
 /// A timer of something outside the world.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Alarm {
+pub(crate) enum Alarm {
     /// A client, and which of its waits this is.
     Client(usize, u64),
     /// A Redis client, and which of its waits this is.
@@ -175,7 +175,7 @@ pub enum Alarm {
 }
 
 #[derive(Debug)]
-pub struct World {
+pub(crate) struct World {
     /// What it was drawn from.
     pub setup: Setup,
     /// The machines.
@@ -213,7 +213,7 @@ pub struct World {
 impl World {
     /// Hosts that are all about to start.
     #[must_use]
-    pub fn new(setup: Setup, steps_kept: usize) -> Self {
+    pub(crate) fn new(setup: Setup, steps_kept: usize) -> Self {
         let mut rng = Rng::new(setup.seed, 3);
         let read_rng = Rng::new(setup.seed, 16);
         let catalog = Arc::new(Catalog::new(setup.buckets.iter().cloned()));
@@ -260,18 +260,18 @@ impl World {
     }
 
     /// Queues an event at a true time.
-    pub fn schedule(&mut self, at_us: u64, event: Event) {
+    pub(crate) fn schedule(&mut self, at_us: u64, event: Event) {
         self.queue.push(at_us, event);
     }
 
     /// The host of a node.
     #[must_use]
-    pub fn index_of(&self, node: NodeId) -> usize {
+    pub(crate) fn index_of(&self, node: NodeId) -> usize {
         self.index_of[&node]
     }
 
     /// Lets the next event happen, unless it is later than `until_us`; an alarm is handed out.
-    pub fn advance(&mut self, until_us: u64) -> Option<Option<Alarm>> {
+    pub(crate) fn advance(&mut self, until_us: u64) -> Option<Option<Alarm>> {
         while let Some((at_us, host, boot)) = self.queue.pop_sync(until_us) {
             if self.is_boot(host, boot) {
                 self.hosts[host].disk.sync_in_background();
@@ -295,7 +295,7 @@ impl World {
     }
 
     /// Hands a client's command to a node; `None` if nobody listens there.
-    pub fn request(&mut self, host: usize, command: Command) -> Option<RequestId> {
+    pub(crate) fn request(&mut self, host: usize, command: Command) -> Option<RequestId> {
         if self.hosts[host].node.is_none() || self.hosts[host].is_closed {
             return None;
         }
@@ -331,20 +331,20 @@ impl World {
 
     /// What a host would read of a record, whether it is durable or not.
     #[must_use]
-    pub fn current(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn current(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         self.hosts[host].disk.current(key, self.class_of(key))
     }
 
     /// What a host's answers so far let others believe that it holds of a record: what it said was durable; in buffered
     /// and memory buckets what it applied. Nobody counts on a host that was removed.
     #[must_use]
-    pub fn believed(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn believed(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         self.vouched_for(host, key).filter(|_| !self.is_removed(host))
     }
 
     /// The same, be it removed or not.
     #[must_use]
-    pub fn vouched_for(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn vouched_for(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         let disk = &self.hosts[host].disk;
         let bucket = self.catalog.bucket(key.bucket());
         let is_synced = bucket
@@ -357,12 +357,12 @@ impl World {
     }
 
     /// A host's hints of a record that are believed to be durable.
-    pub fn kept<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = &'a Record> {
+    pub(crate) fn kept<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = &'a Record> {
         self.kept_for(host, key).map(|(_, record)| record)
     }
 
     /// The same, with the replica that it is kept for.
-    pub fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
+    pub(crate) fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
         let hints = self.hosts[host].disk.believed_hints();
         let of_key = hints
             .iter()
@@ -372,14 +372,14 @@ impl World {
 
     /// True if a host is a replica of a record, or the one that comes or goes.
     #[must_use]
-    pub fn takes_writes(&self, host: usize, key: &RecordKey) -> bool {
+    pub(crate) fn takes_writes(&self, host: usize, key: &RecordKey) -> bool {
         self.ring
             .is_replica(self.hosts[host].id, self.ring.partitions().place_of(key))
     }
 
     /// Where a record's bucket lives.
     #[must_use]
-    pub fn class_of(&self, key: &RecordKey) -> StorageClass {
+    pub(crate) fn class_of(&self, key: &RecordKey) -> StorageClass {
         let bucket = self.catalog.bucket(key.bucket());
         bucket.map_or(StorageClass::Disk, |bucket| bucket.storage)
     }
@@ -444,7 +444,7 @@ impl World {
     }
 
     /// A host that has taken a step since it was last handed out here.
-    pub fn take_stepped(&mut self) -> Option<usize> {
+    pub(crate) fn take_stepped(&mut self) -> Option<usize> {
         let host = self.stepped.checked_ilog2()?;
         self.stepped ^= 1 << host;
         Some(host as usize)

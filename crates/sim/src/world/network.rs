@@ -7,7 +7,7 @@ use crate::setup::NetworkPlan;
 
 /// One end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct End {
+pub(crate) struct End {
     /// What this end believes.
     pub is_up: bool,
     /// Counts connections, so that news of an old one is not taken for news of the current one.
@@ -15,7 +15,7 @@ pub struct End {
 }
 
 #[derive(Debug)]
-pub struct Network {
+pub(crate) struct Network {
     /// How messages travel now; calm once faults have stopped.
     pub plan: NetworkPlan,
     ends: Vec<Vec<End>>,
@@ -31,7 +31,7 @@ pub struct Network {
 impl Network {
     /// Nobody is connected.
     #[must_use]
-    pub fn new(hosts: usize, plan: NetworkPlan, seed: u64) -> Self {
+    pub(crate) fn new(hosts: usize, plan: NetworkPlan, seed: u64) -> Self {
         Self {
             plan,
             ends: vec![vec![End::default(); hosts]; hosts],
@@ -43,7 +43,7 @@ impl Network {
     }
 
     /// After how many microseconds each copy of a message arrives.
-    pub fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + use<> {
+    pub(crate) fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + use<> {
         let lost = self.cuts.contains(&(from, to)) || self.is_severed(from, to) || !self.ends[from][to].is_up;
         let (mut arrivals, mut count) = ([0; 4], 0);
         let mut arrives = !lost && !self.rng.per_mille(self.plan.loss);
@@ -57,48 +57,48 @@ impl Network {
 
     /// What `host` believes of its connection to `peer`.
     #[must_use]
-    pub fn end(&self, host: usize, peer: usize) -> End {
+    pub(crate) fn end(&self, host: usize, peer: usize) -> End {
         self.ends[host][peer]
     }
 
     /// Changes what one end believes.
-    pub fn set_end(&mut self, host: usize, peer: usize, end: End) {
+    pub(crate) fn set_end(&mut self, host: usize, peer: usize, end: End) {
         self.ends[host][peer] = end;
     }
 
     /// Drops messages in one direction.
-    pub fn cut(&mut self, from: usize, to: usize) {
+    pub(crate) fn cut(&mut self, from: usize, to: usize) {
         self.cuts.insert((from, to));
     }
 
     /// Lets messages pass again.
-    pub fn repair(&mut self, from: usize, to: usize) {
+    pub(crate) fn repair(&mut self, from: usize, to: usize) {
         self.cuts.remove(&(from, to));
     }
 
     /// Makes every message from and to a host take so much longer.
-    pub fn slow_down(&mut self, host: usize, more_us: u64) {
+    pub(crate) fn slow_down(&mut self, host: usize, more_us: u64) {
         self.slow_us[host] = more_us;
     }
 
     /// Keeps two hosts from connecting.
-    pub fn sever(&mut self, a: usize, b: usize) {
+    pub(crate) fn sever(&mut self, a: usize, b: usize) {
         self.severed.insert((a.min(b), a.max(b)));
     }
 
     /// Lets them connect again.
-    pub fn join(&mut self, a: usize, b: usize) {
+    pub(crate) fn join(&mut self, a: usize, b: usize) {
         self.severed.remove(&(a.min(b), a.max(b)));
     }
 
     /// True if two hosts can't connect.
     #[must_use]
-    pub fn is_severed(&self, a: usize, b: usize) -> bool {
+    pub(crate) fn is_severed(&self, a: usize, b: usize) -> bool {
         self.severed.contains(&(a.min(b), a.max(b)))
     }
 
     /// No cut, loss, duplicate or tail latency from now on.
-    pub fn calm(&mut self) {
+    pub(crate) fn calm(&mut self) {
         self.cuts.clear();
         self.severed.clear();
         self.slow_us.fill(0);

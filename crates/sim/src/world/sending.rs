@@ -11,7 +11,7 @@ use crate::world::{Event, World};
 
 /// A message in flight, as it is or as bytes.
 #[derive(Clone, Debug)]
-pub enum Parcel {
+pub(crate) enum Parcel {
     /// As it is.
     Envelope(Box<Envelope>),
     /// As a frame.

@@ -6,7 +6,7 @@ use torc_core::protocol::effect::{Effect, Input};
 use torc_core::protocol::message::Message;
 
 #[derive(Debug)]
-pub struct Trace {
+pub(crate) struct Trace {
     hash: u64,
     steps: u64,
     kept: Option<Vec<VecDeque<String>>>,
@@ -17,7 +17,7 @@ pub struct Trace {
 impl Trace {
     /// Keeps so many steps of each node as text; with 0 no text at all.
     #[must_use]
-    pub fn new(hosts: usize, steps_kept: usize) -> Self {
+    pub(crate) fn new(hosts: usize, steps_kept: usize) -> Self {
         Self {
             hash: 0xcbf2_9ce4_8422_2325,
             steps: 0,
@@ -28,7 +28,7 @@ impl Trace {
     }
 
     /// A step begins.
-    pub fn input(&mut self, at_us: u64, host: usize, input: &Input) {
+    pub(crate) fn input(&mut self, at_us: u64, host: usize, input: &Input) {
         self.steps += 1;
         self.fold(at_us);
         self.fold(host as u64);
@@ -39,7 +39,7 @@ impl Trace {
     }
 
     /// A step asks for something.
-    pub fn effect(&mut self, at_us: u64, host: usize, effect: &Effect) {
+    pub(crate) fn effect(&mut self, at_us: u64, host: usize, effect: &Effect) {
         self.fold(digest_of_effect(effect));
         if self.kept.is_some() {
             if let Effect::Notice(notice) = effect {
@@ -50,7 +50,7 @@ impl Trace {
     }
 
     /// Something happens to a node.
-    pub fn event(&mut self, at_us: u64, host: usize, words: impl FnOnce() -> String) {
+    pub(crate) fn event(&mut self, at_us: u64, host: usize, words: impl FnOnce() -> String) {
         self.fold(at_us ^ ((host as u64) << 48));
         if self.kept.is_some() {
             let words = words();
@@ -61,7 +61,7 @@ impl Trace {
 
     /// All that happened to the nodes and all that they noticed, from the start.
     #[must_use]
-    pub fn befell(&self) -> &[String] {
+    pub(crate) fn befell(&self) -> &[String] {
         &self.befell
     }
 
@@ -71,25 +71,25 @@ impl Trace {
     }
 
     /// Mixes a number in.
-    pub fn fold(&mut self, word: u64) {
+    pub(crate) fn fold(&mut self, word: u64) {
         self.hash = (self.hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(17);
     }
 
     /// The hash of everything so far.
     #[must_use]
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
 
     /// Steps so far.
     #[must_use]
-    pub fn steps(&self) -> u64 {
+    pub(crate) fn steps(&self) -> u64 {
         self.steps
     }
 
     /// The last steps of one node.
     #[must_use]
-    pub fn last_steps(&self, host: usize) -> Vec<String> {
+    pub(crate) fn last_steps(&self, host: usize) -> Vec<String> {
         let kept = self.kept.as_ref().map(|kept| kept[host].iter().cloned().collect());
         kept.unwrap_or_default()
     }

@@ -27,28 +27,28 @@ const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
     /// Records damage that a merge or a probe has found. The next scrub reports it, and merges pause until it is discarded.
-    pub fn add_corruption(&self, corrupt: Vec<Corruption>) {
+    pub(crate) fn add_corruption(&self, corrupt: Vec<Corruption>) {
         self.is_damaged.fetch_or(!corrupt.is_empty(), Relaxed);
         lock(&self.corrupt).extend(corrupt);
     }
 
     /// True while merges wait for a damaged file to be given up.
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Relaxed)
     }
 
     /// If damage is left, the next merge meets it again, and tells of it.
-    pub fn resume_merges(&self) {
+    pub(crate) fn resume_merges(&self) {
         self.is_damaged.store(false, Relaxed);
     }
 
     /// Reads the files again that have had I/O errors. Gives those whose errors last.
-    pub fn probe(&self) -> Vec<PathBuf> {
+    pub(crate) fn probe(&self) -> Vec<PathBuf> {
         self.read_errors.probe(&self.records.control_file(), Instant::now())
     }
 
     /// Discards every table whose names lie between those two, since `lsm-tree` can't drop one alone. First it rewrites what can be read in that range, which may be the last copy. It removes the other names, or older tables would expose versions that were since replaced.
-    pub fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
+    pub(crate) fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
         let given_up = self.give_up(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
         self.resume_merges();
@@ -118,7 +118,7 @@ impl Tables {
     }
 
     /// Copies all readable records into empty tables. Gives the number of entries whose very names are lost.
-    pub fn copy_readable(&self, to: &Self) -> io::Result<usize> {
+    pub(crate) fn copy_readable(&self, to: &Self) -> io::Result<usize> {
         let current = self.records.read();
         let mut unread = current.tree.approximate_len();
         let names = current.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);

@@ -28,7 +28,7 @@ pub(crate) struct TableFile {
 
 impl Tables {
     /// All files, by a number that no other one ever has.
-    pub fn files(&self) -> BTreeMap<u64, TableFile> {
+    pub(crate) fn files(&self) -> BTreeMap<u64, TableFile> {
         let mut files = files_of(&self.records);
         for (number, mut file) in files_of(&self.facts) {
             // Nothing of them can be given up.
@@ -39,12 +39,12 @@ impl Tables {
     }
 
     /// What the tables take on disk.
-    pub fn disk_bytes(&self) -> u64 {
+    pub(crate) fn disk_bytes(&self) -> u64 {
         self.records.read().tree.disk_space() + self.facts.read().tree.disk_space()
     }
 
     /// What flushes and merges that are under way have written: files that belong to no table yet.
-    pub fn unfinished_bytes(&self) -> u64 {
+    pub(crate) fn unfinished_bytes(&self) -> u64 {
         [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct Garbage {
 }
 
 impl Garbage {
-    pub fn is_worth_a_merge(&self) -> bool {
+    pub(crate) fn is_worth_a_merge(&self) -> bool {
         self.bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / GARBAGE_PART_MIN)
     }
 }
@@ -52,13 +52,13 @@ pub(super) struct Survey {
 
 impl Tables {
     /// Looks at tables that are new. False if some are left for the next call.
-    pub fn survey(&self) -> bool {
+    pub(crate) fn survey(&self) -> bool {
         let until = Instant::now() + SURVEY_TIME;
         [&self.records, &self.facts].iter().all(|tree| survey(tree, until))
     }
 
     /// As far as it is surveyed.
-    pub fn garbage(&self, kind: Kind) -> Garbage {
+    pub(crate) fn garbage(&self, kind: Kind) -> Garbage {
         let (tree, mut read_bytes) = (self.tree(kind), 0);
         let (current, mut survey) = (tree.read(), lock(&tree.survey));
         let values = current.tree.stale_blob_bytes();
@@ -73,13 +73,13 @@ impl Tables {
     }
 
     /// What becomes garbage when the name is written again, in bytes.
-    pub fn stored_bytes(&self, name: &[u8]) -> u64 {
+    pub(crate) fn stored_bytes(&self, name: &[u8]) -> u64 {
         stored_bytes(&self.tree_of(name).read(), 0, name)
     }
 
     /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or if commits came
     /// to wait for it.
-    pub fn compact(&self, kind: Kind, space: u64) -> io::Result<bool> {
+    pub(crate) fn compact(&self, kind: Kind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;
         // One merge finds the garbage in files of values. The next ones remove it, a part at a time.

@@ -15,7 +15,7 @@ pub(super) struct Links(BTreeMap<TableId, FragmentationMap>);
 
 impl Links {
     /// Keeps those of these tables, and no others.
-    pub fn follow<'a>(&mut self, tables: impl Iterator<Item = &'a Table>) {
+    pub(crate) fn follow<'a>(&mut self, tables: impl Iterator<Item = &'a Table>) {
         let mut before = std::mem::take(&mut self.0);
         for table in tables {
             let links = before.remove(&table.id()).or_else(|| read(table));
@@ -24,7 +24,7 @@ impl Links {
     }
 
     /// Lets `lsm-tree` read zeros in place of the table, which say that it points to no file. Adds what it does point to to `garbage`.
-    pub fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
+    pub(crate) fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
         if let Some(handles) = &tree.tree_config().descriptor_table {
             handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());
         }

@@ -66,9 +66,9 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 2] = [Self::Records, Self::Facts];
+    pub(crate) const ALL: [Self; 2] = [Self::Records, Self::Facts];
 
-    pub fn of(name: &[u8]) -> Self {
+    pub(crate) fn of(name: &[u8]) -> Self {
         if meta::is_fact(name) {
             Self::Facts
         } else {
@@ -95,7 +95,7 @@ pub(crate) struct Tables {
 
 impl Tables {
     /// Opens or creates the tables in `dir`. `block_cache_bytes` of what is read stays in memory.
-    pub fn open(dir: &Path, block_cache_bytes: u64) -> Result<Self, OpenError> {
+    pub(crate) fn open(dir: &Path, block_cache_bytes: u64) -> Result<Self, OpenError> {
         // A block has a little over 4 KiB, for which the allocator takes 5.
         let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
         let read_errors = Arc::default();
@@ -116,7 +116,7 @@ impl Tables {
     }
 
     /// True if tables were made in `dir`, completely.
-    pub fn exist(dir: &Path) -> io::Result<bool> {
+    pub(crate) fn exist(dir: &Path) -> io::Result<bool> {
         Ok(tree::exists(&dir.join("records"))? && tree::exists(&dir.join("facts"))?)
     }
 
@@ -132,26 +132,31 @@ impl Tables {
     }
 
     /// What their filters and indexes take in memory beside the cache of blocks.
-    pub fn pinned_bytes(&self) -> u64 {
+    pub(crate) fn pinned_bytes(&self) -> u64 {
         self.records.read().pinned_bytes + self.facts.read().pinned_bytes
     }
 
     /// An index has a name for each block, and a part of it stays in memory: with names of 2 KiB a quarter of all names. So with each
     /// step that indexes grow by, blocks become four times as long. That makes reads slower. One thread calls it: the one that merges.
-    pub fn fit_indexes(&self) {
+    pub(crate) fn fit_indexes(&self) {
         let bytes = self.records.read().tree.pinned_block_index_size() as u64;
         let steps = (bytes / self.index_step_bytes).min(INDEX_STEPS_MAX);
         self.records.grow_blocks_to(BLOCK_BYTES << (2 * steps));
     }
 
     /// What is stored under a name: a copy of its exact size.
-    pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
         guard(|| self.tree_of(name).read().get(name)).map_err(of_read)
     }
 
     /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads nothing before it is
     /// asked, and leaves out the names that are not wanted.
-    pub fn entries<F>(&self, from: &[u8], end: Option<&[u8]>, is_wanted: F) -> impl Iterator<Item = Read> + use<F>
+    pub(crate) fn entries<F>(
+        &self,
+        from: &[u8],
+        end: Option<&[u8]>,
+        is_wanted: F,
+    ) -> impl Iterator<Item = Read> + use<F>
     where
         F: Fn(&[u8]) -> bool,
     {
@@ -168,7 +173,7 @@ impl Tables {
     ///
     /// # Errors
     /// Nothing, some or all of it was written. The caller still has it, and must retry before it writes anything else.
-    pub fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
+    pub(crate) fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
         let _alone = lock(&self.flushing);
         let mut items = items.peekable();
         let tree = match items.peek() {
@@ -182,7 +187,7 @@ impl Tables {
     }
 
     /// Merges tables if it is due; false if there was nothing to do, or if it was stopped. One thread calls it.
-    pub fn merge(&self) -> io::Result<bool> {
+    pub(crate) fn merge(&self) -> io::Result<bool> {
         // First: there may be records to merge without end.
         let facts = merge(&self.facts, Leveled::default());
         if !self.is_damaged.load(Relaxed) {
@@ -197,18 +202,18 @@ impl Tables {
     }
 
     /// True if commits are to wait for merges: each read may look into every table that none has taken yet.
-    pub fn is_behind(&self) -> bool {
+    pub(crate) fn is_behind(&self) -> bool {
         let are_merged = !self.is_damaged.load(Relaxed) && !self.merges_fail.load(Relaxed);
         are_merged && self.records.read().unmerged >= RUNS_MAX
     }
 
     /// True if there is no space for more tables before some are merged.
-    pub fn are_full(&self) -> bool {
+    pub(crate) fn are_full(&self) -> bool {
         self.records.read().unmerged >= UNMERGED_RUNS_MAX
     }
 
     /// Ends the merge that is under way, and all later ones. To be called when no tables will be written any more.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.records.brake.is_closed.store(true, Relaxed);
     }
 }

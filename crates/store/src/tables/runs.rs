@@ -40,7 +40,7 @@ pub(super) struct Current {
 }
 
 impl Current {
-    pub fn new(tree: AnyTree, errors: &Arc<ReadErrors>) -> Arc<Self> {
+    pub(crate) fn new(tree: AnyTree, errors: &Arc<ReadErrors>) -> Arc<Self> {
         let version = tree.current_version();
         let runs = version.iter_levels().flat_map(|level| level.iter());
         Arc::new(Self {
@@ -53,7 +53,7 @@ impl Current {
     }
 
     /// What is stored under a name: a copy of its exact size.
-    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
+    pub(crate) fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
         let Some(found) = self.find(0, name)? else {
             return Ok(None);
         };
@@ -69,7 +69,7 @@ impl Current {
     }
 
     /// The newest entry of a name, in the runs from this one on.
-    pub fn find(&self, first_run: usize, name: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
+    pub(crate) fn find(&self, first_run: usize, name: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = Builder::get_hash(name);
         for run in &self.runs[first_run..] {
             let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
@@ -85,7 +85,12 @@ impl Current {
 
     /// The newest entry of each wanted name from `from` up to `end`, tombstones included. The tree's own scans pass any number of
     /// tombstones in one step, so nobody could bound them.
-    pub fn entries<F>(&self, from: &[u8], end: Option<&[u8]>, is_wanted: F) -> impl Iterator<Item = Entry> + use<F>
+    pub(crate) fn entries<F>(
+        &self,
+        from: &[u8],
+        end: Option<&[u8]>,
+        is_wanted: F,
+    ) -> impl Iterator<Item = Entry> + use<F>
     where
         F: Fn(&[u8]) -> bool,
     {
@@ -126,7 +131,12 @@ impl Current {
     }
 
     /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost files.
-    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
+    pub(crate) fn names(
+        &self,
+        first: &[u8],
+        last: &[u8],
+        among: Among,
+    ) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
         let items = self.runs.iter().flatten().filter(is_among).map(|table| {

@@ -23,14 +23,14 @@ const MOVING_FILE_BYTES: u64 = 128 << 10;
 
 impl Tables {
     /// What is free on their file system, if it says.
-    pub fn free_bytes(&self) -> Option<u64> {
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
         let stat = rustix::fs::statvfs(&self.records.dir).ok()?;
         Some(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
     /// What the next merge must be able to write, before it removes what it has read: all tables that were never merged and, of the
     /// others, all or about a dozen. Separated values don't count: they can stay where they are. So garbage never raises it.
-    pub fn merge_bytes_max(&self) -> u64 {
+    pub(crate) fn merge_bytes_max(&self) -> u64 {
         let of_one = |tree: &Tree| {
             let version = tree.read().tree.current_version();
             let merged: u64 = version.iter_levels().skip(1).map(|level| level.size()).sum();
@@ -41,7 +41,7 @@ impl Tables {
 
     /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They get half of the space that tables don't
     /// need, because clients write meanwhile. Gives the space that is left for tables.
-    pub fn fit_into(&self, space: u64) -> u64 {
+    pub(crate) fn fit_into(&self, space: u64) -> u64 {
         let for_values = space.saturating_sub(self.merge_bytes_max()) / 2;
         for tree in [&self.records, &self.facts] {
             let version = tree.read().tree.current_version();
@@ -63,7 +63,7 @@ impl Tables {
     }
 
     /// Merges what is not due, to get rid of garbage. False if nothing has changed since the last time.
-    pub fn reclaim(&self, space: u64) -> io::Result<bool> {
+    pub(crate) fn reclaim(&self, space: u64) -> io::Result<bool> {
         let space = self.fit_into(space);
         let facts = reclaim(&self.facts, space);
         let records = !self.is_damaged.load(Relaxed) && reclaim(&self.records, space)?;

@@ -72,7 +72,12 @@ pub(super) struct Tree {
 
 impl Tree {
     /// Opens the tree, with a bound on the files that stay open for later reads.
-    pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize, errors: &Arc<ReadErrors>) -> io::Result<Self> {
+    pub(crate) fn open(
+        dir: &Path,
+        cache: Arc<Cache>,
+        open_files_max: usize,
+        errors: &Arc<ReadErrors>,
+    ) -> io::Result<Self> {
         if exists(dir)? {
             verify_manifest(dir)?;
         }
@@ -110,12 +115,12 @@ impl Tree {
     }
 
     /// Its tables as they are now.
-    pub fn read(&self) -> Arc<Current> {
+    pub(crate) fn read(&self) -> Arc<Current> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Values are moved in at least this many parts from now on. That reopens the tree, so small changes are ignored.
-    pub fn move_values_in(&self, parts: f64) {
+    pub(crate) fn move_values_in(&self, parts: f64) {
         let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
             self.reconfigure(|| self.parts.store(now, Relaxed));
@@ -123,7 +128,7 @@ impl Tree {
     }
 
     /// New tables get blocks of at least this size from now on.
-    pub fn grow_blocks_to(&self, bytes: u32) {
+    pub(crate) fn grow_blocks_to(&self, bytes: u32) {
         if bytes > self.block_bytes.load(Relaxed) {
             self.reconfigure(|| self.block_bytes.store(bytes, Relaxed));
         }
@@ -154,7 +159,7 @@ impl Tree {
     }
 
     /// Writes tables.
-    pub fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> io::Result<T> {
+    pub(crate) fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> io::Result<T> {
         let _writing = loop {
             let writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
             if !self.must_reopen.load(Relaxed) {
@@ -210,7 +215,7 @@ impl Tree {
     }
 
     /// A small file that is always there.
-    pub fn control_file(&self) -> PathBuf {
+    pub(crate) fn control_file(&self) -> PathBuf {
         self.dir.join(CURRENT)
     }
 

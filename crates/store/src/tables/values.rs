@@ -16,7 +16,7 @@ pub(super) struct Place {
 
 impl Place {
     /// The file, for a tree in `dir`.
-    pub fn path(&self, dir: &Path) -> PathBuf {
+    pub(crate) fn path(&self, dir: &Path) -> PathBuf {
         dir.join(format!("blobs/{}", self.file))
     }
 }

@@ -27,24 +27,24 @@ pub(crate) type Salt = u64;
 pub(crate) struct Position(u64);
 
 impl Position {
-    pub fn new(segment: u32, offset: usize) -> Self {
+    pub(crate) fn new(segment: u32, offset: usize) -> Self {
         Self(u64::from(segment) << 32 | offset as u64)
     }
 
     /// Where a segment's first batch begins, behind the mark.
-    pub fn first_of(segment: u32) -> Self {
+    pub(crate) fn first_of(segment: u32) -> Self {
         Self::new(segment, BATCH_HEAD_BYTES)
     }
 
-    pub fn segment(self) -> u32 {
+    pub(crate) fn segment(self) -> u32 {
         (self.0 >> 32) as u32
     }
 
-    pub fn offset(self) -> u64 {
+    pub(crate) fn offset(self) -> u64 {
         self.0 & u64::from(u32::MAX)
     }
 
-    pub fn plus(self, bytes: usize) -> Self {
+    pub(crate) fn plus(self, bytes: usize) -> Self {
         Self(self.0 + bytes as u64)
     }
 }
@@ -58,7 +58,7 @@ pub(crate) struct Spot {
 }
 
 impl Spot {
-    pub fn is_removal(self) -> bool {
+    pub(crate) fn is_removal(self) -> bool {
         self.bytes == 0
     }
 }
@@ -94,7 +94,7 @@ impl Batch {
     }
 
     /// Adds a name and what is stored under it, and says where that is.
-    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
+    pub(crate) fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
         let head = self.bytes.len();
         self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
         self.bytes.extend_from_slice(name);
@@ -109,11 +109,11 @@ impl Batch {
     }
 
     /// Adds that nothing is stored under a name any more.
-    pub fn remove(&mut self, name: &[u8]) -> Spot {
+    pub(crate) fn remove(&mut self, name: &[u8]) -> Spot {
         self.store(name, |_| ())
     }
 
-    pub fn end(&self) -> Position {
+    pub(crate) fn end(&self) -> Position {
         self.at.plus(self.bytes.len().next_multiple_of(ALIGNMENT))
     }
 

@@ -66,7 +66,7 @@ impl Segment {
     }
 
     /// A stored form; `None` if the name was removed.
-    pub fn read(&self, place: Spot) -> io::Result<Option<Bytes>> {
+    pub(crate) fn read(&self, place: Spot) -> io::Result<Option<Bytes>> {
         debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         let mut stored = vec![0; place.bytes as usize];
         if let Err(error) = self.file.read_exact_at(&mut stored, place.at.offset()) {
@@ -77,15 +77,15 @@ impl Segment {
     }
 
     /// Everything in it is in tables, durably.
-    pub fn flushed(&self) {
+    pub(crate) fn flushed(&self) {
         self.is_flushed.store(true, Ordering::Release);
     }
 
-    pub fn is_flushed(&self) -> bool {
+    pub(crate) fn is_flushed(&self) -> bool {
         self.is_flushed.load(Ordering::Acquire)
     }
 
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Ordering::Relaxed)
     }
 }
@@ -136,7 +136,7 @@ impl Log {
     }
 
     /// A segment that is still needed.
-    pub fn segment(&self, number: u32) -> Option<Arc<Segment>> {
+    pub(crate) fn segment(&self, number: u32) -> Option<Arc<Segment>> {
         let segments = lock(&self.segments);
         segments.iter().find(|segment| segment.number == number).cloned()
     }
@@ -148,12 +148,12 @@ impl Log {
     }
 
     /// The file of a segment.
-    pub fn path(&self, number: u32) -> PathBuf {
+    pub(crate) fn path(&self, number: u32) -> PathBuf {
         Segment::path(&self.dir, number)
     }
 
     /// The numbers of the damaged segments that no call before has given.
-    pub fn newly_damaged(&self) -> Vec<u32> {
+    pub(crate) fn newly_damaged(&self) -> Vec<u32> {
         let segments = lock(&self.segments);
         let damaged = segments.iter().filter(|segment| segment.is_damaged());
         let new = damaged.filter(|segment| !segment.is_damage_told.swap(true, Ordering::Relaxed));
@@ -161,12 +161,12 @@ impl Log {
     }
 
     /// The segment that is being written. Whoever holds it keeps all later ones too.
-    pub fn newest(&self) -> Arc<Segment> {
+    pub(crate) fn newest(&self) -> Arc<Segment> {
         Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
     }
 
     /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably: an older one that came back after a crash would write old records over newer ones.
-    pub fn release(&self) -> io::Result<()> {
+    pub(crate) fn release(&self) -> io::Result<()> {
         let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
         let oldest_if_free = || Some(lock(&self.segments).front().filter(is_free)?.number);
         while let Some(number) = oldest_if_free() {
@@ -203,13 +203,13 @@ impl Log {
     }
 
     /// Gives the space of the spare back. If that fails, the next start does it.
-    pub fn remove_spare(&self) {
+    pub(crate) fn remove_spare(&self) {
         let spare = lock(&self.spare).take();
         let _ = spare.map(std::fs::remove_file);
     }
 
     /// The length of these segments' files together.
-    pub fn bytes_of(&self, counts: impl Fn(&Segment) -> bool) -> u64 {
+    pub(crate) fn bytes_of(&self, counts: impl Fn(&Segment) -> bool) -> u64 {
         let segments = lock(&self.segments);
         let counted = segments.iter().filter(|segment| counts(segment));
         counted
@@ -218,7 +218,7 @@ impl Log {
     }
 
     /// What its files take on disk.
-    pub fn disk_bytes(&self) -> u64 {
+    pub(crate) fn disk_bytes(&self) -> u64 {
         let spare = lock(&self.spare).as_ref().and_then(|spare| spare.metadata().ok());
         self.bytes_of(|_| true) + spare.map_or(0, |spare| spare.len())
     }

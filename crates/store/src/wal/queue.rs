@@ -54,7 +54,7 @@ impl Queue {
     }
 
     /// Adds a commit, which `encode` writes into the batch. Does not wake the writer.
-    pub fn push<T>(&self, token: Token, must_sync: bool, encode: impl FnOnce(&mut Batch) -> T) -> T {
+    pub(crate) fn push<T>(&self, token: Token, must_sync: bool, encode: impl FnOnce(&mut Batch) -> T) -> T {
         let mut state = lock(&self.state);
         let encoded = encode(&mut state.open);
         state.open.answers.push((token, StoreReply::Done));
@@ -67,7 +67,7 @@ impl Queue {
     }
 
     /// The writer takes what waits as soon as it is free.
-    pub fn write_out(&self) {
+    pub(crate) fn write_out(&self) {
         let mut state = lock(&self.state);
         if !state.is_due && state.waiting() > 0 {
             state.is_due = true;
@@ -77,7 +77,7 @@ impl Queue {
     }
 
     /// The open batch is the last one of its segment, if that is `number` still. The writer takes it even if it is empty.
-    pub fn end_segment(&self, number: u32) {
+    pub(crate) fn end_segment(&self, number: u32) {
         let mut state = lock(&self.state);
         state.open.ends_segment |= state.open.at.segment() == number;
         state.is_due |= state.open.ends_segment;
@@ -85,17 +85,17 @@ impl Queue {
     }
 
     /// Nothing more will come; what waits is still written.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         lock(&self.state).is_closed = true;
         self.arrived.notify_one();
     }
 
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         lock(&self.state).is_closed
     }
 
     /// Commits that wait.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         lock(&self.state).waiting()
     }
 

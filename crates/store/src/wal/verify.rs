@@ -23,7 +23,7 @@ pub(crate) struct Verified {
 impl Log {
     /// Checks about `bytes_max` of one segment, from a batch on. Segments behind `last` are left out, or a scrub that is slower than
     /// the writer would never end.
-    pub fn verify(&self, from: Position, last: u32, bytes_max: u64) -> io::Result<Verified> {
+    pub(crate) fn verify(&self, from: Position, last: u32, bytes_max: u64) -> io::Result<Verified> {
         let Some(segment) = self.first_from(from.segment()).filter(|segment| segment.number <= last) else {
             return Ok(Verified::default());
         };

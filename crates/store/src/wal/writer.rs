@@ -57,7 +57,7 @@ pub(crate) struct Writer {
 
 impl Writer {
     /// Begins the log's next segment, which gets the queue's first batch.
-    pub fn new(
+    pub(crate) fn new(
         shared: &Arc<Shared>,
         sync_interval: Duration,
         names_bytes_max: usize,
@@ -85,7 +85,7 @@ impl Writer {
 
     /// Writes one commit durably: before the first that comes through the queue, or after the last. If it fails, the store is out of
     /// service.
-    pub fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
+    pub(crate) fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
         self.shared.queue.push(Token(0), true, encode);
         let mut batch = Batch::default();
         self.shared.queue.take(&mut batch, Duration::ZERO);
@@ -93,7 +93,7 @@ impl Writer {
     }
 
     /// Writes until the queue is closed and empty.
-    pub fn run(mut self) -> Self {
+    pub(crate) fn run(mut self) -> Self {
         self.may_wait = true;
         let mut batch = Batch::default();
         while self.shared.queue.take(&mut batch, self.patience()) {

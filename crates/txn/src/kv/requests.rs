@@ -15,14 +15,14 @@ use crate::kv::{Value, Write, Written};
 use crate::names::{self, Name};
 use crate::tx::Tx;
 
-pub struct Request {
+pub(crate) struct Request {
     name: Name,
     fingerprint: u64,
 }
 
 impl Request {
     /// `None` if the write has no request id.
-    pub fn of(write: Write<'_>, value: Option<Value<'_>>) -> Option<Self> {
+    pub(crate) fn of(write: Write<'_>, value: Option<Value<'_>>) -> Option<Self> {
         let (key, id) = (write.key, write.request_id);
         if id.is_empty() {
             return None;
@@ -40,7 +40,7 @@ impl Request {
     }
 
     /// What an earlier attempt has stored.
-    pub async fn first_result(&self, tx: &Tx) -> Result<Option<Written>> {
+    pub(crate) async fn first_result(&self, tx: &Tx) -> Result<Option<Written>> {
         let Some(record) = tx.get(&self.name).await else {
             return Ok(None);
         };
@@ -51,7 +51,7 @@ impl Request {
         decode(&first.replies.0).map(Some).ok_or(Error::Damaged)
     }
 
-    pub fn remember(self, tx: &Tx, written: Written) {
+    pub(crate) fn remember(self, tx: &Tx, written: Written) {
         let mut replies = vec![b'*', 2, b':', 2 * u8::from(written.is_done), b':'];
         put_number(&mut replies, written.revision << 1);
         let answer = Answer {

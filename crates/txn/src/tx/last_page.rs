@@ -9,14 +9,14 @@ use crate::page::{Page, Range};
 
 /// All records from `start` up to `end`.
 #[derive(Default)]
-pub struct LastPage {
+pub(crate) struct LastPage {
     start: Name,
     end: Name,
     records: Vec<(Name, Bytes)>,
 }
 
 impl LastPage {
-    pub fn new(range: &Range, page: Page) -> Self {
+    pub(crate) fn new(range: &Range, page: Page) -> Self {
         Self {
             start: range.start.clone(),
             end: page.next.map_or(range.end.clone(), |next| next.min(range.end.clone())),
@@ -25,7 +25,7 @@ impl LastPage {
     }
 
     /// A record, or that there is none; `None`: the store knows.
-    pub fn get(&self, name: &Name) -> Option<Option<Bytes>> {
+    pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
         (self.start <= *name && *name < self.end).then(|| {
             let first = self.from(name).first().filter(|(found, _)| found == name);
             first.map(|(_, record)| record.clone())
@@ -34,7 +34,7 @@ impl LastPage {
 
     /// What to ask the store for, unless a full page of the range is here. A walk that goes on reads twice as far
     /// each time.
-    pub fn to_read(&self, range: &Range) -> Option<Range> {
+    pub(crate) fn to_read(&self, range: &Range) -> Option<Range> {
         let mut wanted = range.clone();
         if self.start <= range.start && range.start <= self.end {
             if range.end <= self.end || self.from(&range.start).len() >= range.records_max as usize {
@@ -47,7 +47,7 @@ impl LastPage {
     }
 
     /// The first page of a range that begins here.
-    pub fn page(&self, range: &Range) -> Page {
+    pub(crate) fn page(&self, range: &Range) -> Page {
         let mut rest = self.from(&range.start).iter().take_while(|(name, _)| *name < range.end);
         let records = rest.by_ref().take(range.records_max as usize).cloned().collect();
         let beyond = (self.end < range.end).then_some(&self.end);

@@ -16,7 +16,7 @@ use crate::tx::writes::{Mark, Writes};
 use crate::watch::Deletions;
 
 #[derive(Default)]
-pub struct State {
+pub(crate) struct State {
     pub root: Root,
     /// The root before this job; `None` until it has been read.
     pub stored_root: Option<Root>,
@@ -29,7 +29,7 @@ pub struct State {
 
 /// What the running job has done so far.
 #[derive(Default)]
-pub struct Draft {
+pub(crate) struct Draft {
     pub writes: Writes,
     pub replies: Vec<u8>,
     /// The caller's limit.
@@ -60,7 +60,7 @@ pub struct Draft {
     pub draws: u64,
 }
 
-pub struct Savepoint {
+pub(crate) struct Savepoint {
     mark: Mark,
     root: Root,
     replies_bytes: usize,
@@ -72,13 +72,13 @@ pub struct Savepoint {
 
 /// What belongs to a key outside its head.
 #[derive(Clone, Copy, Default)]
-pub struct Traces {
+pub(crate) struct Traces {
     pub expiry_ms: Option<u64>,
     pub id: Option<u64>,
 }
 
 impl Traces {
-    pub fn of(head: &Head) -> Self {
+    pub(crate) fn of(head: &Head) -> Self {
         Self {
             expiry_ms: head.expiry.map(|expiry| expiry.at_ms),
             id: head.id,
@@ -88,20 +88,20 @@ impl Traces {
 
 impl Draft {
     #[inline]
-    pub fn written_bytes(&self) -> usize {
+    pub(crate) fn written_bytes(&self) -> usize {
         self.writes.bytes() + self.told_bytes
     }
 
-    pub fn write(&mut self, name: Name, value: Option<Bytes>) {
+    pub(crate) fn write(&mut self, name: Name, value: Option<Bytes>) {
         self.write_in(BucketIndex::FIRST, name, value);
     }
 
-    pub fn write_in(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
+    pub(crate) fn write_in(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
         self.work += cost(value.as_ref());
         self.writes.put(bucket, name, value);
     }
 
-    pub fn signal(&mut self, signal: Bytes) {
+    pub(crate) fn signal(&mut self, signal: Bytes) {
         if self.signals.last() != Some(&signal) {
             self.told_bytes += ITEM_BYTES + signal.len();
             self.signals.push(signal);
@@ -111,19 +111,19 @@ impl Draft {
 
 /// The work of handling a record.
 #[inline]
-pub fn cost(record: Option<&Bytes>) -> usize {
+pub(crate) fn cost(record: Option<&Bytes>) -> usize {
     1 + record.map_or(0, Bytes::len) / 4096
 }
 
 impl State {
-    pub fn revision(&mut self) -> u64 {
+    pub(crate) fn revision(&mut self) -> u64 {
         *self.draft.revision.get_or_insert_with(|| {
             self.root.revision += 1;
             self.root.revision
         })
     }
 
-    pub fn savepoint(&mut self) -> Savepoint {
+    pub(crate) fn savepoint(&mut self) -> Savepoint {
         let draft = &mut self.draft;
         Savepoint {
             mark: draft.writes.mark(),
@@ -136,7 +136,7 @@ impl State {
         }
     }
 
-    pub fn close(&mut self, savepoint: Savepoint, is_kept: bool) {
+    pub(crate) fn close(&mut self, savepoint: Savepoint, is_kept: bool) {
         if is_kept {
             self.keep(savepoint)
         } else {
@@ -159,7 +159,7 @@ impl State {
     }
 
     /// An abort will keep all that the job has done up to here.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         if let Some(fallback) = self.draft.fallback.take() {
             self.keep(fallback);
         }
@@ -167,7 +167,7 @@ impl State {
     }
 
     /// Takes back all that is not settled.
-    pub fn abort(&mut self) {
+    pub(crate) fn abort(&mut self) {
         let fallback = self.draft.fallback.take().unwrap_or_else(|| self.savepoint());
         self.draft.replies.truncate(fallback.replies_bytes);
         self.draft.replies.shrink_to_fit();
@@ -190,7 +190,7 @@ impl State {
 
     /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the jobs that wait
     /// there would fail.
-    pub fn take_signals(&mut self) -> Vec<Bytes> {
+    pub(crate) fn take_signals(&mut self) -> Vec<Bytes> {
         let (mut signals, mut seen) = (std::mem::take(&mut self.draft.signals), BTreeSet::new());
         signals.retain(|signal| {
             let head = self
@@ -205,7 +205,7 @@ impl State {
     }
 
     /// `None` deletes the head. The operation has mostly just read it, and then its name needs no allocation.
-    pub fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
+    pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
         let (name, last_read) = (self.root.head_name(key), &self.draft.heads[0].0);
         let name = if name[..] == last_read[..] {
             last_read.clone()
@@ -215,12 +215,12 @@ impl State {
         self.draft.write(name, record);
     }
 
-    pub fn expire(&mut self, key: Bytes, traces: Traces) {
+    pub(crate) fn expire(&mut self, key: Bytes, traces: Traces) {
         self.remove(&key, traces);
         self.draft.expired.push((key, traces));
     }
 
-    pub fn remove(&mut self, key: &[u8], traces: Traces) {
+    pub(crate) fn remove(&mut self, key: &[u8], traces: Traces) {
         let revision = self.revision();
         self.deletions.note(self.root.hash(key), revision);
         self.root.keys = self.root.keys.saturating_sub(1);
@@ -228,7 +228,7 @@ impl State {
         self.replace_traces(key, traces, Traces::default());
     }
 
-    pub fn replace_traces(&mut self, key: &[u8], old: Traces, new: Traces) {
+    pub(crate) fn replace_traces(&mut self, key: &[u8], old: Traces, new: Traces) {
         let generation = self.root.generation();
         if old.expiry_ms != new.expiry_ms {
             if let Some(at_ms) = old.expiry_ms {
@@ -246,7 +246,7 @@ impl State {
     }
 
     /// Leaves the records under an id to the expiry sweep, or those of the whole generation.
-    pub fn discard(&mut self, id: Option<u64>) {
+    pub(crate) fn discard(&mut self, id: Option<u64>) {
         let note = Note::new(self.root.generation(), id);
         self.draft.write(names::note(self.root.notes), Some(note.encode()));
         self.root.notes += 1;

@@ -10,7 +10,7 @@ use crate::names::{BucketIndex, Name};
 type Records = BTreeMap<Name, Write>;
 
 #[derive(Default)]
-pub struct Writes {
+pub(crate) struct Writes {
     first: Records,
     /// Most jobs write only to the first bucket, and need no allocation for this.
     others: BTreeMap<BucketIndex, Records>,
@@ -28,7 +28,7 @@ struct Write {
     mark: u64,
 }
 
-pub struct Mark {
+pub(crate) struct Mark {
     outer: u64,
     replaced: usize,
     bytes: usize,
@@ -36,23 +36,23 @@ pub struct Mark {
 
 impl Writes {
     #[inline]
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// `Some(None)` if the job has deleted the record.
-    pub fn get(&self, bucket: BucketIndex, name: &[u8]) -> Option<Option<&Bytes>> {
+    pub(crate) fn get(&self, bucket: BucketIndex, name: &[u8]) -> Option<Option<&Bytes>> {
         self.records(bucket)?.get(name).map(|write| write.value.as_ref())
     }
 
-    pub fn from(&self, bucket: BucketIndex, start: &Name) -> impl Iterator<Item = (&Name, Option<&Bytes>)> {
+    pub(crate) fn from(&self, bucket: BucketIndex, start: &Name) -> impl Iterator<Item = (&Name, Option<&Bytes>)> {
         let range = self.records(bucket).map(|records| records.range::<Name, _>(start..));
         range
             .unwrap_or_default()
             .map(|(name, write)| (name, write.value.as_ref()))
     }
 
-    pub fn put(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
+    pub(crate) fn put(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
         let weight = |write: &Write| ITEM_BYTES + name.len() + write.value.as_ref().map_or(0, Bytes::len);
         let write = Write { value, mark: self.open };
         self.bytes += weight(&write);
@@ -63,7 +63,7 @@ impl Writes {
         }
     }
 
-    pub fn mark(&mut self) -> Mark {
+    pub(crate) fn mark(&mut self) -> Mark {
         self.marks += 1;
         Mark {
             outer: std::mem::replace(&mut self.open, self.marks),
@@ -73,14 +73,14 @@ impl Writes {
     }
 
     /// The writes since the mark now belong to the mark around it.
-    pub fn keep(&mut self, mark: Mark) {
+    pub(crate) fn keep(&mut self, mark: Mark) {
         self.open = mark.outer;
         self.replaced
             .extract_if(mark.replaced.., |(_, _, old)| !precedes(old.as_ref(), mark.outer))
             .for_each(drop);
     }
 
-    pub fn undo(&mut self, mark: Mark) {
+    pub(crate) fn undo(&mut self, mark: Mark) {
         (self.open, self.bytes) = (mark.outer, mark.bytes);
         if mark.bytes == 0 {
             // A long job that is stopped must not need seconds more for this.
@@ -99,7 +99,7 @@ impl Writes {
     }
 
     /// All writes, with capacity for the root and the answer.
-    pub fn finish(self) -> Vec<(BucketIndex, Name, Option<Bytes>)> {
+    pub(crate) fn finish(self) -> Vec<(BucketIndex, Name, Option<Bytes>)> {
         if self.bytes == 0 {
             return Vec::new();
         }

@@ -2,6 +2,6 @@
 
 mod answer;
 mod exchange;
-pub mod schedule;
+pub(crate) mod schedule;
 
-pub use schedule::AntiEntropy;
+pub(crate) use schedule::AntiEntropy;

@@ -46,7 +46,7 @@ pub struct AntiEntropyProgress {
 }
 
 #[derive(Debug)]
-pub struct AntiEntropy {
+pub(crate) struct AntiEntropy {
     op: u64,
     counting: Option<Token>,
     count_due: Time,
@@ -69,7 +69,7 @@ pub struct AntiEntropy {
 
 impl AntiEntropy {
     #[must_use]
-    pub fn new(seed: u64, now: Time) -> Self {
+    pub(crate) fn new(seed: u64, now: Time) -> Self {
         Self {
             op: Random::new(seed ^ SEED).next_u64(),
             counting: None,
@@ -88,7 +88,7 @@ impl AntiEntropy {
     }
 
     /// Marks a partition of a bucket as differing from a peer's, to be compared first. If this node only coordinated the write or holds a hint, the comparison is left to the replicas.
-    pub fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
+    pub(crate) fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)
             && site.routing.is_replica(site.id, (partition, bucket))
         {
@@ -97,7 +97,7 @@ impl AntiEntropy {
     }
 
     #[must_use]
-    pub fn progress(&self, site: &Site) -> AntiEntropyProgress {
+    pub(crate) fn progress(&self, site: &Site) -> AntiEntropyProgress {
         let (trees_counted, trees) = site.trees.progress();
         AntiEntropyProgress {
             trees_counted,
@@ -109,12 +109,12 @@ impl AntiEntropy {
 
     /// True while an operator's run is in progress.
     #[must_use]
-    pub fn is_run_going(&self) -> bool {
+    pub(crate) fn is_run_going(&self) -> bool {
         self.runs.is_going()
     }
 
     #[must_use]
-    pub fn due(&self, site: &Site) -> Time {
+    pub(crate) fn due(&self, site: &Site) -> Time {
         let count = if self.counting.is_none() && site.trees.is_counting() {
             self.count_due
         } else {
@@ -129,7 +129,7 @@ impl AntiEntropy {
     }
 
     /// Does what is due.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, site: &mut Site) {
         let pace = *site.background.pace(Work::AntiEntropy);
         let now = site.now.time;
         if self.runs.begins(&pace) {
@@ -290,7 +290,7 @@ impl AntiEntropy {
         }
     }
 
-    pub fn on_message(&mut self, from: NodeId, message: AntiEntropyMessage, site: &mut Site) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: AntiEntropyMessage, site: &mut Site) {
         let exchange = self.exchange.as_mut().filter(|exchange| exchange.peer == from);
         match message {
             AntiEntropyMessage::Digests {
@@ -339,7 +339,7 @@ impl AntiEntropy {
     }
 
     /// A peer refused a write or a request, so going on would be futile. The partition stays dirty.
-    pub fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) {
+    pub(crate) fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) {
         let exchange = self.exchange.as_ref().filter(|exchange| exchange.peer == from);
         if exchange.is_some_and(|exchange| exchange.is_own(op)) {
             self.end(site);
@@ -347,7 +347,7 @@ impl AntiEntropy {
     }
 
     /// Handles a store reply, or returns it if it is not for anti-entropy.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let is_exchange = self
             .exchange
             .as_ref()
@@ -387,7 +387,7 @@ impl AntiEntropy {
     }
 
     /// The ring has changed: what two nodes don't share any more is not compared.
-    pub fn on_ring(&mut self, site: &Site) {
+    pub(crate) fn on_ring(&mut self, site: &Site) {
         let ring = site.routing.ring();
         let is_replica = |node, id: TreeId| id.is_at(node, ring) && ring.member(node).is_some();
         self.dirty
@@ -395,14 +395,14 @@ impl AntiEntropy {
     }
 
     /// A peer can be asked: it may lack what was written without it.
-    pub fn on_peer_up(&mut self, now: Time) {
+    pub(crate) fn on_peer_up(&mut self, now: Time) {
         // The peer's rounds begin now, too.
         self.rounds = 0;
         self.round_at = self.round_at.min(now.plus_ms(UP_MS));
     }
 
     /// A peer went away: what was asked of it stays unanswered.
-    pub fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
+    pub(crate) fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
         self.left.retain(|entry| entry.0 != node);
         if self.exchange.as_ref().is_some_and(|exchange| exchange.peer == node) {
             self.end(site);

@@ -24,7 +24,7 @@ const CLEARS_MAX: usize = 8;
 
 /// A batch in flight.
 #[derive(Debug)]
-pub struct Batching {
+pub(crate) struct Batching {
     meta: Meta,
     waiting: Vec<Option<Command>>,
     /// For each item, the next one on the same key.
@@ -45,7 +45,7 @@ pub struct Batching {
 
 impl Batching {
     /// Starts the first items.
-    pub fn start(meta: Meta, command: command::Batch, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Batch, site: &mut Site) -> Option<Self> {
         if command
             .commands
             .iter()
@@ -58,7 +58,7 @@ impl Batching {
     }
 
     /// Clears every partition of a bucket.
-    pub fn start_clear(meta: Meta, command: command::Clear, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start_clear(meta: Meta, command: command::Clear, site: &mut Site) -> Option<Self> {
         let checked = validate::bucket(command.bucket, site)
             .and_then(|bucket| validate::lww_only(&bucket, "clearing a whole bucket"));
         if let Err(failure) = checked {
@@ -82,7 +82,7 @@ impl Batching {
     }
 
     /// Handles a finished item or the deadline.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_late = matches!(event, Event::Deadline);
         if let Event::Child(index, outcome) = event
             && self.outcomes.get(index).is_some_and(Option::is_none)

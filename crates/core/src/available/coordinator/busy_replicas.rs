@@ -21,11 +21,11 @@ struct BusyReplica {
 }
 
 #[derive(Debug, Default)]
-pub struct BusyReplicas(Vec<BusyReplica>);
+pub(crate) struct BusyReplicas(Vec<BusyReplica>);
 
 impl BusyReplicas {
     /// Records a refusal and schedules a wake-up of the operation.
-    pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
+    pub(crate) fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         let known = self.0.iter().position(|replica| replica.node == node);
         let before = known.map_or(0, |at| self.0.remove(at).refusals);
         let due = site.now.time.plus_ms(PAUSE_MS << before);
@@ -36,14 +36,14 @@ impl BusyReplicas {
 
     /// True if one more refusal would show that the replica is busy for more than a moment.
     #[must_use]
-    pub fn stays_busy(&self, node: NodeId) -> bool {
+    pub(crate) fn stays_busy(&self, node: NodeId) -> bool {
         self.0
             .iter()
             .any(|replica| replica.node == node && replica.refusals + 1 == REFUSALS_MAX)
     }
 
     /// The replicas to retry now.
-    pub fn take_due(&mut self, now: Time) -> SmallVec<[NodeId; 3]> {
+    pub(crate) fn take_due(&mut self, now: Time) -> SmallVec<[NodeId; 3]> {
         let mut due = SmallVec::new();
         for replica in self.0.iter_mut().filter(|replica| replica.due <= now) {
             replica.due = Time::NEVER;

@@ -24,7 +24,7 @@ const PATIENCE_MS: u64 = 1_000;
 
 /// The reply computed for an update, held until the shared commit ends.
 #[derive(Debug)]
-pub struct CoalescedFate {
+pub(crate) struct CoalescedFate {
     /// What to answer, or why it is refused.
     pub reply: Result<UpdateReply, Cause>,
     /// An earlier attempt may have reached some replica.
@@ -42,7 +42,7 @@ impl Default for CoalescedFate {
 
 impl CoalescedFate {
     /// The outcome, given that of the commit.
-    pub fn outcome(&mut self, fate: &Result<Answered, Failure>) -> Outcome {
+    pub(crate) fn outcome(&mut self, fate: &Result<Answered, Failure>) -> Outcome {
         let unless_tried = |certainty| if self.is_tried { Certainty::Unknown } else { certainty };
         let reply = std::mem::replace(&mut self.reply, Ok(UpdateReply::Done));
         match (reply, fate) {
@@ -59,28 +59,28 @@ impl CoalescedFate {
     }
 
     /// Prepares a retry: what the last attempt wrote remains at some replicas.
-    pub fn try_again(&mut self) {
+    pub(crate) fn try_again(&mut self) {
         self.is_tried |= self.reply.is_ok();
     }
 }
 
 /// An update that has joined a leader.
 #[derive(Debug)]
-pub struct CoalescedUpdate {
+pub(crate) struct CoalescedUpdate {
     waiting: WaitingUpdate,
     pub share: CoalescedFate,
 }
 
 impl CoalescedUpdate {
     #[must_use]
-    pub fn update(&self) -> &Update {
+    pub(crate) fn update(&self) -> &Update {
         &self.waiting.command.update
     }
 }
 
 /// The updates that have joined one leader, in order.
 #[derive(Debug, Default)]
-pub struct CoalescedUpdates {
+pub(crate) struct CoalescedUpdates {
     /// Included in the leader's read, but still in the lock's queue.
     chosen: Vec<WaitingUpdate>,
     /// Taken into the leader's commit; they are answered from here.
@@ -91,7 +91,7 @@ pub struct CoalescedUpdates {
 
 impl CoalescedUpdates {
     /// Chooses, from the front of the queue for `leader`'s key, the updates that may join it.
-    pub fn choose(&mut self, leader: &UpdateKey, deadline: Time, site: &Site, group: &Bytes) {
+    pub(crate) fn choose(&mut self, leader: &UpdateKey, deadline: Time, site: &Site, group: &Bytes) {
         if self.is_alone || !self.coalesced.is_empty() {
             return;
         }
@@ -106,13 +106,13 @@ impl CoalescedUpdates {
 
     /// True if the read or the commit includes other updates.
     #[must_use]
-    pub fn is_company(&self) -> bool {
+    pub(crate) fn is_company(&self) -> bool {
         !self.chosen.is_empty() || !self.coalesced.is_empty()
     }
 
     /// Extends `want` to what all the updates need.
     #[must_use]
-    pub fn want(&self, mut want: Want) -> Want {
+    pub(crate) fn want(&self, mut want: Want) -> Want {
         let coalesced = self.coalesced.iter().map(CoalescedUpdate::update);
         for update in self
             .chosen
@@ -126,13 +126,13 @@ impl CoalescedUpdates {
     }
 
     /// Drops the chosen updates after the shared read has failed, since one of them may be the cause. True if there were any.
-    pub fn leave_behind(&mut self) -> bool {
+    pub(crate) fn leave_behind(&mut self) -> bool {
         self.is_alone = true;
         !std::mem::take(&mut self.chosen).is_empty()
     }
 
     /// Takes in the chosen updates that still wait; from now on they share the fate of this commit. Each may copy the string of `string_bytes` once more, so few join when it is long.
-    pub fn coalesce(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
+    pub(crate) fn coalesce(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
         let coalesced_max = COPIED_BYTES_MAX / string_bytes.max(1);
         for waiting in std::mem::take(&mut self.chosen).into_iter().take(coalesced_max) {
             if site.locks.coalesce(group, waiting.op) {
@@ -146,16 +146,16 @@ impl CoalescedUpdates {
 
     /// True if an earlier attempt of one of them may have reached some replica.
     #[must_use]
-    pub fn are_tried(&self) -> bool {
+    pub(crate) fn are_tried(&self) -> bool {
         self.coalesced.iter().any(|update| update.share.is_tried)
     }
 
-    pub fn try_again(&mut self) {
+    pub(crate) fn try_again(&mut self) {
         self.coalesced.iter_mut().for_each(|update| update.share.try_again());
     }
 
     /// Gives each update its outcome. One that was refused because of an earlier one's write fails if that write fails.
-    pub fn tell(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) {
+    pub(crate) fn tell(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) {
         for mut update in std::mem::take(&mut self.coalesced) {
             if let (Err(failure), Err(cause)) = (fate, &mut update.share.reply) {
                 *cause = failure.cause.clone();
@@ -166,14 +166,14 @@ impl CoalescedUpdates {
     }
 
     /// This node can't stamp and has done nothing: each update looks for another replica.
-    pub fn requeue(&mut self, site: &mut Site) {
+    pub(crate) fn requeue(&mut self, site: &mut Site) {
         for update in std::mem::take(&mut self.coalesced) {
             site.notify(update.waiting.op, Event::Coalesced(None));
         }
     }
 
     /// Nothing was done: updates whose deadline has not passed wait in the queue again. True if there were any.
-    pub fn put_back(&mut self, group: &Bytes, site: &mut Site) -> bool {
+    pub(crate) fn put_back(&mut self, group: &Bytes, site: &mut Site) -> bool {
         let had_any = self.leave_behind() || !self.coalesced.is_empty();
         self.coalesced.clear();
         site.locks.requeue(group);
@@ -181,7 +181,7 @@ impl CoalescedUpdates {
     }
 
     /// A planted bug: the updates are answered before their commit is durable anywhere.
-    pub fn tell_too_early(&mut self, site: &mut Site) {
+    pub(crate) fn tell_too_early(&mut self, site: &mut Site) {
         if active(Mutant::CoalescedAnsweredEarly) {
             self.tell(&Ok(Answered::default()), site);
         }

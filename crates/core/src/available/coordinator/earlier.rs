@@ -9,7 +9,7 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::Gathered;
 
 #[derive(Debug, Default)]
-pub struct Earlier {
+pub(crate) struct Earlier {
     /// The first and the last timestamp that each attempt stamped with. Nothing else is stamped by this node meanwhile.
     stamped: Vec<(Timestamp, Timestamp)>,
     /// What the last attempt was computed on.
@@ -20,7 +20,7 @@ pub struct Earlier {
 
 impl Earlier {
     /// Records an outbid attempt of this node, with what it read and replicated.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         stamped: Option<(Timestamp, Timestamp)>,
         read: &[(RecordKey, Arc<Record>)],
@@ -35,7 +35,7 @@ impl Earlier {
 
     /// `gathered`, with this update's own writes replaced by what was there before them.
     #[must_use]
-    pub fn taken_back<'a>(&self, gathered: &'a Gathered) -> Cow<'a, Gathered> {
+    pub(crate) fn taken_back<'a>(&self, gathered: &'a Gathered) -> Cow<'a, Gathered> {
         if self.stamped.is_empty() {
             return Cow::Borrowed(gathered);
         }

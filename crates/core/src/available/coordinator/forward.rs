@@ -28,7 +28,7 @@ use crate::site::silence::Wait;
 
 /// A forwarded command in flight.
 #[derive(Debug)]
-pub struct Forwarding {
+pub(crate) struct Forwarding {
     meta: Meta,
     command: Command,
     candidates: VecDeque<NodeId>,
@@ -54,7 +54,7 @@ pub struct Forwarding {
 
 impl Forwarding {
     /// Sends the command to the first reachable replica among `replicas`, which leaves out this node.
-    pub fn start(meta: Meta, mut command: Command, replicas: &[Replica], site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, mut command: Command, replicas: &[Replica], site: &mut Site) -> Option<Self> {
         fix_expiry(&mut command, site);
         fix_quorums(&mut command, site);
         let others = replicas.iter().filter(|replica| replica.node != site.id);
@@ -97,7 +97,7 @@ impl Forwarding {
         (op.send_next(site) == Progress::Continue).then_some(op)
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let Some(wait) = &mut self.wait else {
             return Progress::Continue;
         };
@@ -303,7 +303,7 @@ impl Forwarding {
 ///
 /// # Errors
 /// As `validate::plan`, and `BadRequest` for any other command.
-pub fn plan_of(command: &Command, site: &Site) -> Result<CheckedTarget, Failure> {
+pub(crate) fn plan_of(command: &Command, site: &Site) -> Result<CheckedTarget, Failure> {
     if let Command::Put(put) = command {
         return put::plan_of(put, site);
     }

@@ -6,7 +6,7 @@ use crate::model::outcome::{Answered, Found, Sibling};
 
 /// What a string's reader sees of a last-writer-wins record.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Shown<'a> {
+pub(crate) enum Shown<'a> {
     /// Nothing: no record, a tombstone, or one that has expired or was cleared.
     Nothing,
     Value(&'a Value),
@@ -16,7 +16,7 @@ pub enum Shown<'a> {
 
 /// What a reader sees of a last-writer-wins record. `cleared_at` as for [`found`].
 #[must_use]
-pub fn shown(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Shown<'_> {
+pub(crate) fn shown(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Shown<'_> {
     if !record.is_visible(wall, cleared_at) {
         return Shown::Nothing;
     }
@@ -29,7 +29,7 @@ pub fn shown(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Shown<'_> {
 
 /// What a read of this record shows. `cleared_at`: everything of the partition up to it is gone.
 #[must_use]
-pub fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answered: Answered) -> Found {
+pub(crate) fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answered: Answered) -> Found {
     let mut found = Found {
         context: None,
         siblings: Vec::new(),

@@ -11,7 +11,7 @@ use crate::site::Site;
 use crate::site::event::Event;
 
 #[derive(Debug)]
-pub struct Getting {
+pub(crate) struct Getting {
     meta: Meta,
     key: RecordKey,
     round: ReadRound,
@@ -20,7 +20,7 @@ pub struct Getting {
 
 impl Getting {
     /// Asks the replicas.
-    pub fn start(meta: Meta, command: command::Get, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Get, site: &mut Site) -> Option<Self> {
         let plan = match validate::plan(&command.target, site) {
             Ok(plan) => plan,
             Err(failure) => return validate::fail(meta, failure, site),
@@ -41,7 +41,7 @@ impl Getting {
         (get.advance(state, site) == Progress::Continue).then_some(get)
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_deadline = event == Event::Deadline;
         let state = self.round.on(event, site);
         match self.advance(state, site) {

@@ -11,14 +11,19 @@ use crate::site::Site;
 
 /// Replicas that a round has not asked, because the others are enough.
 #[derive(Debug)]
-pub struct HeldBack {
+pub(crate) struct HeldBack {
     pub replicas: SmallVec<[NodeId; 3]>,
     /// When they are asked after all.
     pub until: Time,
 }
 
 /// Takes the slow replicas out of those to ask, if the others are enough.
-pub fn hold_back(ask: &mut SmallVec<[NodeId; 3]>, tally: &Tally, meta: Meta, site: &mut Site) -> Option<Box<HeldBack>> {
+pub(crate) fn hold_back(
+    ask: &mut SmallVec<[NodeId; 3]>,
+    tally: &Tally,
+    meta: Meta,
+    site: &mut Site,
+) -> Option<Box<HeldBack>> {
     if ask.iter().all(|&node| node == site.id) {
         return None;
     }

@@ -9,7 +9,7 @@ use crate::model::command::{Put, PutAction, PutContext, Ttl};
 
 /// Hashes what a retry must repeat: the action, the value, the context, and the expiry as requested. A relative time to live ends later on a retry but counts as the same. The command's expiry must already be fixed.
 #[must_use]
-pub fn body_hash(command: &Put) -> u64 {
+pub(crate) fn body_hash(command: &Put) -> u64 {
     if command.request.is_none() {
         return 0;
     }
@@ -52,6 +52,6 @@ pub fn body_hash(command: &Put) -> u64 {
 
 /// True if a retry of this put at another replica can be told from a second put.
 #[must_use]
-pub fn is_idempotent(request: Option<&ClientRequestId>) -> bool {
+pub(crate) fn is_idempotent(request: Option<&ClientRequestId>) -> bool {
     request.is_some() || active(Mutant::ForwardStampedTwice)
 }

@@ -27,7 +27,7 @@ use crate::site::event::Event;
 const ATTEMPT: u16 = u16::MAX;
 
 #[derive(Debug)]
-pub struct Importing {
+pub(crate) struct Importing {
     meta: Meta,
     plan: CheckedTarget,
     size: QuorumSize,
@@ -44,7 +44,7 @@ enum Stage {
 
 impl Importing {
     /// Checks the record, and reads first what is there.
-    pub fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
         let command::Import {
             target,
             record,
@@ -78,7 +78,7 @@ impl Importing {
         (import.on_read(state, site) == Progress::Continue).then_some(import)
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match &mut self.stage {
             Stage::Reading(round) => {
                 let state = round.on(event, site);

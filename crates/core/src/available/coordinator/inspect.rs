@@ -15,7 +15,7 @@ use crate::site::Site;
 use crate::site::event::Event;
 
 #[derive(Debug)]
-pub struct Inspecting {
+pub(crate) struct Inspecting {
     meta: Meta,
     plan: CheckedTarget,
     answers: Vec<(NodeId, Option<ReadAnswer>)>,
@@ -23,7 +23,7 @@ pub struct Inspecting {
 
 impl Inspecting {
     /// Asks every reachable replica.
-    pub fn start(meta: Meta, command: command::Inspect, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Inspect, site: &mut Site) -> Option<Self> {
         let plan = match validate::plan(&command.target, site) {
             Ok(plan) => plan,
             Err(failure) => return validate::fail(meta, failure, site),
@@ -53,7 +53,7 @@ impl Inspecting {
     }
 
     /// Replicas that have not answered by the deadline are reported as silent.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match event {
             Event::Read(from, _, answer) => self.note(from, Some(answer)),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.note(from, None),

@@ -37,7 +37,7 @@ const NO_CURSOR: &str = "the cursor is not one that a page of this bucket gave; 
 
 /// True if a field of a Redis hash is visible, given the key's head.
 #[must_use]
-pub fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> bool {
+pub(crate) fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> bool {
     let under_head = head.is_none_or(|head| {
         let is_string = matches!(head.payload, Payload::Value(_)) && head.is_visible(wall, cleared_at);
         field.timestamp.hlc > head.cleared_at && !head.is_expired(wall) && !is_string
@@ -46,7 +46,7 @@ pub fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at:
 }
 
 #[derive(Debug)]
-pub struct Walking {
+pub(crate) struct Walking {
     meta: Meta,
     bucket: Arc<Bucket>,
     command: command::Keys,
@@ -75,7 +75,7 @@ enum Width {
 
 impl Walking {
     /// Asks for the first range.
-    pub fn start(meta: Meta, command: command::Keys, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Keys, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, site) {
             Ok(mut walk) => {
                 let state = walk.round.state(site);
@@ -85,7 +85,7 @@ impl Walking {
         }
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         if let Err(failure) = self.narrow(&event, site) {
             return self.fail(failure.cause, site);
         }

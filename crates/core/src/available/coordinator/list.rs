@@ -24,7 +24,7 @@ use crate::site::Site;
 use crate::site::event::Event;
 
 #[derive(Debug)]
-pub struct Listing {
+pub(crate) struct Listing {
     meta: Meta,
     plan: CheckedTarget,
     r: QuorumSize,
@@ -47,7 +47,7 @@ enum Stage {
 
 impl Listing {
     /// Asks for the head where fields depend on it, else for the first page.
-    pub fn start(meta: Meta, command: command::List, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::List, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, site) {
             Ok(mut list) => {
                 let state = list.round().state(site);
@@ -57,7 +57,7 @@ impl Listing {
         }
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let state = self.round().on(event, site);
         self.advance(state, site)
     }

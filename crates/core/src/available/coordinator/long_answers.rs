@@ -10,7 +10,7 @@ use crate::site::local::Origin;
 use crate::site::memory_budget::{Share, Turn};
 
 #[derive(Debug)]
-pub enum LongAnswers {
+pub(crate) enum LongAnswers {
     /// None are expected, or memory is reserved for them.
     Welcome(Option<Share>),
     /// Waiting for memory: the bytes that each replica has to send, when to give up, when to check again, and the turn.
@@ -22,7 +22,7 @@ pub enum LongAnswers {
 impl LongAnswers {
     /// Many records make a long reply. If the budget has no memory for it, replicas send a short one: the beginning of a range, or the length of the named records.
     #[must_use]
-    pub fn expected(want: &mut ReadWant, replicas: usize, site: &Site) -> Self {
+    pub(crate) fn expected(want: &mut ReadWant, replicas: usize, site: &Site) -> Self {
         let short = site.memory_budget.short_bytes_max;
         let expected = want.bytes_max();
         let share = if expected > short {
@@ -37,7 +37,7 @@ impl LongAnswers {
     }
 
     /// A replica has `bytes` to send. A smaller reservation is released.
-    pub fn want(&mut self, bytes: usize, meta: Meta, site: &Site) {
+    pub(crate) fn want(&mut self, bytes: usize, meta: Meta, site: &Site) {
         let command = match meta.origin {
             Origin::Child(batch, _) => batch,
             Origin::Client(_) | Origin::Forwarder(..) | Origin::Nobody => meta.id,
@@ -47,7 +47,7 @@ impl LongAnswers {
     }
 
     /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica may then send.
-    pub fn reserve(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
+    pub(crate) fn reserve(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
         let Self::Awaited(bytes, until, look_at, turn) = self else {
             return None;
         };
@@ -68,19 +68,19 @@ impl LongAnswers {
 
     /// True if memory is reserved for them.
     #[must_use]
-    pub fn are_reserved(&self) -> bool {
+    pub(crate) fn are_reserved(&self) -> bool {
         matches!(self, Self::Welcome(Some(_)))
     }
 
     /// True while they wait for memory.
     #[must_use]
-    pub fn are_awaited(&self) -> bool {
+    pub(crate) fn are_awaited(&self) -> bool {
         matches!(self, Self::Awaited(..))
     }
 
     /// True if they are not asked for any more.
     #[must_use]
-    pub fn are_given_up(&self) -> bool {
+    pub(crate) fn are_given_up(&self) -> bool {
         matches!(self, Self::GivenUp(_))
     }
 }

@@ -16,10 +16,10 @@ use crate::protocol::message::ReadAnswer;
 use crate::site::Site;
 
 /// Records to send to a replica.
-pub type Records = Vec<(RecordKey, Arc<Record>)>;
+pub(crate) type Records = Vec<(RecordKey, Arc<Record>)>;
 
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Merged {
+pub(crate) struct Merged {
     /// The ring's partitioning.
     pub partitions: Partitions,
     /// In key order; for a range, only what every counted answer covers.
@@ -35,7 +35,11 @@ pub struct Merged {
 impl Merged {
     /// Merges the answers. `bounds` says whose end of a range counts.
     #[must_use]
-    pub fn of(answers: &[(NodeId, ReadAnswer)], partitions: Partitions, bounds: impl Fn(NodeId) -> bool) -> Self {
+    pub(crate) fn of(
+        answers: &[(NodeId, ReadAnswer)],
+        partitions: Partitions,
+        bounds: impl Fn(NodeId) -> bool,
+    ) -> Self {
         let mut merged = Self {
             partitions,
             ..Self::default()
@@ -67,7 +71,7 @@ impl Merged {
     }
 
     #[must_use]
-    pub fn record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
+    pub(crate) fn record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         self.records
             .iter()
             .find(|record| record.0 == *key)
@@ -76,7 +80,7 @@ impl Merged {
 
     /// `cleared_at` of the key's partition.
     #[must_use]
-    pub fn cleared_at(&self, key: &RecordKey) -> Hlc {
+    pub(crate) fn cleared_at(&self, key: &RecordKey) -> Hlc {
         if self.cleared.is_empty() {
             return Hlc::ZERO;
         }
@@ -93,7 +97,7 @@ fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
 
 /// The partitions that a read is about.
 #[derive(Debug)]
-pub struct ReadPlaces {
+pub(crate) struct ReadPlaces {
     partitions: Partitions,
     first: PartitionId,
     last: PartitionId,
@@ -102,7 +106,7 @@ pub struct ReadPlaces {
 
 impl ReadPlaces {
     #[must_use]
-    pub fn of(want: &ReadWant, partitions: Partitions) -> Option<Self> {
+    pub(crate) fn of(want: &ReadWant, partitions: Partitions) -> Option<Self> {
         let (first, last, bucket) = match want {
             ReadWant::Records { keys, .. } => {
                 let (partition, bucket) = partitions.place_of(keys.first()?);
@@ -123,7 +127,7 @@ impl ReadPlaces {
 
     /// The clears of these partitions, as records to send.
     #[must_use]
-    pub fn clears(&self, answers: &[(NodeId, ReadAnswer)]) -> Records {
+    pub(crate) fn clears(&self, answers: &[(NodeId, ReadAnswer)]) -> Records {
         let is_asked = |clear: &&(PartitionId, BucketId, Hlc)| {
             (self.first..=self.last).contains(&clear.0) && clear.1 == self.bucket
         };

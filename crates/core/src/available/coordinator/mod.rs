@@ -7,34 +7,34 @@ use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::local::{Origin, RunsAt};
 
-pub mod batch;
-pub mod busy_replicas;
-pub mod coalesced;
-pub mod earlier;
-pub mod forward;
-pub mod found;
-pub mod get;
-pub mod hedging;
-pub mod idempotence;
-pub mod import;
-pub mod inspect;
-pub mod keys;
-pub mod list;
-pub mod long_answers;
-pub mod merged;
-pub mod put;
-pub mod put_alone;
-pub mod read_round;
-pub mod repair_damage;
-pub mod replicate;
-pub mod ring_mismatch;
-pub mod update;
-pub mod validate;
-pub mod view;
+pub(crate) mod batch;
+pub(crate) mod busy_replicas;
+pub(crate) mod coalesced;
+pub(crate) mod earlier;
+pub(crate) mod forward;
+pub(crate) mod found;
+pub(crate) mod get;
+pub(crate) mod hedging;
+pub(crate) mod idempotence;
+pub(crate) mod import;
+pub(crate) mod inspect;
+pub(crate) mod keys;
+pub(crate) mod list;
+pub(crate) mod long_answers;
+pub(crate) mod merged;
+pub(crate) mod put;
+pub(crate) mod put_alone;
+pub(crate) mod read_round;
+pub(crate) mod repair_damage;
+pub(crate) mod replicate;
+pub(crate) mod ring_mismatch;
+pub(crate) mod update;
+pub(crate) mod validate;
+pub(crate) mod view;
 
 /// What every operation has.
 #[derive(Clone, Copy, Debug)]
-pub struct Meta {
+pub(crate) struct Meta {
     /// Its id, carried by every message about it.
     pub id: OpId,
     /// Who awaits its outcome.
@@ -45,7 +45,7 @@ pub struct Meta {
 
 /// Whether an operation goes on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Progress {
+pub(crate) enum Progress {
     /// It waits for more.
     Continue,
     /// It is over; its outcome, if anybody awaits one, was given.
@@ -54,7 +54,7 @@ pub enum Progress {
 
 /// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved around while they start.
 #[derive(Debug)]
-pub enum Operation {
+pub(crate) enum Operation {
     /// Quorum reads.
     Get(Box<get::Getting>),
     /// Puts and deletes.
@@ -83,7 +83,7 @@ pub enum Operation {
 
 impl Operation {
     /// Hands an event to the operation.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match self {
             Self::Get(operation) => operation.on(event, site),
             Self::Put(operation) => operation.on(event, site),
@@ -101,7 +101,7 @@ impl Operation {
     }
 
     /// Starts the operation of a command that runs at this node; `None` if it was over at once.
-    pub fn start(meta: Meta, command: Command, place: RunsAt, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: Command, place: RunsAt, site: &mut Site) -> Option<Self> {
         match command {
             Command::Get(command) => get::Getting::start(meta, command, site).map(|begun| Self::Get(Box::new(begun))),
             Command::Put(command) => {

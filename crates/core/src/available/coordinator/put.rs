@@ -34,10 +34,10 @@ use crate::site::event::Event;
 use crate::site::local::RunsAt;
 
 /// The failure of a write that waited too long for the disk's backlog. The disk then needs more than a moment.
-pub const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
+pub(crate) const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
 
 #[derive(Debug)]
-pub struct Putting {
+pub(crate) struct Putting {
     meta: Meta,
     plan: CheckedTarget,
     need: Need,
@@ -65,7 +65,7 @@ enum Stage {
 
 impl Putting {
     /// Checks, then reads first if the put needs it, else stamps.
-    pub fn start(meta: Meta, command: command::Put, place: RunsAt, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Put, place: RunsAt, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, place, site) {
             Ok(mut put) => {
                 let progress = if put.reads_first() {
@@ -79,7 +79,7 @@ impl Putting {
         }
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match (&mut self.stage, event) {
             (Stage::Reading(round), event) => {
                 let state = round.on(event, site);
@@ -466,13 +466,13 @@ fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
 
 /// True if a fallback may stamp the command. A read-modify-write needs the replicas that it reads, and `strict` counts only replicas.
 #[must_use]
-pub fn may_be_stamped_by_fallback(command: &Command) -> bool {
+pub(crate) fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
 }
 
 /// The replicas of a put's key, if it has any: where it may run. Cheaper than a plan, which follows where it does run.
 #[must_use]
-pub fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Replica]> {
+pub(crate) fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Replica]> {
     let bucket = site.catalog.bucket(command.target.bucket)?;
     let hash = if command.action == PutAction::ClearPartition {
         plan_of(command, site).ok()?.key.hash64()
@@ -486,7 +486,7 @@ pub fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Re
 ///
 /// # Errors
 /// As `validate::plan`.
-pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Failure> {
+pub(crate) fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Failure> {
     if command.action != PutAction::ClearPartition {
         return validate::plan(&command.target, site);
     }
@@ -516,7 +516,7 @@ pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Fai
 ///
 /// # Errors
 /// `ValueTooLarge`, `BadRequest`, or `BadContext` for a context of the other kind of bucket.
-pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
+pub(crate) fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
     if let PutAction::Value(value, _) = &command.action {
         validate::value(value, bucket)?;
     }
@@ -532,12 +532,12 @@ pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
 }
 
 /// The failure of a write that was interrupted by a ring change, and that some replica may hold.
-pub fn ring_changed() -> Cause {
+pub(crate) fn ring_changed() -> Cause {
     Cause::Unavailable("the key's replicas have changed while the write was under way".into())
 }
 
 /// Why a write that has begun can't be stamped here, if no other replica can take it over.
-pub fn cannot_stamp(site: &Site) -> Cause {
+pub(crate) fn cannot_stamp(site: &Site) -> Cause {
     let why = if site.is_clock_sound() {
         "this node's copy of the record can't be read"
     } else {

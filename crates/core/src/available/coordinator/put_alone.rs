@@ -14,14 +14,14 @@ use crate::site::event::Event;
 use crate::site::local::Origin;
 
 /// The quorum of a key with one replica.
-pub const ALONE: Answered = Answered {
+pub(crate) const ALONE: Answered = Answered {
     answered: 1,
     n: 1,
     sloppy: false,
 };
 
 #[derive(Debug)]
-pub struct PutAlone {
+pub(crate) struct PutAlone {
     pub origin: Origin,
     /// The clock of the write's timestamp.
     pub stamped: Hlc,
@@ -29,7 +29,7 @@ pub struct PutAlone {
 
 impl PutAlone {
     /// Handles the end of the commit, or the deadline.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let (needed, answered, n) = (1, 0, 1);
         let unknown = |cause| {
             let certainty = Certainty::Unknown;
@@ -60,7 +60,7 @@ impl PutAlone {
 
 /// What such a put stamps; `None` if it needs a read first, or is invalid.
 #[must_use]
-pub fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<PutToStamp> {
+pub(crate) fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<PutToStamp> {
     let floor = match &command.context {
         PutContext::Blind => Hlc::ZERO,
         PutContext::Seen(ClientContext::Clock(hlc)) => *hlc,

@@ -10,14 +10,14 @@ use crate::site::damage::Repaired;
 use crate::site::event::Event;
 
 #[derive(Debug)]
-pub struct Repair {
+pub(crate) struct Repair {
     key: RecordKey,
     round: ReadRound,
 }
 
 impl Repair {
     /// Asks the replicas; `None` if there are no others, or this node is no replica any more.
-    pub fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
         let replicas = site.routing.replicas_of(&key);
         if site.routing.living(&replicas) < 2 || replicas.iter().all(|replica| replica.node != site.id) {
             site.damage.on_repaired(&key, Repaired::Never, site.now.time);
@@ -28,7 +28,7 @@ impl Repair {
         Some(Self { key, round })
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_deadline = event == Event::Deadline;
         let _ = self.round.on(event, site);
         if !is_deadline && !self.round.is_complete() {

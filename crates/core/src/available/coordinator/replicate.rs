@@ -23,7 +23,7 @@ const SESSION_RETRIES_MAX: u8 = 3;
 
 /// Who stamped the records, and who else may count for them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum StampedBy {
+pub(crate) enum StampedBy {
     /// A replica.
     Replica {
         /// Replicas alone count.
@@ -34,7 +34,7 @@ pub enum StampedBy {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub enum ReplicationState {
+pub(crate) enum ReplicationState {
     /// More acknowledgements are needed.
     Pending,
     /// w replicas hold it.
@@ -48,7 +48,7 @@ pub enum ReplicationState {
 }
 
 #[derive(Debug)]
-pub struct Replication {
+pub(crate) struct Replication {
     meta: Meta,
     attempt: Attempt,
     size: QuorumSize,
@@ -72,13 +72,13 @@ pub struct Replication {
 
 impl Replication {
     #[must_use]
-    pub fn records(&self) -> &[(RecordKey, Arc<Record>)] {
+    pub(crate) fn records(&self) -> &[(RecordKey, Arc<Record>)] {
         &self.records
     }
 
     /// Sends the records to the other replicas. The local commit, of the record or of a hint, is already under way.
     #[must_use]
-    pub fn start(
+    pub(crate) fn start(
         meta: Meta,
         attempt: u16,
         replicas: &Replicas,
@@ -147,7 +147,7 @@ impl Replication {
     }
 
     /// Handles an event and returns the new state.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> ReplicationState {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> ReplicationState {
         match event {
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => self.on_wrote(from, &result, site),
             // It refers to the operation's read or to an earlier write, not to this one.
@@ -181,7 +181,7 @@ impl Replication {
 
     /// Sends the same records to the current replicas, this node included. No earlier acknowledgement counts: its sender may have left since and come back empty.
     #[must_use]
-    pub fn again(&self, attempt: u16, site: &mut Site) -> Self {
+    pub(crate) fn again(&self, attempt: u16, site: &mut Site) -> Self {
         let replicas = self.records.first().map(|(key, _)| site.routing.replicas_of(key));
         let replicas = replicas.unwrap_or_default();
         let mut replication = Self::start(
@@ -203,7 +203,7 @@ impl Replication {
     }
 
     /// With no local commit under way, this node merges the records like any other replica, if it is one.
-    pub fn ask_own(&self, site: &mut Site) {
+    pub(crate) fn ask_own(&self, site: &mut Site) {
         if self.tally.has_replica(site.id) {
             site.ask_merge(&[site.id], Some(self.attempt), self.records.clone(), self.space);
         }
@@ -215,13 +215,13 @@ impl Replication {
     }
 
     /// Accepts the greater timestamp: a replica that holds it counts like any other, since it holds something that has replaced this write.
-    pub fn yield_to_winner(&mut self) -> ReplicationState {
+    pub(crate) fn yield_to_winner(&mut self) -> ReplicationState {
         self.yields = true;
         self.state()
     }
 
     #[must_use]
-    pub fn state(&self) -> ReplicationState {
+    pub(crate) fn state(&self) -> ReplicationState {
         if let Some(timestamp) = self.outbid
             && !self.yields
         {
@@ -239,7 +239,7 @@ impl Replication {
 
     /// Whose acknowledgements count so far.
     #[must_use]
-    pub fn answered(&self) -> Answered {
+    pub(crate) fn answered(&self) -> Answered {
         Answered {
             answered: self.tally.answered(),
             n: self.tally.n(),

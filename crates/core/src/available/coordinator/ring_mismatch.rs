@@ -10,7 +10,7 @@ use crate::model::outcome::Cause;
 use crate::site::Site;
 
 #[derive(Debug, Default)]
-pub struct OtherRing {
+pub(crate) struct OtherRing {
     /// Each with its ring number when it refused.
     nodes: SmallVec<[(NodeId, u64); 3]>,
     until: Time,
@@ -18,7 +18,7 @@ pub struct OtherRing {
 
 impl OtherRing {
     /// Records a refusal and schedules a wake-up of the operation.
-    pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
+    pub(crate) fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         self.nodes.retain(|refuser| refuser.0 != node);
         self.nodes.push((node, site.peers.ring_number_of(node)));
         self.until = site.now.time.plus_ms(RING_WAIT_MS);
@@ -27,12 +27,12 @@ impl OtherRing {
 
     /// True if none has refused since they were asked.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
     /// The replicas to retry now.
-    pub fn take_due(&mut self, site: &Site) -> SmallVec<[NodeId; 3]> {
+    pub(crate) fn take_due(&mut self, site: &Site) -> SmallVec<[NodeId; 3]> {
         let is_due =
             |&(node, number): &(NodeId, u64)| self.until <= site.now.time || site.peers.ring_number_of(node) > number;
         let (due, waiting): (SmallVec<_>, _) = self.nodes.iter().copied().partition(is_due);
@@ -42,7 +42,7 @@ impl OtherRing {
 }
 
 /// Why waiting for a peer's ring is futile, if it is: a ring counts only once it is on this node's disk.
-pub fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
+pub(crate) fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
     let is_ahead = site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
     let why =
         "this node's store is out of service, so it can't follow the ring; ask another node, and restart this one";

@@ -33,7 +33,7 @@ use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 
 #[derive(Debug)]
-pub struct Updating {
+pub(crate) struct Updating {
     meta: Meta,
     command: UpdateKey,
     plan: CheckedTarget,
@@ -64,7 +64,7 @@ enum Stage {
 
 impl Updating {
     /// Checks, then queues for the key's lock.
-    pub fn start(meta: Meta, command: UpdateKey, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: UpdateKey, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, site) {
             Ok(mut op) => {
                 let waiting = || WaitingUpdate {
@@ -83,7 +83,7 @@ impl Updating {
         }
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match (&mut self.stage, event) {
             (Stage::Locking, Event::LockGranted) | (Stage::Held, Event::Look) => {
                 if self.is_outdated(site) {
@@ -217,7 +217,7 @@ impl Updating {
 
     /// True if it must end before another replica becomes the primary.
     #[must_use]
-    pub fn delays_handover(&self, site: &Site) -> bool {
+    pub(crate) fn delays_handover(&self, site: &Site) -> bool {
         let is_draining = |(place, epoch)| site.handovers.is_draining(place, epoch, site.now.time);
         !matches!(self.stage, Stage::Locking | Stage::Held) && self.led(site).is_some_and(is_draining)
     }

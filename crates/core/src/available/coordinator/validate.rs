@@ -18,7 +18,7 @@ use crate::site::Site;
 
 /// A checked target: its bucket, its name, its replicas.
 #[derive(Clone, Debug)]
-pub struct CheckedTarget {
+pub(crate) struct CheckedTarget {
     pub bucket: Arc<Bucket>,
     pub key: RecordKey,
     /// The replicas in preference order.
@@ -30,7 +30,7 @@ impl CheckedTarget {
     ///
     /// # Errors
     /// `BadRequest` if r can never be met.
-    pub fn read_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
+    pub(crate) fn read_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
         let size = options.read.unwrap_or(self.bucket.r);
         need("r", size, &self.replicas, site).map(|_| size)
     }
@@ -39,13 +39,13 @@ impl CheckedTarget {
     ///
     /// # Errors
     /// `BadRequest` if w can never be met.
-    pub fn write_need(&self, options: &Options, site: &Site) -> Result<Need, Failure> {
+    pub(crate) fn write_need(&self, options: &Options, site: &Site) -> Result<Need, Failure> {
         need("w", self.write_size(options), &self.replicas, site)
     }
 
     /// The request's or the bucket's w.
     #[must_use]
-    pub fn write_size(&self, options: &Options) -> QuorumSize {
+    pub(crate) fn write_size(&self, options: &Options) -> QuorumSize {
         options.write.unwrap_or(self.bucket.w)
     }
 }
@@ -54,7 +54,7 @@ impl CheckedTarget {
 ///
 /// # Errors
 /// `NoSuchBucket`, or `WrongMode` for a consistent bucket.
-pub fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> {
+pub(crate) fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> {
     let bucket = site.bucket(id).ok_or_else(|| Failure::refused(Cause::NoSuchBucket))?;
     match bucket.mode {
         Mode::Available => Ok(bucket),
@@ -69,7 +69,7 @@ pub fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> {
 ///
 /// # Errors
 /// As [`bucket`], and `KeyTooLarge`.
-pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
+pub(crate) fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
     let bucket = bucket(target.bucket, site)?;
     key_fits(&target.key, PARTITION_KEY_BYTES_MAX)?;
     if target.key.is_empty() {
@@ -87,7 +87,7 @@ pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
 ///
 /// # Errors
 /// `BadRequest` if it can never be met.
-pub fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Site) -> Result<Need, Failure> {
+pub(crate) fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Site) -> Result<Need, Failure> {
     size.need(replicas, site.routing.own_dc())
         .map_err(|QuorumTooLarge { asked, n }| {
             let place = if size.is_local() {
@@ -107,7 +107,7 @@ pub fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Site) -> 
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
-pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
+pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
     let tally = Tally::of_write(&plan.replicas, size, site.routing.own_dc());
     reachable(plan, tally, strict, site)
 }
@@ -116,7 +116,7 @@ pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Sit
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
-pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
+pub(crate) fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
     let is_away = |replica: &Replica| !site.is_reachable(replica.node);
     let away: SmallVec<[Replica; 3]> = plan.replicas.writers().filter(is_away).collect();
     let mut reachable = plan.replicas.iter().filter(|replica| !is_away(replica)).count() as u8;
@@ -141,7 +141,7 @@ pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Si
 ///
 /// # Errors
 /// `WrongMode`.
-pub fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
+pub(crate) fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
     match bucket.conflict {
         Conflict::Lww => Ok(()),
         Conflict::Siblings => Err(Failure::refused(Cause::WrongMode(format!(
@@ -155,7 +155,7 @@ pub fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// `BadRequest`.
-pub fn one_step(want: &Want) -> Result<(), Failure> {
+pub(crate) fn one_step(want: &Want) -> Result<(), Failure> {
     match want {
         Want::Fields(fields) if fields.len() > STEP_RECORDS_MAX as usize => {
             let (count, limit) = (fields.len(), STEP_RECORDS_MAX);
@@ -167,7 +167,7 @@ pub fn one_step(want: &Want) -> Result<(), Failure> {
 }
 
 /// Ends an operation that has not begun.
-pub fn fail<T>(meta: Meta, failure: Failure, site: &mut Site) -> Option<T> {
+pub(crate) fn fail<T>(meta: Meta, failure: Failure, site: &mut Site) -> Option<T> {
     site.finish(meta.origin, Outcome::Failed(failure));
     None
 }
@@ -186,7 +186,7 @@ fn key_fits(bytes: &[u8], limit: usize) -> Result<(), Failure> {
 ///
 /// # Errors
 /// `ValueTooLarge`, or `BadRequest` for its content type.
-pub fn value(value: &Value, bucket: &Bucket) -> Result<(), Failure> {
+pub(crate) fn value(value: &Value, bucket: &Bucket) -> Result<(), Failure> {
     let (limit, actual) = (u64::from(bucket.value_bytes_max), value.data.len() as u64);
     if actual > limit {
         return Err(Failure::refused(Cause::ValueTooLarge { limit, actual }));

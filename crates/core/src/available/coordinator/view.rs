@@ -20,7 +20,7 @@ use crate::site::Site;
 use crate::site::event::Event;
 
 #[derive(Debug)]
-pub struct View {
+pub(crate) struct View {
     meta: Meta,
     want: Want,
     gathering: Gathering,
@@ -29,7 +29,7 @@ pub struct View {
 
 impl View {
     /// Asks the replicas.
-    pub fn start(meta: Meta, command: ViewKey, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: ViewKey, site: &mut Site) -> Option<Self> {
         let begun = validate::plan(&command.target, site).and_then(|plan| {
             validate::lww_only(&plan.bucket, "this command")?;
             validate::one_step(&command.want)?;
@@ -52,7 +52,7 @@ impl View {
         (op.advance(state, site) == Progress::Continue).then_some(op)
     }
 
-    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_deadline = event == Event::Deadline;
         if self.replied {
             let complete = self.gathering.on_late(event, site);
@@ -94,7 +94,7 @@ impl View {
 
 /// The records of one Redis key, read in as many rounds as it takes.
 #[derive(Debug)]
-pub struct Gathering {
+pub(crate) struct Gathering {
     meta: Meta,
     plan: CheckedTarget,
     r: QuorumSize,
@@ -111,7 +111,7 @@ pub struct Gathering {
 
 impl Gathering {
     /// Asks the replicas for the first round.
-    pub fn start(
+    pub(crate) fn start(
         meta: Meta,
         plan: CheckedTarget,
         r: QuorumSize,
@@ -142,7 +142,7 @@ impl Gathering {
     }
 
     /// Asks for more of the same key, keeping what is known.
-    pub fn again(&mut self, want: &Want, site: &mut Site) -> RoundState {
+    pub(crate) fn again(&mut self, want: &Want, site: &mut Site) -> RoundState {
         let ask = records_wanted(&self.plan.key, want);
         self.range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
         self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
@@ -150,14 +150,14 @@ impl Gathering {
     }
 
     /// Handles an event; `Ready` once everything wanted is gathered.
-    pub fn on(&mut self, event: Event, want: &Want, site: &mut Site) -> RoundState {
+    pub(crate) fn on(&mut self, event: Event, want: &Want, site: &mut Site) -> RoundState {
         match self.round.on(event, site) {
             RoundState::Ready => self.on_ready(want, site),
             state => state,
         }
     }
 
-    pub fn state(&mut self, want: &Want, site: &mut Site) -> RoundState {
+    pub(crate) fn state(&mut self, want: &Want, site: &mut Site) -> RoundState {
         match self.round.state(site) {
             RoundState::Ready => self.on_ready(want, site),
             state => state,
@@ -165,13 +165,13 @@ impl Gathering {
     }
 
     /// Handles an answer that came after the reply; true once all have come.
-    pub fn on_late(&mut self, event: Event, site: &mut Site) -> bool {
+    pub(crate) fn on_late(&mut self, event: Event, site: &mut Site) -> bool {
         let _ = self.round.on(event, site);
         self.round.is_over(site)
     }
 
     /// Repairs the replicas that were behind in the last round.
-    pub fn repair(&self, site: &mut Site) {
+    pub(crate) fn repair(&self, site: &mut Site) {
         self.round.repair(site);
     }
 

@@ -308,7 +308,7 @@ impl Hints {
     }
 
     /// A node refuses an operation; true if it was a delivery of hints.
-    pub fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) -> bool {
+    pub(crate) fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) -> bool {
         let Some(replica) = self.delivery_of(op) else {
             return false;
         };
@@ -318,7 +318,7 @@ impl Hints {
     }
 
     /// A node went away: what was sent to it may or may not have arrived, and is sent again.
-    pub fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
+    pub(crate) fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
         let replicas: Vec<NodeId> = self.deliveries.keys().copied().collect();
         for replica in replicas {
             self.on_failed(replica, node);

@@ -362,7 +362,7 @@ impl Hints {
     }
 
     /// Handles the end of a metadata write, successful or not; true if it was a hint's.
-    pub fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
         if self.forgetting.remove(&token).is_some() {
             return true;
         }

@@ -14,7 +14,7 @@ use crate::site::Site;
 impl Hints {
     /// True if there may be a hint for a place. It could be older than what the replicas agree on.
     #[must_use]
-    pub fn has_for(&self, place: Place, site: &Site) -> bool {
+    pub(crate) fn has_for(&self, place: Place, site: &Site) -> bool {
         let is_of_it = |key: &RecordKey| site.routing.place_of(key) == place;
         let head = site.routing.partitions().head(place);
         let mut firsts = self
@@ -34,7 +34,7 @@ impl Hints {
 
     /// Places that had hints when this node started.
     #[must_use]
-    pub fn old_places(&self, site: &Site) -> BTreeSet<Place> {
+    pub(crate) fn old_places(&self, site: &Site) -> BTreeSet<Place> {
         let kept = self.kept.values().flatten().filter(|entry| entry.1.is_old);
         kept.map(|(key, _)| site.routing.place_of(key)).collect()
     }
@@ -48,7 +48,7 @@ impl Hints {
     }
 
     /// This node runs on an older disk. Its hints may long since have been delivered, deleted and collected by all replicas, so it drops those of every place in which tombstone GC has collected anything.
-    pub fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
+    pub(crate) fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
         self.drop_if(|place, hint| hint.is_old && is_collected(place), site);
     }
 

@@ -7,7 +7,7 @@ use crate::site::event::Event;
 
 /// Who asked the replica for something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Asker {
+pub(crate) struct Asker {
     /// This node or another.
     pub node: NodeId,
     pub op: OpId,
@@ -20,7 +20,7 @@ pub struct Asker {
 impl Asker {
     /// An operation of `node`.
     #[must_use]
-    pub fn new(node: NodeId, Attempt { op, number, epoch }: Attempt) -> Self {
+    pub(crate) fn new(node: NodeId, Attempt { op, number, epoch }: Attempt) -> Self {
         Self {
             node,
             op,
@@ -30,12 +30,12 @@ impl Asker {
     }
 
     /// Refuses without effect and asks for a new plan: usually one of the two nodes has seen a ring change that the other has not.
-    pub fn refuse(self, site: &mut Site) {
+    pub(crate) fn refuse(self, site: &mut Site) {
         self.refuse_as(Refusal::WrongEpoch, site);
     }
 
     /// Refuses without effect, for this reason.
-    pub fn refuse_as(self, reason: Refusal, site: &mut Site) {
+    pub(crate) fn refuse_as(self, reason: Refusal, site: &mut Site) {
         let Self { node, op, attempt, .. } = self;
         if node == site.id {
             site.notify(op, Event::Refused(node, attempt, reason));

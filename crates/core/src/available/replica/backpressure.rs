@@ -15,7 +15,7 @@ const SLOT_US: u64 = 16_000;
 
 /// How long a write may wait to be stamped.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Patience {
+pub(crate) struct Patience {
     since: Time,
     until: Time,
 }
@@ -23,7 +23,7 @@ pub struct Patience {
 impl Patience {
     /// Half of the time that is left. The other half is for the write itself, so that it does not begin only to time out.
     #[must_use]
-    pub fn of(now: Time, deadline: Time) -> Self {
+    pub(crate) fn of(now: Time, deadline: Time) -> Self {
         let half = now.0 + deadline.0.saturating_sub(now.0) / 2;
         let until = Time(half.next_multiple_of(SLOT_US));
         Self { since: now, until }
@@ -77,7 +77,7 @@ impl LocalReplica {
     }
 
     /// Starts writes that wait to be stamped, while the backlog allows.
-    pub fn stamp_waiting(&mut self, site: &mut Site) {
+    pub(crate) fn stamp_waiting(&mut self, site: &mut Site) {
         while let Some((&id, _)) = self.unstamped.first_key_value()
             && !site.backlog.is_full(Account::Stamped)
             && !site.backlog.is_full(Account::Loading)
@@ -89,12 +89,12 @@ impl LocalReplica {
 
     /// When the next waiting write may time out.
     #[must_use]
-    pub fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         self.unstamped_due.unwrap_or(Time::NEVER)
     }
 
     /// Refuses the writes that have waited too long.
-    pub fn turn_away_late(&mut self, site: &mut Site) {
+    pub(crate) fn turn_away_late(&mut self, site: &mut Site) {
         let now = site.now.time;
         if now < self.due() {
             return;
@@ -108,7 +108,7 @@ impl LocalReplica {
     }
 
     /// Hands over waiting writes that a faster replica can stamp. A write that was stamped here before must finish here.
-    pub fn hand_over_waiting(&mut self, site: &mut Site) {
+    pub(crate) fn hand_over_waiting(&mut self, site: &mut Site) {
         let is_better_elsewhere = |job: &WriteJob| {
             let replicas = job.changes.first().map(|(key, _)| site.routing.replicas_of(key));
             job.asker.is_some_and(|asker| asker.attempt == 1)
@@ -121,7 +121,7 @@ impl LocalReplica {
 
     /// How long the oldest waiting write has waited, in milliseconds.
     #[must_use]
-    pub fn longest_wait_ms(&self, now: Time) -> u64 {
+    pub(crate) fn longest_wait_ms(&self, now: Time) -> u64 {
         let first = self.unstamped.first_key_value();
         first.map_or(0, |(_, job)| job.patience.since.ms_until(now))
     }

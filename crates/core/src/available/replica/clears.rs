@@ -47,7 +47,7 @@ enum State {
 }
 
 #[derive(Debug, Default)]
-pub struct Cleared {
+pub(crate) struct Cleared {
     partitions: Partitions,
     clears: BTreeMap<Place, Clear>,
     surveys: FastMap<Place, Survey>,
@@ -56,7 +56,7 @@ pub struct Cleared {
 impl Cleared {
     /// Loads the partition heads found on disk.
     #[must_use]
-    pub fn new(heads: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
+    pub(crate) fn new(heads: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
         let clears = heads
             .iter()
             .map(|(key, at)| (partitions.place_of(key), Clear { at: *at, commit: 0 }));
@@ -69,18 +69,18 @@ impl Cleared {
 
     /// Everything of the key's partition and bucket up to this is gone.
     #[must_use]
-    pub fn at(&self, key: &RecordKey) -> Hlc {
+    pub(crate) fn at(&self, key: &RecordKey) -> Hlc {
         self.clear_of(key).map_or(Hlc::ZERO, |clear| clear.at)
     }
 
     /// The commit that makes the key's clear durable.
     #[must_use]
-    pub fn commit_of(&self, key: &RecordKey) -> CommitId {
+    pub(crate) fn commit_of(&self, key: &RecordKey) -> CommitId {
         self.clear_of(key).map_or(0, |clear| clear.commit)
     }
 
     /// The clears of the partitions that a range touches, in their order.
-    pub fn of_range(&self, range: &Range) -> impl Iterator<Item = (PartitionId, Hlc, CommitId)> + '_ {
+    pub(crate) fn of_range(&self, range: &Range) -> impl Iterator<Item = (PartitionId, Hlc, CommitId)> + '_ {
         let bucket = range.bucket;
         let touched = self.partitions.touched(range).into_iter();
         let clears = touched.flat_map(move |(first, last)| self.clears.range((first, bucket)..=(last, bucket)));
@@ -90,7 +90,7 @@ impl Cleared {
 
     /// Trims from the start of a range the partitions in which everything is cleared.
     #[must_use]
-    pub fn without_gone(&self, mut range: Range) -> Range {
+    pub(crate) fn without_gone(&self, mut range: Range) -> Range {
         let Some((first, last)) = self.partitions.touched(&range) else {
             return range;
         };
@@ -110,7 +110,7 @@ impl Cleared {
     }
 
     /// A partition's head was written.
-    pub fn note_head(&mut self, key: &RecordKey, at: Hlc, commit: CommitId) {
+    pub(crate) fn note_head(&mut self, key: &RecordKey, at: Hlc, commit: CommitId) {
         let clear = self.clears.entry(self.partitions.place_of(key)).or_insert(Clear {
             at: Hlc::ZERO,
             commit: 0,
@@ -121,12 +121,12 @@ impl Cleared {
     }
 
     /// Forgets the clear of a partition that has left this node.
-    pub fn forget(&mut self, head: &RecordKey) {
+    pub(crate) fn forget(&mut self, head: &RecordKey) {
         self.clears.remove(&self.partitions.place_of(head));
     }
 
     /// A record was written.
-    pub fn note_record(&mut self, key: &RecordKey, record: &Record) {
+    pub(crate) fn note_record(&mut self, key: &RecordKey, record: &Record) {
         if !self.surveys.is_empty()
             && let Some(survey) = self.surveys.get_mut(&self.partitions.place_of(key))
         {
@@ -144,7 +144,7 @@ impl Cleared {
 
 impl LocalReplica {
     /// If a page's partition head is damaged, adds what this node knows of it. Otherwise a node that copies the partition would show cleared records.
-    pub fn add_damaged_head(&self, page: &mut ScanPage) {
+    pub(crate) fn add_damaged_head(&self, page: &mut ScanPage) {
         let head = page.damaged.iter().find(|key| key.is_partition_head());
         if let Some(head) = head.filter(|head| self.cleared.at(head) > Hlc::ZERO) {
             let record = Record::partition_head(self.cleared.at(head));

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-pub use crate::base::id::CommitId;
+pub(crate) use crate::base::id::CommitId;
 use crate::base::map::{FastMap, tighten};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 
 /// A write or read of the replica that waits for something.
-pub type JobId = u64;
+pub(crate) type JobId = u64;
 
 /// What is known of a held record.
 #[derive(Clone, Default, Debug)]
-pub enum Current {
+pub(crate) enum Current {
     /// Being read from the store.
     #[default]
     Loading,
@@ -27,7 +27,7 @@ pub enum Current {
 }
 
 #[derive(Default, Debug)]
-pub struct Held {
+pub(crate) struct Held {
     /// The latest state.
     pub current: Current,
     /// Jobs that rely on the entry.
@@ -39,29 +39,29 @@ pub struct Held {
 }
 
 #[derive(Debug, Default)]
-pub struct HeldRecords {
+pub(crate) struct HeldRecords {
     held: FastMap<RecordKey, Held>,
 }
 
 impl HeldRecords {
     #[must_use]
-    pub fn find(&self, key: &RecordKey) -> Option<&Held> {
+    pub(crate) fn find(&self, key: &RecordKey) -> Option<&Held> {
         self.held.get(key)
     }
 
-    pub fn find_mut(&mut self, key: &RecordKey) -> Option<&mut Held> {
+    pub(crate) fn find_mut(&mut self, key: &RecordKey) -> Option<&mut Held> {
         self.held.get_mut(key)
     }
 
     /// Holds a record for one more job. True if it must be loaded: nobody held it.
-    pub fn hold(&mut self, key: &RecordKey) -> bool {
+    pub(crate) fn hold(&mut self, key: &RecordKey) -> bool {
         let held = self.held.entry(key.clone()).or_default();
         held.users += 1;
         held.users == 1
     }
 
     /// Holds for one more job a record that a commit has just written.
-    pub fn hold_written(&mut self, key: &RecordKey, record: &Arc<Record>, commit: CommitId) {
+    pub(crate) fn hold_written(&mut self, key: &RecordKey, record: &Arc<Record>, commit: CommitId) {
         let held = self.held.entry(key.clone()).or_default();
         held.users += 1;
         held.current = Current::Known(Some(Arc::clone(record)));
@@ -69,7 +69,7 @@ impl HeldRecords {
     }
 
     /// Releases one job's hold; the last one drops the record.
-    pub fn release(&mut self, key: &RecordKey) {
+    pub(crate) fn release(&mut self, key: &RecordKey) {
         if let Some(held) = self.held.get_mut(key) {
             held.users -= 1;
             if held.users == 0 {
@@ -79,17 +79,17 @@ impl HeldRecords {
     }
 
     /// Shrinks the map after a burst, with [`tighten`].
-    pub fn tighten(&mut self) {
+    pub(crate) fn tighten(&mut self) {
         tighten(&mut self.held);
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&RecordKey, &Held)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&RecordKey, &Held)> {
         self.held.iter()
     }
 
     /// How many records are held.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.held.len()
     }
 }

@@ -2,11 +2,11 @@
 
 mod asker;
 mod backpressure;
-pub mod clears;
-pub mod held;
-pub mod reads;
-pub mod service;
-pub mod writes;
+pub(crate) mod clears;
+pub(crate) mod held;
+pub(crate) mod reads;
+pub(crate) mod service;
+pub(crate) mod writes;
 
-pub use asker::Asker;
-pub use service::LocalReplica;
+pub(crate) use asker::Asker;
+pub(crate) use service::LocalReplica;

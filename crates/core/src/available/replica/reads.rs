@@ -20,7 +20,7 @@ use crate::site::event::Event;
 
 /// A read that waits for the store or for commits.
 #[derive(Debug)]
-pub struct ReadJob {
+pub(crate) struct ReadJob {
     pub asker: Asker,
     /// What is known so far.
     pub answer: ReadAnswer,
@@ -39,7 +39,7 @@ pub struct ReadJob {
 
 impl ReadJob {
     #[must_use]
-    pub fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
+    pub(crate) fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
         Self {
             asker,
             answer: ReadAnswer::default(),
@@ -53,14 +53,14 @@ impl ReadJob {
     }
 
     /// Adds one record, or its absence.
-    pub fn add(&mut self, key: RecordKey, record: Option<Arc<Record>>) {
+    pub(crate) fn add(&mut self, key: RecordKey, record: Option<Arc<Record>>) {
         if let Some(record) = record {
             self.answer.records.push((key, record));
         }
     }
 
     /// Adds what the store said of one record.
-    pub fn add_result(&mut self, key: RecordKey, result: Result<Option<Arc<Record>>, StoreError>) {
+    pub(crate) fn add_result(&mut self, key: RecordKey, result: Result<Option<Arc<Record>>, StoreError>) {
         match result {
             Ok(record) => {
                 self.charge.add(bytes_of(&key, record.as_deref()));
@@ -76,7 +76,7 @@ impl ReadJob {
 
 impl LocalReplica {
     /// Reads; answers the asker with a `ReadAnswer` or refuses.
-    pub fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
+    pub(crate) fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
         // A read of what is being written waits for the commit. On a sound disk that is over before many have gathered.
         if site.health.slow && site.backlog.is_full(Account::Reads) {
             return asker.refuse_as(Refusal::Busy, site);
@@ -152,7 +152,7 @@ impl LocalReplica {
     }
 
     /// The durable record, if it is available without waiting and the local replica is complete. While a write holds the record, only [`Self::read`] can tell which state is durable.
-    pub fn at_hand<'a>(
+    pub(crate) fn at_hand<'a>(
         &self,
         key: &RecordKey,
         bucket: &Bucket,
@@ -170,7 +170,7 @@ impl LocalReplica {
 
     /// Everything of the key's partition and bucket up to this is gone.
     #[must_use]
-    pub fn cleared_at(&self, key: &RecordKey) -> Hlc {
+    pub(crate) fn cleared_at(&self, key: &RecordKey) -> Hlc {
         self.cleared.at(key)
     }
 

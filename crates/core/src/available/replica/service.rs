@@ -57,7 +57,7 @@ pub(super) enum Job {
 }
 
 #[derive(Debug, Default)]
-pub struct LocalReplica {
+pub(crate) struct LocalReplica {
     pub(super) held: HeldRecords,
     pub(super) awaited: FastMap<Token, Awaited>,
     pub(super) jobs: FastMap<JobId, Job>,
@@ -83,7 +83,7 @@ pub struct LocalReplica {
 impl LocalReplica {
     /// A replica with the clears found on disk.
     #[must_use]
-    pub fn new(cleared: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
+    pub(crate) fn new(cleared: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
         Self {
             cleared: Cleared::new(cleared, partitions),
             ..Self::default()
@@ -91,7 +91,7 @@ impl LocalReplica {
     }
 
     /// Merges records from another replica or from a local operation's write-back.
-    pub fn merge(
+    pub(crate) fn merge(
         &mut self,
         asker: Option<Asker>,
         records: Vec<(RecordKey, Arc<Record>)>,
@@ -111,12 +111,12 @@ impl LocalReplica {
 
     /// True if a read or write of the record is under way here: what the store shows of it may not be all.
     #[must_use]
-    pub fn is_busy_with(&self, key: &RecordKey) -> bool {
+    pub(crate) fn is_busy_with(&self, key: &RecordKey) -> bool {
         self.held.find(key).is_some()
     }
 
     /// Makes changes for a local operation: tells it what was stamped as soon as that is known, and again when durable.
-    pub fn change(
+    pub(crate) fn change(
         &mut self,
         attempt: Attempt,
         changes: Vec<(RecordKey, Change)>,
@@ -132,7 +132,7 @@ impl LocalReplica {
     }
 
     /// Handles a store reply; false if it is not for the replica.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let Some(awaited) = self.awaited.remove(&token) else {
             return Some(reply);
         };
@@ -165,12 +165,12 @@ impl LocalReplica {
 
     /// Jobs and held records: zero on an idle node.
     #[must_use]
-    pub fn in_flight(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len() + self.unstamped.len()
     }
 
     /// Shrinks the maps after a burst, with [`tighten`].
-    pub fn tighten(&mut self) {
+    pub(crate) fn tighten(&mut self) {
         self.held.tighten();
         tighten(&mut self.awaited);
         tighten(&mut self.jobs);

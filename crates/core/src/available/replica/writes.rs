@@ -25,7 +25,7 @@ use crate::site::event::Event;
 
 /// What a write is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// A local operation stamps: it is told what was stamped before that is durable, so that it can send the record to the
     /// other replicas in parallel.
     Stamp,
@@ -41,7 +41,7 @@ pub enum Purpose {
 
 /// A write that waits for its records or for its commit.
 #[derive(Debug)]
-pub struct WriteJob {
+pub(crate) struct WriteJob {
     /// Who asked; without an operation nobody waits for the answer.
     pub asker: Option<Asker>,
     pub purpose: Purpose,
@@ -65,7 +65,7 @@ pub struct WriteJob {
 
 impl WriteJob {
     #[must_use]
-    pub fn new(asker: Option<Asker>, purpose: Purpose, changes: Vec<(RecordKey, Change)>, space: Space) -> Self {
+    pub(crate) fn new(asker: Option<Asker>, purpose: Purpose, changes: Vec<(RecordKey, Change)>, space: Space) -> Self {
         Self {
             asker,
             purpose,
@@ -83,7 +83,7 @@ impl WriteJob {
 
 impl LocalReplica {
     /// Merges a page of a rebuild.
-    pub fn merge_rebuilt(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &mut Site) {
+    pub(crate) fn merge_rebuilt(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &mut Site) {
         let Some((first, _)) = records.first() else { return };
         *self.merging.entry(site.routing.place_of(first)).or_default() += 1;
         let changes = records
@@ -105,30 +105,30 @@ impl LocalReplica {
 
     /// Pages of rebuilds that are not durable.
     #[must_use]
-    pub fn pages_merging(&self) -> usize {
+    pub(crate) fn pages_merging(&self) -> usize {
         self.merging.values().sum()
     }
 
     /// True while a page of a place's rebuild is not durable.
     #[must_use]
-    pub fn is_merging(&self, place: Place) -> bool {
+    pub(crate) fn is_merging(&self, place: Place) -> bool {
         self.merging.contains_key(&place)
     }
 
     /// True if something that a place's rebuild brought since this was last asked could not be merged.
-    pub fn take_missed(&mut self, place: Place) -> bool {
+    pub(crate) fn take_missed(&mut self, place: Place) -> bool {
         self.missed.remove(&place)
     }
 
     /// The last commit that was asked for.
     #[must_use]
-    pub fn last_commit(&self) -> CommitId {
+    pub(crate) fn last_commit(&self) -> CommitId {
         self.last_commit
     }
 
     /// True if this commit and all before it are answered.
     #[must_use]
-    pub fn is_answered_up_to(&self, commit: CommitId) -> bool {
+    pub(crate) fn is_answered_up_to(&self, commit: CommitId) -> bool {
         self.unanswered.first().is_none_or(|first| *first > commit)
     }
 
@@ -141,13 +141,13 @@ impl LocalReplica {
     }
 
     /// Removes records that are still exactly what was agreed upon; nobody waits.
-    pub fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+    pub(crate) fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
         let changes = records.into_iter().map(|(key, hash)| (key, Change::Gc(hash))).collect();
         self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
     /// Drops the context entries of ended actor epochs from records that are still exactly as agreed; nobody waits.
-    pub fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
+    pub(crate) fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
         let changes = records
             .into_iter()
             .map(|(key, hash)| (key, Change::Fold(hash, Arc::clone(actor_epochs))))
@@ -157,7 +157,7 @@ impl LocalReplica {
 
     /// Stamps a put of a last-writer-wins record that is at hand, and commits it: what [`Self::change`] does once the
     /// record is loaded. `Event::Wrote` comes when it is durable, with attempt 1. `None`: nothing was done.
-    pub fn stamp_at_hand(
+    pub(crate) fn stamp_at_hand(
         &mut self,
         op: OpId,
         key: &RecordKey,

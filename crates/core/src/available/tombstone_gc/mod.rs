@@ -3,7 +3,7 @@
 mod dead;
 mod lead;
 mod local_data;
-pub mod quarantine;
+pub(crate) mod quarantine;
 mod replica;
 mod walk;
 
@@ -152,7 +152,7 @@ impl TombstoneGc {
     }
 
     /// Handles a store reply, or returns it if it is not for tombstone GC.
-    pub fn on_stored(
+    pub(crate) fn on_stored(
         &mut self,
         token: Token,
         reply: StoreReply,
@@ -174,7 +174,7 @@ impl TombstoneGc {
         None
     }
 
-    pub fn on_peer_down(&mut self, node: NodeId) {
+    pub(crate) fn on_peer_down(&mut self, node: NodeId) {
         self.lead.on_peer_down(node);
     }
 

@@ -15,7 +15,7 @@ use crate::protocol::message::Generations;
 use crate::site::Site;
 
 #[derive(Debug, Default)]
-pub struct Quarantine {
+pub(crate) struct Quarantine {
     is_open: bool,
     /// The directory is new: nothing in it is older than anything, and nothing is removed.
     is_new: bool,
@@ -31,7 +31,7 @@ pub struct Quarantine {
 
 impl Quarantine {
     /// Starts the quarantine: every shared place is in doubt, and so are the hints of the places in `kept`.
-    pub fn open(&mut self, is_new: bool, kept: BTreeSet<Place>, site: &Site) {
+    pub(crate) fn open(&mut self, is_new: bool, kept: BTreeSet<Place>, site: &Site) {
         self.is_open = true;
         self.is_new = is_new;
         self.kept = kept;
@@ -39,7 +39,7 @@ impl Quarantine {
     }
 
     /// The disk's ring was outdated too: asks the current replicas about the places that have changed.
-    pub fn on_ring(&mut self, before: &Ring, site: &Site) {
+    pub(crate) fn on_ring(&mut self, before: &Ring, site: &Site) {
         if self.is_open {
             let has_changed = |place| before.epoch_of(place) != site.routing.ring().epoch_of(place);
             self.unknown.retain(|place, replicas| {
@@ -74,18 +74,18 @@ impl Quarantine {
 
     /// True while this node does not know what was collected.
     #[must_use]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.is_open
     }
 
     /// Replicas whose report is still needed.
     #[must_use]
-    pub fn waits_for(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn waits_for(&self) -> BTreeSet<NodeId> {
         self.unknown.values().flatten().copied().collect()
     }
 
     /// Handles another replica's report of what was collected.
-    pub fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
+    pub(crate) fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
         // It is asked again once this node knows who is a replica today.
         let theirs = site.peers.ring_number_of(from);
         if !self.is_open || theirs > site.routing.ring_epoch().number {
@@ -131,12 +131,12 @@ impl Quarantine {
 
     /// True if another replica has reported that records of the place were collected.
     #[must_use]
-    pub fn is_collected(&self, place: Place) -> bool {
+    pub(crate) fn is_collected(&self, place: Place) -> bool {
         self.heard.contains(&place)
     }
 
     /// Once nothing is left to learn or remove: the generations to take over.
-    pub fn take_known(&mut self, cleanup: &Cleanup, site: &Site) -> Option<BTreeMap<Place, Generation>> {
+    pub(crate) fn take_known(&mut self, cleanup: &Cleanup, site: &Site) -> Option<BTreeMap<Place, Generation>> {
         // Also a peer whose connection has broken since: its ring may name replicas that this node has not asked.
         let mut members = site.routing.members().iter().map(|member| member.id);
         let is_ahead = |peer| site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;

@@ -17,7 +17,7 @@ use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
 /// Most entries in one request.
-pub const ENTRIES_MAX: usize = 256;
+pub(crate) const ENTRIES_MAX: usize = 256;
 /// Most requests checked at a time; further ones are dropped, and retried.
 const CHECKS_MAX: usize = 64;
 /// How long a pin lasts, in milliseconds.
@@ -25,7 +25,7 @@ const PIN_MS: u64 = 30_000;
 
 /// What becomes of records of which all replicas hold the same.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Ending {
+pub(crate) enum Ending {
     /// They are dead, and are removed.
     Gc,
     /// They are live, and their contexts drop the entries of ended actor epochs.

@@ -2,13 +2,13 @@
 
 mod balance;
 mod fallbacks;
-pub mod hash;
-pub mod partitions;
-pub mod placement;
+pub(crate) mod hash;
+pub(crate) mod partitions;
+pub(crate) mod placement;
 mod share;
 #[doc(hidden)] // Public for the tests of placements.
 pub mod spread;
-pub mod view;
+pub(crate) mod view;
 mod wanted;
 
 pub use hash::placement_hash;

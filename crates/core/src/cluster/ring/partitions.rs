@@ -62,7 +62,7 @@ impl Partitions {
 
     /// The lowest hash of a partition.
     #[must_use]
-    pub fn first_hash(self, partition: PartitionId) -> u64 {
+    pub(crate) fn first_hash(self, partition: PartitionId) -> u64 {
         (u128::from(partition.0) << 64).div_ceil(u128::from(self.0)) as u64
     }
 
@@ -103,7 +103,7 @@ impl Partitions {
     /// The first and the last partition that a range touches: that which it begins in, and the last whose head it goes beyond.
     /// `None` if there is none between.
     #[must_use]
-    pub fn touched(self, range: &Range) -> Option<(PartitionId, PartitionId)> {
+    pub(crate) fn touched(self, range: &Range) -> Option<(PartitionId, PartitionId)> {
         let bucket = range.bucket;
         let first = self.of_hash(RecordKey::hash_from(bucket, &range.start)?);
         let end = range.end.as_ref();

@@ -181,7 +181,7 @@ impl Ring {
 
     /// The last ring change that affected a bucket's partition.
     #[must_use]
-    pub fn epoch_of(&self, place: Place) -> Option<Epoch> {
+    pub(crate) fn epoch_of(&self, place: Place) -> Option<Epoch> {
         self.row(place).map(|replicas| replicas.epoch)
     }
 
@@ -215,7 +215,7 @@ impl Ring {
     }
 
     /// The partitions of a bucket that `node` is a replica of.
-    pub fn partitions_of(&self, node: NodeId, bucket: BucketId) -> impl Iterator<Item = PartitionId> {
+    pub(crate) fn partitions_of(&self, node: NodeId, bucket: BucketId) -> impl Iterator<Item = PartitionId> {
         self.partitions
             .all()
             .filter(move |&partition| self.is_replica(node, (partition, bucket)))

@@ -8,7 +8,7 @@ use crate::site::Site;
 
 impl Journal {
     /// What the log holds in memory.
-    pub fn held(&self) -> Held {
+    pub(crate) fn held(&self) -> Held {
         let (raft, committed) = (&self.raft, self.raft.committed());
         let saved = raft.durable().max(committed);
         let undecided = raft.bytes_between(committed, saved);
@@ -34,13 +34,13 @@ impl Journal {
     }
 
     /// True if a follower has turned entries down because of what other groups hold.
-    pub fn is_starved(&self) -> bool {
+    pub(crate) fn is_starved(&self) -> bool {
         let (budget, unstored) = (self.share.for_entries(), self.held().unstored);
         self.said_crowded && budget.is_little(unstored) && budget.is_full(unstored)
     }
 
     /// Frees memory beyond the log's share, and asks for entries again once the budget allows.
-    pub fn keep_to_share(&mut self, site: &mut Site) {
+    pub(crate) fn keep_to_share(&mut self, site: &mut Site) {
         self.raft.set_window(self.share.window_bytes());
         if self.raft.bytes() > self.share.log_bytes_max() || self.share.is_long(self.raft.unloaded_bytes()) {
             self.trim();

@@ -34,7 +34,7 @@ const TIME_MS_MAX: u64 = 1 << 48;
 
 /// A range of records that can't be relied on and need a snapshot transfer, by their names in the store.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Lack {
+pub(crate) struct Lack {
     pub start: Bytes,
     pub end: Bytes,
     /// Records below this name have been transferred.
@@ -70,7 +70,7 @@ enum Awaited {
 }
 
 #[derive(Debug)]
-pub struct Journal {
+pub(crate) struct Journal {
     pub group: GroupId,
     /// The group descriptor under which the log is kept; 0 before there is one.
     pub era: u64,
@@ -117,7 +117,7 @@ pub struct Journal {
 
 impl Journal {
     /// An empty log with a new member id.
-    pub fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
+    pub(crate) fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
         let head = Head {
             member_id: draw_member_id(site),
             ballot: Ballot::default(),
@@ -131,7 +131,7 @@ impl Journal {
     }
 
     /// The log as the disk has it; `None` if it does not go on.
-    pub fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
+    pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
         let (notes, head, entries) = read(log)?;
         let mut journal = Self {
             era: notes.era,
@@ -179,7 +179,7 @@ impl Journal {
     }
 
     /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the descriptor's voters.
-    pub fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
+    pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let (term, vote) = (self.head.ballot.term + 1, None);
         // A rescue takes the records as they are: there are no others.
         (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
@@ -188,7 +188,7 @@ impl Journal {
     }
 
     /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised nothing.
-    pub fn change_member_id(&mut self, site: &mut Site) {
+    pub(crate) fn change_member_id(&mut self, site: &mut Site) {
         (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
         self.begin_anew(&[], site);
     }
@@ -206,56 +206,56 @@ impl Journal {
     }
 
     /// The bucket whose records the log changes.
-    pub fn bucket(&self) -> BucketId {
+    pub(crate) fn bucket(&self) -> BucketId {
         bucket_of(self.group)
     }
 
-    pub fn member_id(&self) -> MemberId {
+    pub(crate) fn member_id(&self) -> MemberId {
         self.head.member_id
     }
 
-    pub fn is_member(&self) -> bool {
+    pub(crate) fn is_member(&self) -> bool {
         self.is_member
     }
 
-    pub fn is_leading(&self) -> bool {
+    pub(crate) fn is_leading(&self) -> bool {
         self.raft.leader() == Some(self.head.member_id)
     }
 
     /// True if another node has the records too.
-    pub fn has_others(&self) -> bool {
+    pub(crate) fn has_others(&self) -> bool {
         let voters = self.raft.voters();
         voters.iter().any(|member_id| member_id.node != self.member_id().node)
     }
 
-    pub fn applied(&self) -> u64 {
+    pub(crate) fn applied(&self) -> u64 {
         self.applied
     }
 
     /// Reads of the store show all entries up to this one.
-    pub fn stored(&self) -> u64 {
+    pub(crate) fn stored(&self) -> u64 {
         self.stored
     }
 
     /// They show no entry after this one.
-    pub fn touched(&self) -> u64 {
+    pub(crate) fn touched(&self) -> u64 {
         self.head.committed
     }
 
     /// The group's time. At a follower it is never ahead of the leader's.
-    pub fn time_ms(&self, now: Time) -> u64 {
+    pub(crate) fn time_ms(&self, now: Time) -> u64 {
         self.clock.0 + self.clock.1.ms_until(now)
     }
 
     /// Lets Raft do something, and does what follows from it.
-    pub fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+    pub(crate) fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
         let mut effects = Vec::new();
         let result = action(&mut self.raft, site.now.time, &mut effects);
         self.perform(effects, site);
         result
     }
 
-    pub fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
+    pub(crate) fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
         if let raft::Rpc::Append(append) = &mut message.rpc
             && self.share.for_entries().is_full(self.held().unstored)
@@ -329,7 +329,7 @@ impl Journal {
     }
 
     /// The leader's log does not continue this one. Restarts this log, and marks all records as lacking.
-    pub fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
+    pub(crate) fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
         let mut effects = Vec::new();
         if !self.raft.copy(start, &mut effects) {
             return self.tell_lack(site);
@@ -340,7 +340,7 @@ impl Journal {
     }
 
     /// Marks these records as unreliable. The token names the write that makes this durable.
-    pub fn begin_lack(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
+    pub(crate) fn begin_lack(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
         self.widen_lack(range, false);
         self.tell_lack(site);
         self.write(Awaited::Nothing, &[], site)
@@ -367,7 +367,7 @@ impl Journal {
     }
 
     /// The snapshot transfer is complete.
-    pub fn end_lack(&mut self, site: &mut Site) {
+    pub(crate) fn end_lack(&mut self, site: &mut Site) {
         self.lack = None;
         self.tell_lack(site);
         self.write(Awaited::Nothing, &[], site);
@@ -382,7 +382,7 @@ impl Journal {
     }
 
     /// When `apply_announced` or `go_on` is due.
-    pub fn due(&self) -> Time {
+    pub(crate) fn due(&self) -> Time {
         if !self.is_member {
             Time::NEVER
         } else if self.owes_commit() {
@@ -398,7 +398,7 @@ impl Journal {
     }
 
     /// Asks the store for that commit.
-    pub fn apply_announced(&mut self, site: &mut Site) {
+    pub(crate) fn apply_announced(&mut self, site: &mut Site) {
         if self.is_member && self.owes_commit() {
             self.apply(self.head.committed, site);
         }
@@ -409,19 +409,19 @@ impl Journal {
     }
 
     /// Keeps the records as they are until `end_read`; false while a commit that was announced is not stored yet.
-    pub fn begin_read(&mut self, site: &mut Site) -> bool {
+    pub(crate) fn begin_read(&mut self, site: &mut Site) -> bool {
         self.is_read = true;
         self.apply_announced(site);
         self.stored == self.head.committed
     }
 
     /// True if committed entries have waited too long for their commit, or take too much memory.
-    pub fn is_overdue(&self, now: Time) -> bool {
+    pub(crate) fn is_overdue(&self, now: Time) -> bool {
         now >= self.write_at() || self.is_crowded()
     }
 
     /// Entries that have waited long enough get their commit before the next read.
-    pub fn end_read(&mut self, site: &mut Site) {
+    pub(crate) fn end_read(&mut self, site: &mut Site) {
         self.is_read = false;
         if self.is_member && site.now.time >= self.write_at() {
             self.write(Awaited::Nothing, &[], site);
@@ -451,7 +451,7 @@ impl Journal {
     }
 
     /// A leader logs an empty entry.
-    pub fn note_time(&mut self, site: &mut Site) {
+    pub(crate) fn note_time(&mut self, site: &mut Site) {
         if self.may_note_time() {
             let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
             proposed.expect("it may propose");
@@ -459,7 +459,7 @@ impl Journal {
     }
 
     /// Does what waits for time.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, site: &mut Site) {
         if site.now.time < self.due() {
             return;
         }
@@ -473,7 +473,7 @@ impl Journal {
     }
 
     /// Somebody waits for committed entries to be in the records.
-    pub fn apply_now(&mut self, site: &mut Site) {
+    pub(crate) fn apply_now(&mut self, site: &mut Site) {
         self.apply_announced(site);
         if self.applied < self.raft.committed() && !self.is_held_back() {
             self.write(Awaited::Nothing, &[], site);
@@ -526,7 +526,7 @@ impl Journal {
     }
 
     /// Handles a reply of the store; true if the request was made here.
-    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let of_commit = self
             .commits
             .iter_mut()
@@ -558,12 +558,12 @@ fn draw_member_id(site: &mut Site) -> MemberId {
 }
 
 /// True if head and entries are as this release writes them.
-pub fn can_read(log: &GroupLog) -> bool {
+pub(crate) fn can_read(log: &GroupLog) -> bool {
     read(log).is_some()
 }
 
 /// The last entry that is in the records for certain.
-pub fn applied_in(log: &GroupLog) -> Option<u64> {
+pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
     packed::from_bytes(VERSION, &log.head).map(|notes: Notes| notes.applied)
 }
 

@@ -36,7 +36,7 @@ impl Context {
 
     /// A context from canonical parts; `None` unless they are sorted and unique, with no counter of 0 and no single dot that the vector covers or could absorb.
     #[must_use]
-    pub fn from_canonical(vector: Vec<(ActorId, u64)>, dots: Vec<Dot>) -> Option<Self> {
+    pub(crate) fn from_canonical(vector: Vec<(ActorId, u64)>, dots: Vec<Dot>) -> Option<Self> {
         let vector_is_sorted = vector.is_sorted_by(|a, b| a.0 < b.0) && vector.iter().all(|entry| entry.1 > 0);
         if !vector_is_sorted || !dots.is_sorted_by(|a, b| a < b) {
             return None;
@@ -60,7 +60,7 @@ impl Context {
 
     /// The number of entries of one actor.
     #[must_use]
-    pub fn entries_of(&self, actor: ActorId) -> usize {
+    pub(crate) fn entries_of(&self, actor: ActorId) -> usize {
         usize::from(self.slot(actor).is_ok()) + self.dots_of(actor).len()
     }
 
@@ -93,7 +93,7 @@ impl Context {
 
     /// True if everything that `other` has seen was seen here too.
     #[must_use]
-    pub fn descends(&self, other: &Self) -> bool {
+    pub(crate) fn descends(&self, other: &Self) -> bool {
         let vector_covered = other
             .vector
             .iter()

@@ -10,7 +10,7 @@ pub struct Growth(Vec<(ActorId, Wall)>);
 impl Growth {
     /// Moments that are already sorted and unique; `None` if they are not.
     #[must_use]
-    pub fn from_sorted(moments: Vec<(ActorId, Wall)>) -> Option<Self> {
+    pub(crate) fn from_sorted(moments: Vec<(ActorId, Wall)>) -> Option<Self> {
         moments.is_sorted_by(|a, b| a.0 < b.0).then_some(Self(moments))
     }
 

@@ -108,13 +108,13 @@ impl LwwRecord {
 
     /// True if the record has expired.
     #[must_use]
-    pub fn is_expired(&self, wall: Wall) -> bool {
+    pub(crate) fn is_expired(&self, wall: Wall) -> bool {
         self.expires_at().is_some_and(|at| at <= wall)
     }
 
     /// True if there is something to show, given that everything up to `cleared_at` of the whole partition is gone.
     #[must_use]
-    pub fn is_visible(&self, wall: Wall, partition_cleared_at: Hlc) -> bool {
+    pub(crate) fn is_visible(&self, wall: Wall, partition_cleared_at: Hlc) -> bool {
         !matches!(self.payload, Payload::Tombstone)
             && self.timestamp.hlc > partition_cleared_at
             && !self.is_expired(wall)

@@ -3,26 +3,29 @@
 #[cfg(test)]
 pub(crate) mod arbitrary;
 pub mod codec;
-pub mod context;
-pub mod dot;
-pub mod growth;
-pub mod lww;
-pub mod pruning;
-pub mod record;
-pub mod request_marks;
-pub mod siblings;
+pub(crate) mod context;
+pub(crate) mod dot;
+pub(crate) mod growth;
+pub(crate) mod lww;
+pub(crate) mod pruning;
+pub(crate) mod record;
+pub(crate) mod request_marks;
+pub(crate) mod siblings;
 #[cfg(test)]
 mod tests;
 pub mod token;
-pub mod value;
+pub(crate) mod value;
 
 pub use context::Context;
 pub use dot::Dot;
-pub use growth::Growth;
-pub use lww::{Expiry, LwwRecord, Timestamp};
-pub use pruning::{ActorEpochs, ContextLimits};
+pub(crate) use growth::Growth;
+pub(crate) use lww::Expiry;
+pub use lww::{LwwRecord, Timestamp};
+pub(crate) use pruning::ActorEpochs;
+pub use pruning::ContextLimits;
 pub use record::Record;
 pub use request_marks::{Earlier, RequestMark, RequestMarks};
-pub use siblings::{SiblingsRecord, Version};
-pub use token::{ClientContext, TokenError};
+pub use siblings::SiblingsRecord;
+pub(crate) use siblings::Version;
+pub use token::ClientContext;
 pub use value::{Payload, Value};

@@ -33,11 +33,11 @@ impl Default for ContextLimits {
 }
 
 /// The current actor epoch of each node that reported one, by node.
-pub type ActorEpochs = Vec<(NodeId, ActorEpoch)>;
+pub(crate) type ActorEpochs = Vec<(NodeId, ActorEpoch)>;
 
 impl SiblingsRecord {
     /// Records `at` as the growth time of every entry that is new or higher than in `before`. Entries without a time get it too, since they grew no later.
-    pub fn note_growth(&mut self, before: &Context, at: Wall) {
+    pub(crate) fn note_growth(&mut self, before: &Context, at: Wall) {
         for actor in actors_of(&self.seen) {
             if self.growth.of(actor).is_none() || self.seen.highest(actor) > before.highest(actor) {
                 self.growth.note(actor, at);
@@ -47,7 +47,7 @@ impl SiblingsRecord {
 
     /// Actors whose entries have grown since the context was this.
     #[must_use]
-    pub fn grown_since(&self, before: &Context) -> Vec<ActorId> {
+    pub(crate) fn grown_since(&self, before: &Context) -> Vec<ActorId> {
         let mut actors = actors_of(&self.seen);
         actors.retain(|&actor| self.seen.highest(actor) > before.highest(actor));
         actors
@@ -56,7 +56,7 @@ impl SiblingsRecord {
     /// Drops the oldest entries of a context that is too long; gives their actors. Entries of live siblings stay, and so do
     /// `fresh` ones: those of siblings that were just replaced, which other replicas still hold until they hear of it, and those
     /// that this replica had not heard of, which may be of siblings elsewhere. So the rest may stay longer than the limit says.
-    pub fn prune(&mut self, limits: &ContextLimits, fresh: &[ActorId]) -> Vec<ActorId> {
+    pub(crate) fn prune(&mut self, limits: &ContextLimits, fresh: &[ActorId]) -> Vec<ActorId> {
         if self.seen.entries() <= limits.entries_max {
             return Vec::new();
         }
@@ -83,7 +83,7 @@ impl SiblingsRecord {
 
     /// Actors in the context that stamped none of the siblings.
     #[must_use]
-    pub fn idle_actors(&self) -> Vec<ActorId> {
+    pub(crate) fn idle_actors(&self) -> Vec<ActorId> {
         let is_live = |actor: &ActorId| self.siblings.iter().any(|sibling| sibling.0.actor == *actor);
         let mut actors = actors_of(&self.seen);
         actors.retain(|actor| !is_live(actor));
@@ -116,7 +116,7 @@ impl SiblingsRecord {
 
 /// True if the actor's node has reported another actor epoch.
 #[must_use]
-pub fn is_over(actor: ActorId, actor_epochs: &[(NodeId, ActorEpoch)]) -> bool {
+pub(crate) fn is_over(actor: ActorId, actor_epochs: &[(NodeId, ActorEpoch)]) -> bool {
     actor_epochs
         .iter()
         .any(|&(node, actor_epoch)| node == actor.node && actor_epoch != actor.actor_epoch)

@@ -45,7 +45,7 @@ impl Record {
 
     /// The highest clock in the record.
     #[must_use]
-    pub fn highest_hlc(&self) -> Hlc {
+    pub(crate) fn highest_hlc(&self) -> Hlc {
         match self {
             Self::Siblings(record) => record
                 .siblings
@@ -76,7 +76,7 @@ impl Record {
 
     /// A deep copy of the record. A value that is a slice of a connection's buffer would keep that whole buffer alive.
     #[must_use]
-    pub fn detached(&self) -> Self {
+    pub(crate) fn detached(&self) -> Self {
         let detach = |payload: &mut Payload| {
             if let Payload::Value(value) = payload {
                 value.data = Bytes::copy_from_slice(&value.data);

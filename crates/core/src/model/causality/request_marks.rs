@@ -74,11 +74,11 @@ pub enum Earlier<'a> {
     OtherRequest,
 }
 
-pub type Dots = SmallVec<[Dot; 2]>;
+pub(crate) type Dots = SmallVec<[Dot; 2]>;
 
 /// What one request made, wherever it was stamped.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Stampings {
+pub(crate) struct Stampings {
     /// The names of the write: one for each replica that stamped it.
     pub dots: Dots,
     /// Something replaced it long ago.
@@ -105,7 +105,7 @@ impl RequestMarks {
 
     /// Marks and replaced requests that are already sorted and unique, the latter within their bound; `None` if they are not.
     #[must_use]
-    pub fn from_sorted(marks: Vec<RequestMark>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
+    pub(crate) fn from_sorted(marks: Vec<RequestMark>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
         let fits = replaced.len() <= REPLACED_REQUESTS_MAX;
         if !fits || !marks.is_sorted_by(|a, b| a < b) || !replaced.is_sorted_by(|a, b| a < b) {
             return None;
@@ -154,14 +154,14 @@ impl RequestMarks {
 
     /// True if a request that is known here may still be repeated.
     #[must_use]
-    pub fn may_be_asked_for(&self, wall: Wall) -> bool {
+    pub(crate) fn may_be_asked_for(&self, wall: Wall) -> bool {
         let marked = self.as_slice().iter().any(|mark| counts(mark.at(), wall));
         marked || self.replaced().iter().any(|old| counts(old.at(), wall))
     }
 
     /// All stampings of the request that was stamped as `dot`; of a write without a request that one alone.
     #[must_use]
-    pub fn stampings_of(&self, dot: Dot) -> Stampings {
+    pub(crate) fn stampings_of(&self, dot: Dot) -> Stampings {
         let Some(own) = self.as_slice().iter().find(|mark| mark.dot == dot) else {
             return Stampings {
                 dots: smallvec![dot],
@@ -189,7 +189,7 @@ impl RequestMarks {
 
     /// The `order` of a mark that is made now.
     #[must_use]
-    pub fn next_order(&self, wall: Wall) -> Hlc {
+    pub(crate) fn next_order(&self, wall: Wall) -> Hlc {
         let last = self.as_slice().last().map_or(Hlc::ZERO, |mark| mark.order.next());
         Hlc::at(wall).max(last)
     }
@@ -220,13 +220,13 @@ impl RequestMarks {
 
     /// True if there are no more than a record keeps, whichever writes are live.
     #[must_use]
-    pub fn fit(&self) -> bool {
+    pub(crate) fn fit(&self) -> bool {
         self.as_slice().len() <= REQUEST_MARKS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX
     }
 
     /// True if [`Self::trim`] would forget something.
     #[must_use]
-    pub fn has_surplus(&self, stands: impl Fn(Dot) -> bool) -> bool {
+    pub(crate) fn has_surplus(&self, stands: impl Fn(Dot) -> bool) -> bool {
         let marks = self.as_slice();
         let old = &marks[..marks.len().saturating_sub(REQUEST_MARKS_MAX)];
         self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))

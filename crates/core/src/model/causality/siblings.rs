@@ -21,7 +21,7 @@ pub struct Version {
 impl Version {
     /// True if there is something to show: neither deleted nor expired.
     #[must_use]
-    pub fn is_visible(&self, wall: Wall) -> bool {
+    pub(crate) fn is_visible(&self, wall: Wall) -> bool {
         !matches!(self.payload, Payload::Tombstone) && self.expires_at.is_none_or(|at| at > wall)
     }
 }
@@ -58,7 +58,7 @@ impl SiblingsRecord {
     }
 
     /// The versions that such a put would leave beside its own.
-    pub fn left_by<'a>(&'a self, context: &'a Context) -> impl Iterator<Item = &'a Version> {
+    pub(crate) fn left_by<'a>(&'a self, context: &'a Context) -> impl Iterator<Item = &'a Version> {
         let left = self.siblings.iter().filter(|(dot, _)| !self.is_replaced(*dot, context));
         left.map(|(_, version)| version)
     }
@@ -70,7 +70,7 @@ impl SiblingsRecord {
 
     /// The length of all values.
     #[must_use]
-    pub fn value_bytes(&self) -> u64 {
+    pub(crate) fn value_bytes(&self) -> u64 {
         self.siblings
             .iter()
             .map(|sibling| sibling.1.payload.value_bytes())

@@ -34,7 +34,7 @@ pub enum Payload {
 impl Payload {
     /// The length of its value.
     #[must_use]
-    pub fn value_bytes(&self) -> u64 {
+    pub(crate) fn value_bytes(&self) -> u64 {
         match self {
             Self::Value(value) => value.data.len() as u64,
             Self::Tombstone | Self::HashHead => 0,

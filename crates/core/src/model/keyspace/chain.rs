@@ -13,14 +13,14 @@ use crate::model::outcome::Cause;
 
 /// True if two updates may share a read: they are of the same kind, and so need the same part of the key. A second read ([`crate::model::keyspace::look_again`]) for one then serves both.
 #[must_use]
-pub fn may_share(one: &Update, other: &Update) -> bool {
+pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
     let wants = (want_of(one), want_of(other));
     let reads_alike = matches!(wants, (Want::Fields(_), Want::Fields(_))) || wants.0 == wants.1;
     std::mem::discriminant(one) == std::mem::discriminant(other) && reads_alike
 }
 
 /// Extends `want` by what `other` needs.
-pub fn add_want(want: &mut Want, other: &Update) {
+pub(crate) fn add_want(want: &mut Want, other: &Update) {
     if let (Want::Fields(fields), Want::Fields(more)) = (want, want_of(other)) {
         fields.extend(more);
     }

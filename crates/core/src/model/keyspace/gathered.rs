@@ -50,7 +50,7 @@ impl Gathered {
 
     /// Merges a record that one replica holds under `key`. Records that are neither head nor field, or of the other kind of
     /// bucket, say nothing about a Redis key.
-    pub fn absorb(&mut self, key: &RecordKey, record: &Record) {
+    pub(crate) fn absorb(&mut self, key: &RecordKey, record: &Record) {
         let Record::Lww(record) = record else { return };
         let sort_key = key.sort_key();
         if sort_key.is_empty() {
@@ -78,13 +78,13 @@ impl Gathered {
 
     /// How long the string is, if the head has one.
     #[must_use]
-    pub fn string_bytes(&self) -> usize {
+    pub(crate) fn string_bytes(&self) -> usize {
         self.head.as_ref().map_or(0, |head| head.payload.bytes())
     }
 
     /// True if what was gathered under `key` is what this record says, and nothing later.
     #[must_use]
-    pub fn shows(&self, key: &RecordKey, record: &Record) -> bool {
+    pub(crate) fn shows(&self, key: &RecordKey, record: &Record) -> bool {
         let found = match key.sort_key() {
             [] => self.head.as_ref(),
             [FIELD_PREFIX, name @ ..] => self.fields.get(name),
@@ -113,7 +113,7 @@ impl Gathered {
 
 /// The sort key of a field; `None` if the name is too long for one to exist.
 #[must_use]
-pub fn field_sort_key(field: &[u8]) -> Option<Bytes> {
+pub(crate) fn field_sort_key(field: &[u8]) -> Option<Bytes> {
     if field.len() > SORT_KEY_BYTES_MAX {
         return None;
     }
@@ -126,7 +126,7 @@ pub fn field_sort_key(field: &[u8]) -> Option<Bytes> {
 /// What to read for a view. A range is read page by page until [`decides`] says that it is enough; at its end the reader
 /// sets [`Gathered::whole`].
 #[must_use]
-pub fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
+pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
     let whole_key = |position: &Position, records_max, bytes_max: usize| {
         let fields = head.with_sort_key(&[FIELD_PREFIX]);
         let first_field = position.first_field.as_deref().and_then(field_sort_key);
@@ -169,7 +169,7 @@ pub fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
 
 /// True if what was gathered answers `want`, so that no further page need be read.
 #[must_use]
-pub fn decides(gathered: &Gathered, want: &Want, wall: Wall) -> bool {
+pub(crate) fn decides(gathered: &Gathered, want: &Want, wall: Wall) -> bool {
     match want {
         Want::Fields(_) | Want::AllFields(_) => true,
         Want::Head => {
@@ -182,7 +182,7 @@ pub fn decides(gathered: &Gathered, want: &Want, wall: Wall) -> bool {
 
 /// What to read for an update.
 #[must_use]
-pub fn want_of(update: &Update) -> Want {
+pub(crate) fn want_of(update: &Update) -> Want {
     match update {
         // Whatever was there goes.
         Update::Set {
@@ -207,7 +207,7 @@ pub fn want_of(update: &Update) -> Want {
 /// exists. If its last field is gone the key is gone, and its expiry must not come back with the new field. Rare: nothing
 /// to read if there is no expiry or one of the named fields shows.
 #[must_use]
-pub fn look_again(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
+pub(crate) fn look_again(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
     match update {
         Update::HashSet(_) => {
             let head = Head::of(gathered, wall);

@@ -8,19 +8,22 @@ use crate::base::limits::{PAGE_BYTES_MAX, SHORT_ANSWER_BYTES_MAX};
 use crate::base::time::Wall;
 use crate::model::causality::LwwRecord;
 
-pub mod chain;
-pub mod gathered;
+pub(crate) mod chain;
+pub(crate) mod gathered;
 mod head;
 pub mod redis_key;
-pub mod update;
-pub mod view;
+pub(crate) mod update;
+pub(crate) mod view;
 
 #[cfg(test)]
 mod tests;
 
-pub use chain::{Chain, add_want, may_share};
-pub use gathered::{Gathered, decides, look_again, records_wanted, want_of};
-pub use update::{Applied, NextTimestamp, apply, head_write};
+pub use chain::Chain;
+pub(crate) use chain::{add_want, may_share};
+pub use gathered::Gathered;
+pub(crate) use gathered::{decides, look_again, records_wanted, want_of};
+pub(crate) use update::NextTimestamp;
+pub use update::{Applied, apply};
 pub use view::view;
 
 /// The type of a Redis key.
@@ -184,7 +187,7 @@ pub enum Update {
 impl Update {
     /// The bytes of values and fields that the update carries.
     #[must_use]
-    pub fn payload_bytes(&self) -> usize {
+    pub(crate) fn payload_bytes(&self) -> usize {
         match self {
             Self::Set { value, .. } => value.len(),
             Self::Append(data) | Self::SetRange { data, .. } => data.len(),

@@ -22,7 +22,7 @@ pub struct RedisKey {
 
 impl RedisKey {
     /// It is gone if it has expired by now.
-    pub fn pass_time(&mut self, wall: Wall) {
+    pub(crate) fn pass_time(&mut self, wall: Wall) {
         if self.expires_at.is_some_and(|at| at <= wall) {
             *self = Self::default();
         }

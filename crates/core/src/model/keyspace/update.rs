@@ -28,7 +28,7 @@ pub trait NextTimestamp {
 
 /// The registers of a head that replaces everything under its key: SET (a value) and DEL (a tombstone).
 #[must_use]
-pub fn head_write(timestamp: Timestamp, payload: Payload, expires_at: Option<Wall>) -> LwwRecord {
+pub(crate) fn head_write(timestamp: Timestamp, payload: Payload, expires_at: Option<Wall>) -> LwwRecord {
     LwwRecord {
         payload,
         cleared_at: timestamp.hlc,

@@ -18,7 +18,7 @@ pub const VERSION: u8 = 2;
 /// Length and checksum.
 pub const HEADER_BYTES: usize = 8;
 /// Longest frame that a peer may send before it has said who it is.
-pub const HELLO_BYTES_MAX: usize = 4 << 10;
+pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 
 /// Shorter frames are copied out of the connection's buffer. A slice of one would keep the whole buffer for as long as its write waits.
 const COPIED_BYTES_MAX: usize = 16 << 10;

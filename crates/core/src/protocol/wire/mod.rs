@@ -24,9 +24,8 @@ mod tests;
 mod tombstone_gc;
 mod v1;
 
-pub use frame::{
-    Frame, FrameDecoder, HEADER_BYTES, HELLO_BYTES_MAX, VERSION, encode_frame, encode_hello_frame, encode_reply_frame,
-};
+pub(crate) use frame::HELLO_BYTES_MAX;
+pub use frame::{Frame, FrameDecoder, HEADER_BYTES, VERSION, encode_frame, encode_hello_frame, encode_reply_frame};
 
 /// Checks a counter, such as a boot number or a GC generation. None gets past the limit by counting, and a higher value would be the last for ever, since numbers are never reused.
 fn counted(number: u64) -> Result<u64, WireError> {

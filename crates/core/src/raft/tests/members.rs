@@ -48,7 +48,7 @@ fn a_learner_counts_for_no_majority() {
 
 /// Found in 2015 by the author of Raft: two leaders change the members, and neither knows of the other's change.
 #[test]
-pub fn a_leader_changes_no_members_before_an_entry_of_its_term_is_committed() {
+pub(crate) fn a_leader_changes_no_members_before_an_entry_of_its_term_is_committed() {
     let mut world = World::new(5, 4);
     world.stand(0);
     world.talk(&[0, 1, 2, 3, 4]);
@@ -139,7 +139,7 @@ fn copying() -> (World, u64) {
 
 /// If a disk is lost meanwhile, the records that are being copied may be on one disk only. The log after them must not be.
 #[test]
-pub fn nobody_trims_what_a_copy_needs() {
+pub(crate) fn nobody_trims_what_a_copy_needs() {
     let (mut world, needed) = copying();
     let trim = |world: &mut World, node| world.act(node, |raft, _, _| raft.trim(u64::MAX).at.index);
     world.propose(0, "newer").expect("it leads");
@@ -179,7 +179,7 @@ pub fn nobody_trims_what_a_copy_needs() {
 }
 
 #[test]
-pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
+pub(crate) fn a_log_that_goes_on_is_kept_when_records_are_copied() {
     let mut world = settled();
     let start = world.hosts[0].raft.start_at(1).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start, out));
@@ -197,7 +197,7 @@ pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
 }
 
 #[test]
-pub fn who_lacks_records_neither_joins_nor_leads() {
+pub(crate) fn who_lacks_records_neither_joins_nor_leads() {
     let (mut world, _) = copying();
     // Node 2 leaves, and is to return before its transfer is complete.
     world.change(0, &[member_id(0), member_id(1)]);
@@ -281,7 +281,7 @@ fn a_member_joins_once_the_log_is_on_its_disk() {
 }
 
 #[test]
-pub fn no_change_begins_before_the_last_one_is_committed() {
+pub(crate) fn no_change_begins_before_the_last_one_is_committed() {
     let mut world = World::new(3, 3);
     world.stand(0);
     world.talk(&ALL);

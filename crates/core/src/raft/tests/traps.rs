@@ -10,7 +10,7 @@ use crate::raft::{Message, Refusal, Rpc};
 const ALL: [usize; 3] = [0, 1, 2];
 
 /// Three nodes that follow node 0.
-pub fn settled() -> World {
+pub(crate) fn settled() -> World {
     let mut world = World::new(3, 3);
     world.stand(0);
     world.talk(&ALL);
@@ -25,13 +25,13 @@ fn commits(world: &World) -> Vec<u64> {
     world.hosts.iter().map(|host| host.raft.commit).collect()
 }
 
-pub fn is_append(message: &Message) -> bool {
+pub(crate) fn is_append(message: &Message) -> bool {
     matches!(message.rpc, Rpc::Append(_))
 }
 
 /// Figure 8 of the paper: an entry of an old term is on a majority, and is cut off nevertheless.
 #[test]
-pub fn an_entry_of_an_old_term_is_not_committed_by_counting() {
+pub(crate) fn an_entry_of_an_old_term_is_not_committed_by_counting() {
     let mut world = World::new(5, 5);
     world.stand(0);
     world.talk(&[0, 1, 2, 3, 4]);
@@ -229,7 +229,7 @@ fn a_refusal_acknowledges_nothing() {
 }
 
 #[test]
-pub fn a_late_message_cuts_off_nothing() {
+pub(crate) fn a_late_message_cuts_off_nothing() {
     let mut world = settled();
     world.propose(0, "third").expect("it leads");
     let late = world.sent.clone();

@@ -13,7 +13,7 @@ use crate::raft::{
 
 /// One member with its node's disk.
 #[derive(Clone, Hash)]
-pub struct Host {
+pub(crate) struct Host {
     pub member_id: MemberId,
     pub raft: Raft,
     /// What a crash leaves.
@@ -26,10 +26,10 @@ pub struct Host {
     pub is_behind: bool,
 }
 
-pub type Disk = Stored;
+pub(crate) type Disk = Stored;
 
 #[derive(Clone, Hash, Default)]
-pub struct World {
+pub(crate) struct World {
     pub now: Time,
     /// Shared by the states of an exploration, as long as nothing happens to them.
     pub hosts: Vec<Rc<Host>>,
@@ -43,7 +43,7 @@ pub struct World {
 }
 
 /// The first member id of a node.
-pub fn member_id(node: usize) -> MemberId {
+pub(crate) fn member_id(node: usize) -> MemberId {
     MemberId {
         node: NodeId(node as u32),
         number: 0,
@@ -52,7 +52,7 @@ pub fn member_id(node: usize) -> MemberId {
 
 impl World {
     /// `count` nodes, of which the first `voters` found the group.
-    pub fn new(count: usize, voters: usize) -> Self {
+    pub(crate) fn new(count: usize, voters: usize) -> Self {
         let founders: Vec<MemberId> = (0..voters).map(member_id).collect();
         let mut world = Self::default();
         for node in 0..count {
@@ -68,12 +68,12 @@ impl World {
         world
     }
 
-    pub fn host(&mut self, node: usize) -> &mut Host {
+    pub(crate) fn host(&mut self, node: usize) -> &mut Host {
         Rc::make_mut(&mut self.hosts[node])
     }
 
     /// Lets a member do something, and looks at what follows.
-    pub fn act<T>(&mut self, node: usize, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+    pub(crate) fn act<T>(&mut self, node: usize, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
         let mut effects = Vec::new();
         let result = action(&mut Rc::make_mut(&mut self.hosts[node]).raft, self.now, &mut effects);
         for effect in effects {
@@ -163,7 +163,7 @@ impl World {
     }
 
     /// The disk finishes the first save that was asked for.
-    pub fn save(&mut self, node: usize) {
+    pub(crate) fn save(&mut self, node: usize) {
         if let Some(save) = self.host(node).saves.pop_front() {
             let number = save.number;
             self.host(node).disk.write(save);
@@ -172,27 +172,27 @@ impl World {
     }
 
     /// The node stops and starts again. What was not durable is gone.
-    pub fn crash(&mut self, node: usize) {
+    pub(crate) fn crash(&mut self, node: usize) {
         let host = &self.hosts[node];
         let seed = host.raft.random.clone().next_u64();
         self.hosts[node] = Rc::new(Host::start(host.member_id, host.disk.clone(), seed, self.now));
     }
 
     /// The node's disk is replaced by an empty one.
-    pub fn wipe(&mut self, node: usize) {
+    pub(crate) fn wipe(&mut self, node: usize) {
         let mut member_id = self.hosts[node].member_id;
         member_id.number += 1;
         self.hosts[node] = Rc::new(Host::start(member_id, Disk::default(), member_id.number, self.now));
     }
 
     /// Delivers a message, if its node is there.
-    pub fn deliver(&mut self, message: Message) {
+    pub(crate) fn deliver(&mut self, message: Message) {
         let node = message.to.node.0 as usize;
         self.act(node, |raft, now, out| raft.on(now, message, out));
     }
 
     /// These nodes exchange messages until none is left, and their disks work. Messages that are not wanted are lost.
-    pub fn talk_of(&mut self, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
+    pub(crate) fn talk_of(&mut self, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
         let is_here = |member_id: MemberId| nodes.contains(&(member_id.node.0 as usize));
         loop {
             for node in nodes {
@@ -213,17 +213,17 @@ impl World {
     }
 
     /// The same, and no message is lost.
-    pub fn talk(&mut self, nodes: &[usize]) {
+    pub(crate) fn talk(&mut self, nodes: &[usize]) {
         self.talk_of(nodes, |_| true);
     }
 
     /// Time passes while these nodes exchange messages; the others are paused.
-    pub fn pass_ms(&mut self, ms: u64, nodes: &[usize]) {
+    pub(crate) fn pass_ms(&mut self, ms: u64, nodes: &[usize]) {
         self.pass_ms_of(ms, nodes, |_| true);
     }
 
     /// The same, and what is not wanted is lost.
-    pub fn pass_ms_of(&mut self, ms: u64, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
+    pub(crate) fn pass_ms_of(&mut self, ms: u64, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
         let until = self.now.plus_ms(ms);
         while self.now < until {
             self.now = self.now.plus_ms(10);
@@ -235,19 +235,19 @@ impl World {
     }
 
     /// Makes this node a candidate in a new term, without a pre-vote.
-    pub fn stand(&mut self, node: usize) {
+    pub(crate) fn stand(&mut self, node: usize) {
         self.act(node, |raft, now, out| {
             raft.stand(now, Election::HandedOver);
             raft.finish(out);
         });
     }
 
-    pub fn propose(&mut self, node: usize, data: impl Into<Bytes>) -> Result<u64, Refusal> {
+    pub(crate) fn propose(&mut self, node: usize, data: impl Into<Bytes>) -> Result<u64, Refusal> {
         self.act(node, |raft, _, out| raft.propose(data.into(), out))
     }
 
     /// Reads, if this member leads.
-    pub fn read(&mut self, node: usize) {
+    pub(crate) fn read(&mut self, node: usize) {
         let before = self.truth.len() as u64;
         let mut effects = Vec::new();
         let read = self.host(node).raft.read(&mut effects);
@@ -259,7 +259,7 @@ impl World {
         }
     }
 
-    pub fn change(&mut self, node: usize, voters: &[MemberId]) {
+    pub(crate) fn change(&mut self, node: usize, voters: &[MemberId]) {
         let goal = Goal {
             voters: voters.to_vec(),
             learners: Vec::new(),
@@ -268,7 +268,7 @@ impl World {
     }
 
     /// Who leads in the highest term.
-    pub fn leader(&self) -> Option<usize> {
+    pub(crate) fn leader(&self) -> Option<usize> {
         let leads = |node: &usize| self.hosts[*node].raft.leader() == Some(self.hosts[*node].member_id);
         let term = |node: &usize| self.hosts[*node].raft.ballot.term;
         (0..self.hosts.len()).filter(leads).max_by_key(term)
@@ -313,7 +313,7 @@ impl Disk {
     }
 
     /// Whether another log has all that this one needs next.
-    pub fn goes_on_in(&self, other: &Disk) -> bool {
+    pub(crate) fn goes_on_in(&self, other: &Disk) -> bool {
         let first = other.start.at;
         let term = self.entry(first.index).map(|entry| entry.term);
         first.index <= self.start.at.index || term == Some(first.term)

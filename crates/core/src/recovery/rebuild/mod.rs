@@ -17,8 +17,9 @@ use crate::model::causality::codec::{self, record_hash};
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
+pub(crate) use crate::recovery::rebuild::sources::Aim;
+pub use crate::recovery::rebuild::sources::Shortfall;
 use crate::recovery::rebuild::sources::Sources;
-pub use crate::recovery::rebuild::sources::{Aim, Shortfall};
 use crate::site::Site;
 use crate::site::background::Runs;
 use crate::site::backlog::Account;
@@ -87,7 +88,7 @@ pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
 }
 
 /// Reads the first page of a range, as both sides of a pull do.
-pub fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
+pub(crate) fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
     let (records_max, bytes_max) = if is_short {
         SHORT_PAGE
     } else {
@@ -119,7 +120,7 @@ impl Rebuild {
     }
 
     /// Plans it once more, after a rest: some of what came could not be merged.
-    pub fn begin_again(&mut self, place: Place, aim: Aim, site: &Site) {
+    pub(crate) fn begin_again(&mut self, place: Place, aim: Aim, site: &Site) {
         self.begin(place, aim, site);
         self.rest(aim, place, None, site);
     }
@@ -217,7 +218,7 @@ impl Rebuild {
     }
 
     /// The local page is read: asks the other replica. Returns the reply if it is not for a rebuild.
-    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
             return Some(reply);
         };
@@ -320,18 +321,18 @@ impl Rebuild {
     }
 
     /// Places of which everything is pulled and, as `is_merging` says, durable.
-    pub fn take_pulled(&mut self, is_merging: impl Fn(Place) -> bool) -> Vec<(Place, Aim)> {
+    pub(crate) fn take_pulled(&mut self, is_merging: impl Fn(Place) -> bool) -> Vec<(Place, Aim)> {
         self.pulled.extract_if(.., |place, _| !is_merging(*place)).collect()
     }
 
     /// A peer went down: its page is requested again, from it or another replica.
-    pub fn on_peer_down(&mut self, node: NodeId) {
+    pub(crate) fn on_peer_down(&mut self, node: NodeId) {
         self.pulling.retain(|_, pulling| pulling.from != node);
         self.left.values_mut().for_each(|sources| sources.on_peer_down(node));
     }
 
     /// A peer refused: it is asked again later.
-    pub fn on_refused(&mut self, node: NodeId, op: OpId, now: Time) {
+    pub(crate) fn on_refused(&mut self, node: NodeId, op: OpId, now: Time) {
         if self.take_pulling(node, op).is_some() {
             self.refused.insert(node, now.plus_ms(REFUSED_MS));
             self.due = now;
@@ -365,7 +366,7 @@ impl Rebuild {
 
     /// How long a bucket's rebuild will take at the pace so far, in milliseconds; `None` while nothing of it is done.
     #[must_use]
-    pub fn eta_ms(&self, bucket: BucketId, now: Time) -> Option<u64> {
+    pub(crate) fn eta_ms(&self, bucket: BucketId, now: Time) -> Option<u64> {
         let begun = self.begun.get(&bucket)?;
         let share = Some(self.progress(bucket)).filter(|&share| share > 0.0)?;
         let elapsed_us = now.0.saturating_sub(begun.at.0);

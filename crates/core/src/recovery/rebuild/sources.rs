@@ -75,7 +75,7 @@ struct Source {
 }
 
 impl Sources {
-    pub fn new(place: Place, aim: Aim, site: &Site) -> Self {
+    pub(crate) fn new(place: Place, aim: Aim, site: &Site) -> Self {
         let (replicas, own_dc) = (site.routing.replicas(place), site.routing.own_dc());
         let mut others: SmallVec<[_; 3]> = replicas
             .iter()
@@ -109,12 +109,12 @@ impl Sources {
     }
 
     /// True if enough was read, or all that there is.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.needed == 0 || self.sources.is_empty()
     }
 
     /// Whom to ask now, and from where on.
-    pub fn next(&self, is_free: impl Fn(NodeId) -> bool, site: &Site) -> Option<(NodeId, Option<Bytes>)> {
+    pub(crate) fn next(&self, is_free: impl Fn(NodeId) -> bool, site: &Site) -> Option<(NodeId, Option<Bytes>)> {
         let mut wanted = self.sources.iter().filter(|source| {
             self.leaver
                 .is_none_or(|leaver| leaver == source.node || (active(Mutant::GoneUnsaid) && !site.peers.is_up(leaver)))
@@ -125,7 +125,7 @@ impl Sources {
     }
 
     /// A page has come. Without `next` it was the last one.
-    pub fn on_page(&mut self, from: NodeId, is_partial: bool, next: Option<Bytes>) {
+    pub(crate) fn on_page(&mut self, from: NodeId, is_partial: bool, next: Option<Bytes>) {
         let Some(at) = self.sources.iter().position(|source| source.node == from) else {
             return;
         };
@@ -143,7 +143,7 @@ impl Sources {
     }
 
     /// A replica could not read a page.
-    pub fn on_failed(&mut self, from: NodeId) {
+    pub(crate) fn on_failed(&mut self, from: NodeId) {
         self.failures = self.failures.saturating_add(1);
         if self.leaver == Some(from) && self.failures >= FAILURES_MAX && self.sources.len() > 1 {
             self.on_page(from, true, None);
@@ -151,7 +151,7 @@ impl Sources {
     }
 
     /// This replica, or with `None` every replica, is not asked before then.
-    pub fn rest(&mut self, node: Option<NodeId>, until: Time) {
+    pub(crate) fn rest(&mut self, node: Option<NodeId>, until: Time) {
         let resting = self
             .sources
             .iter_mut()
@@ -160,13 +160,13 @@ impl Sources {
     }
 
     /// A replica went away. It may come back with another disk, so it is read from the beginning.
-    pub fn on_peer_down(&mut self, node: NodeId) {
+    pub(crate) fn on_peer_down(&mut self, node: NodeId) {
         let gone = self.sources.iter_mut().filter(|source| source.node == node);
         gone.for_each(|source| *source = Source::new(node));
     }
 
     /// The replicas without which it can't end, and what they lack.
-    pub fn waits_for(&self, site: &Site) -> Vec<(NodeId, Shortfall)> {
+    pub(crate) fn waits_for(&self, site: &Site) -> Vec<(NodeId, Shortfall)> {
         let lack = |source: &Source| {
             if !site.peers.is_up(source.node) {
                 return Some((source.node, Shortfall::Away));

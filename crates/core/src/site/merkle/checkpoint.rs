@@ -14,7 +14,7 @@ const VERSION: u8 = 2;
 
 /// Encodes the trees whose records survive a restart.
 #[must_use]
-pub fn encode<'a>(trees: impl Iterator<Item = (&'a TreeId, &'a Tree)>) -> Vec<u8> {
+pub(crate) fn encode<'a>(trees: impl Iterator<Item = (&'a TreeId, &'a Tree)>) -> Vec<u8> {
     let mut out = vec![VERSION];
     for (id, tree) in trees.filter(|(id, _)| id.group.class == StorageClass::Disk) {
         let leaves: Vec<(u16, u128)> = (0..LEAVES)
@@ -36,7 +36,7 @@ pub fn encode<'a>(trees: impl Iterator<Item = (&'a TreeId, &'a Tree)>) -> Vec<u8
 
 /// Decodes a checkpoint; `None` if the bytes are not what was written.
 #[must_use]
-pub fn decode(bytes: &[u8]) -> Option<Vec<(TreeId, Tree)>> {
+pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<(TreeId, Tree)>> {
     let (body, checksum) = bytes.split_last_chunk::<4>()?;
     if crc_fast::crc32_iscsi(body).to_le_bytes() != *checksum || body.first() != Some(&VERSION) {
         return None;

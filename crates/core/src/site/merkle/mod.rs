@@ -1,5 +1,5 @@
 //! Merkle trees over the records of this node. Every write keeps them up to date, and anti-entropy compares them.
 
 mod checkpoint;
-pub mod tree;
-pub mod trees;
+pub(crate) mod tree;
+pub(crate) mod trees;

@@ -10,9 +10,9 @@ use crate::model::key::RecordKey;
 use crate::model::storage::Range;
 
 /// Leaves of a tree.
-pub const LEAVES: u16 = 4_096;
+pub(crate) const LEAVES: u16 = 4_096;
 /// Leaves of a block, and blocks of a tree.
-pub const FANOUT: u16 = 64;
+pub(crate) const FANOUT: u16 = 64;
 
 #[derive(Clone, Debug)]
 pub struct Tree {
@@ -38,7 +38,7 @@ impl Default for Tree {
 
 impl Tree {
     /// Adds or removes what hashes to `hash`.
-    pub fn toggle(&mut self, leaf: u16, hash: u128) {
+    pub(crate) fn toggle(&mut self, leaf: u16, hash: u128) {
         if hash == 0 {
             return;
         }
@@ -50,14 +50,14 @@ impl Tree {
     }
 
     #[must_use]
-    pub fn leaf(&self, leaf: u16) -> u128 {
+    pub(crate) fn leaf(&self, leaf: u16) -> u128 {
         let leaves = self.blocks[usize::from(leaf / FANOUT)].leaves.as_ref();
         leaves.map_or(0, |leaves| leaves[usize::from(leaf % FANOUT)])
     }
 
     /// Leaves that hold a record.
     #[must_use]
-    pub fn full_leaves(&self) -> usize {
+    pub(crate) fn full_leaves(&self) -> usize {
         let leaves = self.blocks.iter().filter_map(|block| block.leaves.as_deref()).flatten();
         leaves.filter(|&&leaf| leaf != 0).count()
     }
@@ -77,14 +77,14 @@ impl Tree {
 
 /// The leaf of a record. A partition's own record is in the first.
 #[must_use]
-pub fn leaf_of(key: &RecordKey, partitions: Partitions) -> u16 {
+pub(crate) fn leaf_of(key: &RecordKey, partitions: Partitions) -> u16 {
     let fraction = (u128::from(key.hash64()) * u128::from(partitions.count())) as u64;
     (fraction >> 52) as u16
 }
 
 /// The range of a bucket's records in the leaves from `first` to `last`.
 #[must_use]
-pub fn range_of_leaves(place: Place, (first, last): (u16, u16), partitions: Partitions) -> Range {
+pub(crate) fn range_of_leaves(place: Place, (first, last): (u16, u16), partitions: Partitions) -> Range {
     let (partition, bucket) = place;
     let start_of = |leaf| RecordKey::range_start(bucket, first_hash(partition, leaf, partitions));
     let whole = partitions.range(place);

@@ -43,7 +43,7 @@ impl TreeId {
 
 /// What a commit changes of a tree.
 #[derive(Clone, Debug)]
-pub struct Delta {
+pub(crate) struct Delta {
     id: TreeId,
     leaf: u16,
     key: RecordKey,
@@ -149,7 +149,7 @@ impl Trees {
     }
 
     /// The partitions whose trees of a group are counted.
-    pub fn counted_of(&self, group: TreeSet) -> impl Iterator<Item = PartitionId> {
+    pub(crate) fn counted_of(&self, group: TreeSet) -> impl Iterator<Item = PartitionId> {
         let of_group = self.counted.keys().filter(move |id| id.group == group);
         of_group.map(|id| id.partition)
     }
@@ -168,7 +168,7 @@ impl Trees {
 
     /// What a commit changes, if the record is compared with other replicas. `new` of `None`: it is removed.
     #[must_use]
-    pub fn delta(&self, key: &RecordKey, old: Option<Option<&Record>>, new: Option<&Record>) -> Option<Delta> {
+    pub(crate) fn delta(&self, key: &RecordKey, old: Option<Option<&Record>>, new: Option<&Record>) -> Option<Delta> {
         let group = self.group(key.bucket())?;
         if active(Mutant::LeafForgetsDeletes) && new.is_some_and(Record::is_tombstone) {
             return None;
@@ -186,7 +186,7 @@ impl Trees {
     }
 
     /// A commit is asked for.
-    pub fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<[Delta; 1]>) {
+    pub(crate) fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<[Delta; 1]>) {
         if deltas.is_empty() {
             return;
         }
@@ -199,7 +199,7 @@ impl Trees {
     }
 
     /// A commit is durable, or has failed.
-    pub fn on_answered(&mut self, commit: CommitId, is_durable: bool) {
+    pub(crate) fn on_answered(&mut self, commit: CommitId, is_durable: bool) {
         let Some(deltas) = self.pending.remove(&commit) else {
             return;
         };
@@ -223,7 +223,7 @@ impl Trees {
     }
 
     /// A leaf is to be counted again.
-    pub fn recount(&mut self, id: TreeId, leaf: u16) {
+    pub(crate) fn recount(&mut self, id: TreeId, leaf: u16) {
         if self.counted.contains_key(&id) {
             self.stale.insert((id, leaf));
         }
@@ -246,12 +246,12 @@ impl Trees {
 
     /// True if something is to be counted.
     #[must_use]
-    pub fn is_counting(&self) -> bool {
+    pub(crate) fn is_counting(&self) -> bool {
         self.count.is_some() || !self.uncounted.is_empty() || !self.stale.is_empty()
     }
 
     /// The next page to read for a count; `None` if there is nothing to count or a page is being read.
-    pub fn next_page(&mut self) -> Option<(Range, TreeSet)> {
+    pub(crate) fn next_page(&mut self) -> Option<(Range, TreeSet)> {
         if self.count.is_none() {
             let stale = self.stale.pop_first().map(|(id, leaf)| (id, Some(leaf)));
             let (id, leaf) = stale.or_else(|| self.uncounted.first().map(|id| (*id, None)))?;

@@ -10,8 +10,9 @@ use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::{ChangeRequest, Cluster};
 use torc_core::model::bucket::Databases;
 
+pub use buckets::BucketChange;
+pub(crate) use buckets::PlacementView;
 pub(crate) use buckets::parse_databases;
-pub use buckets::{BucketChange, PlacementView};
 pub use changes::{PlanView, RescueRequest, RescueView};
 pub(crate) use changes::{parse_change_request, parse_rescue};
 pub use groups::BucketGroupView;

@@ -28,7 +28,7 @@ pub(crate) fn reply() -> HttpReply {
 }
 
 #[must_use]
-pub fn document() -> Value {
+pub(crate) fn document() -> Value {
     let mut paths = Map::new();
     for resource in RESOURCES {
         let mut methods = Map::new();

@@ -2,7 +2,7 @@
 
 use crate::http::problem::Code;
 
-pub const READ_ERRORS: &[Code] = &[
+pub(crate) const READ_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NoSuchBucket,
     Code::KeyTooLarge,
@@ -12,7 +12,7 @@ pub const READ_ERRORS: &[Code] = &[
     Code::Unavailable,
     Code::Deadline,
 ];
-pub const GET_ERRORS: &[Code] = &[
+pub(crate) const GET_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NotFound,
     Code::NoSuchBucket,
@@ -24,7 +24,7 @@ pub const GET_ERRORS: &[Code] = &[
     Code::Unavailable,
     Code::Deadline,
 ];
-pub const PUT_ERRORS: &[Code] = &[
+pub(crate) const PUT_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::BadContext,
     Code::NoSuchBucket,
@@ -40,7 +40,7 @@ pub const PUT_ERRORS: &[Code] = &[
     Code::Deadline,
     Code::DiskFull,
 ];
-pub const IMPORT_ERRORS: &[Code] = &[
+pub(crate) const IMPORT_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NoSuchBucket,
     Code::TooManySiblings,
@@ -54,7 +54,7 @@ pub const IMPORT_ERRORS: &[Code] = &[
     Code::Deadline,
     Code::DiskFull,
 ];
-pub const DELETE_ERRORS: &[Code] = &[
+pub(crate) const DELETE_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::BadContext,
     Code::NoSuchBucket,
@@ -69,7 +69,7 @@ pub const DELETE_ERRORS: &[Code] = &[
     Code::Deadline,
     Code::DiskFull,
 ];
-pub const LOCK_ERRORS: &[Code] = &[
+pub(crate) const LOCK_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NoSuchBucket,
     Code::WrongMode,
@@ -82,7 +82,7 @@ pub const LOCK_ERRORS: &[Code] = &[
     Code::Deadline,
     Code::DiskFull,
 ];
-pub const PUT_BUCKET_ERRORS: &[Code] = &[
+pub(crate) const PUT_BUCKET_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NoSuchBucket,
     Code::RingChanged,
@@ -91,8 +91,9 @@ pub const PUT_BUCKET_ERRORS: &[Code] = &[
     Code::BodyTooLarge,
     Code::Unavailable,
 ];
-pub const DROP_BUCKET_ERRORS: &[Code] = &[Code::BadRequest, Code::NotFound, Code::NoSuchBucket, Code::Unavailable];
-pub const CHANGE_ERRORS: &[Code] = &[
+pub(crate) const DROP_BUCKET_ERRORS: &[Code] =
+    &[Code::BadRequest, Code::NotFound, Code::NoSuchBucket, Code::Unavailable];
+pub(crate) const CHANGE_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NotFound,
     Code::RingChanged,

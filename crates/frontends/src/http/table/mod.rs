@@ -11,11 +11,11 @@ use torc_core::protocol::work::Work;
 use crate::http::problem::Code;
 use crate::http::query::Parameter;
 
-pub use resources::RESOURCES;
+pub(crate) use resources::RESOURCES;
 
 /// What a request asks for, before its parameters are looked at.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Endpoint {
+pub(crate) enum Endpoint {
     /// GET of a key.
     GetValue,
     /// PUT of a key.
@@ -93,7 +93,7 @@ pub enum Endpoint {
 impl Endpoint {
     /// Its `operationId`.
     #[must_use]
-    pub fn id(self) -> &'static str {
+    pub(crate) fn id(self) -> &'static str {
         match self {
             Self::GetValue => "getValue",
             Self::PutValue => "putValue",
@@ -145,7 +145,7 @@ impl Endpoint {
 
 /// What follows the fixed part of a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Tail {
+pub(crate) enum Tail {
     /// Nothing.
     Nothing,
     /// A bucket's name.
@@ -156,7 +156,7 @@ pub enum Tail {
 
 /// A path and what can be asked of it.
 #[derive(Debug)]
-pub struct Resource {
+pub(crate) struct Resource {
     /// The fixed part.
     pub prefix: &'static str,
     /// What follows.
@@ -167,7 +167,7 @@ pub struct Resource {
 
 /// A header that a request may carry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum RequestHeader {
+pub(crate) enum RequestHeader {
     /// What the client has seen.
     Context,
     /// For safe retries.
@@ -188,7 +188,7 @@ pub enum RequestHeader {
 
 /// A header that an answer may carry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReplyHeader {
+pub(crate) enum ReplyHeader {
     /// To be given back with the next write.
     Context,
     /// The key's revision, in a consistent bucket.
@@ -217,7 +217,7 @@ pub enum ReplyHeader {
 
 /// What a body is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Content {
+pub(crate) enum Content {
     /// No body.
     Nothing,
     /// Raw bytes of any type.
@@ -231,7 +231,7 @@ pub enum Content {
 
 /// One way to succeed.
 #[derive(Debug)]
-pub struct Answer {
+pub(crate) struct Answer {
     pub status: u16,
     pub about: &'static str,
     /// With what headers.
@@ -242,7 +242,7 @@ pub struct Answer {
 
 /// One method of a resource.
 #[derive(Debug)]
-pub struct Operation {
+pub(crate) struct Operation {
     pub method: Method,
     pub endpoint: Endpoint,
     /// In one line.
@@ -262,7 +262,7 @@ pub struct Operation {
 impl Resource {
     /// The path as OpenAPI writes it.
     #[must_use]
-    pub fn template(&self) -> String {
+    pub(crate) fn template(&self) -> String {
         let tail = match self.tail {
             Tail::Nothing => "",
             Tail::Bucket => "{bucket}",
@@ -273,14 +273,14 @@ impl Resource {
 
     /// The operation of `method`.
     #[must_use]
-    pub fn operation(&self, method: &Method) -> Option<&'static Operation> {
+    pub(crate) fn operation(&self, method: &Method) -> Option<&'static Operation> {
         let method = if method == Method::HEAD { &Method::GET } else { method };
         self.operations.iter().find(|operation| operation.method == method)
     }
 
     /// The `Allow` header.
     #[must_use]
-    pub fn allow(&self) -> String {
+    pub(crate) fn allow(&self) -> String {
         let mut methods = Vec::new();
         for operation in self.operations {
             methods.push(operation.method.as_str());
@@ -295,7 +295,7 @@ impl Resource {
 /// The resource of a path, with the bucket and key still percent-encoded. The bucket ends at the first `/`; all after it
 /// is the key.
 #[must_use]
-pub fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
+pub(crate) fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
     for resource in RESOURCES {
         let Some(rest) = path.strip_prefix(resource.prefix) else {
             continue;

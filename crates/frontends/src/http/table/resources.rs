@@ -64,7 +64,7 @@ pub(super) const fn ok(about: &'static str, headers: &'static [ReplyHeader], con
 }
 
 /// All resources, the most requested first.
-pub static RESOURCES: &[Resource] = &[
+pub(crate) static RESOURCES: &[Resource] = &[
     Resource {
         prefix: "/v1/kv/",
         tail: Tail::BucketAndKey,

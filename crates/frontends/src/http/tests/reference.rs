@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::http::openapi_document;
+use crate::http::openapi::document as openapi_document;
 use crate::http::problem::Code;
 use crate::http::table::RESOURCES;
 use crate::http::tests::schema;

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::http::openapi_document;
+use crate::http::openapi::document as openapi_document;
 
 pub(crate) static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi_document);
 

@@ -6,10 +6,11 @@ use http::Method;
 use serde_json::Value;
 use torc_core::model::causality::{ClientContext, Context, Record, SiblingsRecord, codec, token};
 
+use crate::http::openapi::document as openapi_document;
 use crate::http::query::Parameter;
 use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
-use crate::http::{NodeRequest, Route, openapi_document};
+use crate::http::{NodeRequest, Route};
 
 const EVERY_PARAMETER: [Parameter; 18] = [
     Parameter::Sort,

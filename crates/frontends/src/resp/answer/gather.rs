@@ -16,7 +16,7 @@ use crate::resp::scope::Scope;
 
 /// What is asked for each key or field, and what the outcomes make.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Gathering {
+pub(crate) enum Gathering {
     /// MGET: an array of strings.
     Get,
     /// MSET: OK.
@@ -82,7 +82,7 @@ impl Gathering {
 
 /// A multi-key or multi-field command in progress.
 #[derive(Debug)]
-pub struct Gather {
+pub(crate) struct Gather {
     what: Gathering,
     scope: Scope,
     words: OwnedArgs,
@@ -102,7 +102,7 @@ pub struct Gather {
 
 impl Gather {
     /// The first part, and the answer that asks for the others.
-    pub fn start(what: Gathering, scope: Scope, args: Args<'_>) -> (Command, Answer) {
+    pub(crate) fn start(what: Gathering, scope: Scope, args: Args<'_>) -> (Command, Answer) {
         let mut gather = Self {
             what,
             scope,
@@ -152,17 +152,17 @@ impl Gather {
     }
 
     /// Where and how it runs.
-    pub fn scope(&self) -> &Scope {
+    pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
     /// What was gathered for the reply.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.reply.held_bytes()
     }
 
     /// Takes the outcome of a part.
-    pub fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let items = self.part.len() / self.what.words();
         match outcome {
             // The fields hold more than replicas send at once, and nothing was done.

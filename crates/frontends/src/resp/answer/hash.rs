@@ -14,15 +14,15 @@ use crate::resp::refused::Refused;
 use crate::resp::scope::Scope;
 
 /// A name and its value.
-pub type Field = (Bytes, Option<Bytes>);
+pub(crate) type Field = (Bytes, Option<Bytes>);
 
 /// What a field holds in memory.
-pub fn weight((name, value): &Field) -> usize {
+pub(crate) fn weight((name, value): &Field) -> usize {
     size_of::<Field>() + name.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
 /// The reply of an answer about the field that its command names. None: no such key.
-pub fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+pub(crate) fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
     let reply = &mut turn.reply;
     let value = || fields.first().and_then(|field| field.1.as_deref());
     match answer {
@@ -36,7 +36,7 @@ pub fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<N
 
 /// What of each field is answered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum HashPart {
+pub(crate) enum HashPart {
     /// HGETALL.
     Both,
     /// HKEYS.
@@ -47,7 +47,7 @@ pub enum HashPart {
 
 /// What becomes of all fields.
 #[derive(Debug)]
-pub enum Fields {
+pub(crate) enum Fields {
     /// They are shown.
     Shown(HashPart, Items),
     /// HLEN.
@@ -63,7 +63,7 @@ const PARTS_AHEAD: usize = 4;
 
 /// A command about all fields of a hash, under way.
 #[derive(Debug)]
-pub struct AllFields {
+pub(crate) struct AllFields {
     scope: Scope,
     key: Bytes,
     fields: Fields,
@@ -73,7 +73,7 @@ pub struct AllFields {
 
 impl AllFields {
     /// The first part, and the answer that asks for the others.
-    pub fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
+    pub(crate) fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),
             Fields::Shown(..) | Fields::Counted(_) | Fields::AtRandom(_) => Position::default(),
@@ -90,12 +90,12 @@ impl AllFields {
     }
 
     /// Where and how it runs.
-    pub fn scope(&self) -> &Scope {
+    pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
     /// What was gathered for the reply, plus a reservation for the next parts.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         match &self.fields {
             Fields::Shown(_, items) => items.held_bytes() + self.part_bytes,
             Fields::Counted(_) => 0,
@@ -105,7 +105,7 @@ impl AllFields {
     }
 
     /// Takes a part.
-    pub fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let (part, next) = match view {
             KeyView::String { .. } => return Err(Refused::WRONG_TYPE.0),
             // After its first part this says that the hash expired meanwhile: then nothing of it is answered.

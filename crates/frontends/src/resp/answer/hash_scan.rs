@@ -27,7 +27,7 @@ enum Start {
 
 /// One page, under way.
 #[derive(Debug)]
-pub struct HashScan {
+pub(crate) struct HashScan {
     hash: Walked,
     cursor: u64,
     /// MATCH.
@@ -47,7 +47,13 @@ pub struct HashScan {
 }
 
 impl HashScan {
-    pub fn new(hash: Walked, cursor: u64, pattern: Option<Bytes>, count: usize, known: Option<&HashCursors>) -> Self {
+    pub(crate) fn new(
+        hash: Walked,
+        cursor: u64,
+        pattern: Option<Bytes>,
+        count: usize,
+        known: Option<&HashCursors>,
+    ) -> Self {
         let start = match known.and_then(|known| known.field(cursor)) {
             _ if cursor == 0 => Start::At(Bytes::new()),
             Some(name) => Start::At(name),
@@ -69,12 +75,12 @@ impl HashScan {
     }
 
     /// What to read first. Fields tell nothing without the head, so even a later page begins with that.
-    pub fn first_part(&self) -> Position {
+    pub(crate) fn first_part(&self) -> Position {
         Position::default().limited(if self.cursor == 0 { self.lacking() } else { 0 })
     }
 
     /// Some of the fields, in order.
-    pub fn take(&mut self, part: Vec<Field>) {
+    pub(crate) fn take(&mut self, part: Vec<Field>) {
         for field in part {
             match &self.start {
                 Start::At(first) if field.0 < first => continue,
@@ -94,7 +100,7 @@ impl HashScan {
     }
 
     /// What to read next, given where the hash goes on; `None` if the page is complete.
-    pub fn next_part(&mut self, rest: Option<Position>) -> Option<Position> {
+    pub(crate) fn next_part(&mut self, rest: Option<Position>) -> Option<Position> {
         if self.next.is_some() {
             return None;
         }
@@ -119,12 +125,12 @@ impl HashScan {
 
     /// What the fields hold that are to be shown. A few short ones may be there whatever others hold: nobody knows yet whether they
     /// are shown.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         if self.is_small { 0 } else { self.found_bytes }
     }
 
     /// The cursor and the fields.
-    pub fn write(mut self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    pub(crate) fn write(mut self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         if let (Some(next), Some(known)) = (&self.next, turn.host.hash_cursors()) {
             known.remember(self.hash, next);
         }

@@ -12,7 +12,7 @@ use crate::resp::writer::{Protocol, Writer};
 const HEAD_BYTES: usize = 16;
 
 #[derive(Debug)]
-pub struct Items {
+pub(crate) struct Items {
     /// What is to be the head, then the items.
     bytes: BytesMut,
     count: usize,
@@ -30,7 +30,11 @@ impl Items {
     ///
     /// # Errors
     /// TOOLARGE: all of them are longer than an answer may be.
-    pub fn add(&mut self, protocol: Protocol, write: impl FnOnce(&mut Writer<'_>)) -> Result<(), Cow<'static, str>> {
+    pub(crate) fn add(
+        &mut self,
+        protocol: Protocol,
+        write: impl FnOnce(&mut Writer<'_>),
+    ) -> Result<(), Cow<'static, str>> {
         let out = &mut self.bytes;
         write(&mut Writer { out, protocol });
         self.count += 1;
@@ -38,12 +42,12 @@ impl Items {
     }
 
     /// What they hold.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.bytes.len()
     }
 
     /// Writes the array, or the map if each item was a pair. What is long is not copied.
-    pub fn write(mut self, are_pairs: bool, reply: &mut Writer<'_>) {
+    pub(crate) fn write(mut self, are_pairs: bool, reply: &mut Writer<'_>) {
         let mut head = BytesMut::with_capacity(HEAD_BYTES);
         let (out, protocol) = (&mut head, reply.protocol);
         let mut writer = Writer { out, protocol };
@@ -63,7 +67,7 @@ impl Items {
 ///
 /// # Errors
 /// TOOLARGE.
-pub fn fits(bytes: usize) -> Result<(), Cow<'static, str>> {
+pub(crate) fn fits(bytes: usize) -> Result<(), Cow<'static, str>> {
     if bytes > GATHER_BYTES_MAX {
         let limit = GATHER_BYTES_MAX as u64;
         return Err(super::line_of(&Failure::refused(Cause::ResultTooLarge { limit })));

@@ -14,7 +14,7 @@ const LEFT_MS_MIN: u64 = 200;
 
 /// A job that has not been answered yet.
 #[derive(Debug)]
-pub struct Run {
+pub(crate) struct Run {
     /// Where it runs.
     pub bucket: BucketId,
     pub job: Job,
@@ -34,7 +34,7 @@ pub struct Run {
 
 /// What becomes of a job's replies.
 #[derive(Debug)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// The client gets this many. If fewer come, the rest of the job is submitted.
     Pipeline(usize),
     /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
@@ -47,7 +47,7 @@ pub enum Purpose {
 
 impl Run {
     /// A job that does not block.
-    pub fn new(bucket: BucketId, job: Job, purpose: Purpose) -> Self {
+    pub(crate) fn new(bucket: BucketId, job: Job, purpose: Purpose) -> Self {
         Self {
             bucket,
             job,
@@ -61,7 +61,7 @@ impl Run {
     }
 
     /// The job of a command that may block; `None` if these arguments don't make it wait.
-    pub fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
+    pub(crate) fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
         let words = args.to_vec();
         match torc_redis::pin_job(&words) {
             Some(job) => Some(Self::new(bucket, job, Purpose::Pin(args.to_owned()))),
@@ -70,7 +70,7 @@ impl Run {
     }
 
     /// The job that waits with exactly these arguments.
-    pub fn waiting(bucket: BucketId, words: &[Bytes]) -> Option<Self> {
+    pub(crate) fn waiting(bucket: BucketId, words: &[Bytes]) -> Option<Self> {
         let wait_ms = torc_redis::wait_of(words)?;
         let mut builder = JobBuilder::pipeline();
         builder.push(words);
@@ -81,13 +81,13 @@ impl Run {
     }
 
     /// True if its next attempt may block. One that has reserved memory for a long reply does not: it would hold that memory for ever.
-    pub fn may_wait(&self) -> bool {
+    pub(crate) fn may_wait(&self) -> bool {
         self.wait_ms > 0 && self.reply_bytes_min == 0
     }
 
     /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a whole pipeline
     /// as much time as one command, and then sends all of it again.
-    pub fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
+    pub(crate) fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
         let came_at = self.came_at.filter(|_| follows_timeout && self.wait_ms == 0);
         let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
         let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
@@ -108,7 +108,7 @@ impl Run {
     }
 
     /// How many replies the whole job has.
-    pub fn replies_due(&self) -> usize {
+    pub(crate) fn replies_due(&self) -> usize {
         if let Purpose::Pipeline(count) = self.purpose {
             count
         } else {
@@ -117,7 +117,7 @@ impl Run {
     }
 
     /// What it holds in memory.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         let beside = match &self.purpose {
             Purpose::Pipeline(_) => 0,
             Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),

@@ -56,7 +56,7 @@ impl KeyCounts {
 
 /// An INFO that waits for counts.
 #[derive(Debug)]
-pub struct Keyspace {
+pub(crate) struct Keyspace {
     /// All that comes before the lines.
     text: String,
     databases: Vec<Database>,
@@ -84,7 +84,7 @@ enum Question {
 
 impl Keyspace {
     /// `is_named`: the client wants this section, so it gets fresh counts, and waits longer for them.
-    pub fn new<'a>(
+    pub(crate) fn new<'a>(
         text: String,
         buckets: impl Iterator<Item = (u64, &'a Bucket)>,
         is_named: bool,
@@ -116,7 +116,7 @@ impl Keyspace {
     }
 
     /// What is still to be asked.
-    pub fn command(&self, now: Wall) -> Option<Command> {
+    pub(crate) fn command(&self, now: Wall) -> Option<Command> {
         let timeout_ms = if self.is_named { TIMEOUT_MS_REDIS } else { TIMEOUT_MS };
         let left_ms = u64::from(timeout_ms).saturating_sub(now.0.abs_diff(self.since.0));
         let options = Options {
@@ -128,7 +128,7 @@ impl Keyspace {
     }
 
     /// Takes the outcome of that.
-    pub fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),
             failed => vec![failed].into_iter(),
@@ -155,7 +155,7 @@ impl Keyspace {
     }
 
     /// The whole INFO, with the counts that there are.
-    pub fn into_text(mut self) -> String {
+    pub(crate) fn into_text(mut self) -> String {
         for Database { number, count, .. } in self.databases.iter().filter(|database| database.count.keys > 0) {
             let Count {
                 keys,

@@ -24,18 +24,22 @@ use crate::resp::scope::Scope;
 use crate::resp::session::Session;
 use crate::resp::writer::Writer;
 
-pub use gather::{Gather, Gathering};
-pub use hash::{AllFields, Fields, HashPart};
-pub use hash_scan::HashScan;
-pub use items::Items;
-pub use job::{Purpose, Run};
-pub use keyspace::{KeyCounts, Keyspace};
-pub use random::{RANDOM_FIELDS_MAX, RandomFields};
-pub use string::StringPart;
-pub use walk::{Keys, Scan, Walk};
+pub(crate) use gather::{Gather, Gathering};
+pub(crate) use hash::AllFields;
+pub(crate) use hash::{Fields, HashPart};
+pub(crate) use hash_scan::HashScan;
+pub(crate) use items::Items;
+pub(crate) use job::Purpose;
+pub(crate) use job::Run;
+pub use keyspace::KeyCounts;
+pub(crate) use keyspace::Keyspace;
+pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
+pub(crate) use string::StringPart;
+pub(crate) use walk::Walk;
+pub(crate) use walk::{Keys, Scan};
 
 /// What an answer may look at while it writes.
-pub struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     /// Where it writes.
     pub reply: Writer<'a>,
     pub session: &'a mut Session,
@@ -63,7 +67,7 @@ impl Turn<'_> {
 
 /// What an outcome led to.
 #[derive(Debug)]
-pub enum Next {
+pub(crate) enum Next {
     /// The reply is written.
     Done,
     /// One more command, whose outcome this answer takes.
@@ -72,7 +76,7 @@ pub enum Next {
 
 /// A time to live as a command shows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TtlForm {
+pub(crate) struct TtlForm {
     /// Milliseconds, not seconds.
     pub in_ms: bool,
     /// Since 1970, not from now.
@@ -81,7 +85,7 @@ pub struct TtlForm {
 
 /// What becomes of an outcome.
 #[derive(Debug)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// Nothing: the reply is written already.
     Silent,
     /// The replies of a consistent bucket.
@@ -134,7 +138,7 @@ pub enum Answer {
 
 impl Answer {
     /// Takes the outcome of the command that was asked.
-    pub fn on(self, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
+    pub(crate) fn on(self, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
         let written = match self.reply_to(outcome, turn) {
             Ok(next) => return next,
             Err(line) => line,
@@ -144,7 +148,7 @@ impl Answer {
     }
 
     /// What it has gathered so far for its reply.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         match self {
             Self::AllFields(all) => all.held_bytes(),
             Self::Walk(walk) => walk.held_bytes(),
@@ -155,7 +159,7 @@ impl Answer {
     }
 
     /// Where and how a command runs that may take several parts.
-    pub fn scope(&self) -> Option<&Scope> {
+    pub(crate) fn scope(&self) -> Option<&Scope> {
         match self {
             Self::AllFields(all) => Some(all.scope()),
             Self::Walk(walk) => Some(walk.scope()),
@@ -165,7 +169,7 @@ impl Answer {
     }
 
     /// The reply of an answer for which nothing was asked.
-    pub fn without_outcome(self, reply: &mut Writer<'_>, session: &Session) {
+    pub(crate) fn without_outcome(self, reply: &mut Writer<'_>, session: &Session) {
         match self {
             Self::Silent => {}
             Self::Holders => reply.integer(i64::from(session.last_written_at.saturating_sub(1))),

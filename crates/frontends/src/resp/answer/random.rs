@@ -8,10 +8,10 @@ use crate::resp::answer::items::fits;
 use crate::resp::writer::Protocol;
 
 /// Most fields of one answer: all of them are chosen and written at once.
-pub const RANDOM_FIELDS_MAX: usize = 1 << 16;
+pub(crate) const RANDOM_FIELDS_MAX: usize = 1 << 16;
 
 #[derive(Debug)]
-pub struct RandomFields {
+pub(crate) struct RandomFields {
     /// Not given: one field, as a string. Negative: that many, and one may come twice.
     count: Option<i64>,
     /// WITHVALUES.
@@ -21,7 +21,7 @@ pub struct RandomFields {
 }
 
 impl RandomFields {
-    pub fn new(count: Option<i64>, with_values: bool) -> Self {
+    pub(crate) fn new(count: Option<i64>, with_values: bool) -> Self {
         Self {
             count,
             with_values,
@@ -34,14 +34,14 @@ impl RandomFields {
     ///
     /// # Errors
     /// TOOLARGE.
-    pub fn take(&mut self, part: Vec<Field>) -> Result<(), Cow<'static, str>> {
+    pub(crate) fn take(&mut self, part: Vec<Field>) -> Result<(), Cow<'static, str>> {
         self.bytes += part.iter().map(weight).sum::<usize>();
         self.fields.extend(part);
         fits(self.bytes)
     }
 
     /// What the fields hold.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.bytes
     }
 
@@ -49,7 +49,7 @@ impl RandomFields {
     ///
     /// # Errors
     /// TOOLARGE, BUSY.
-    pub fn write(self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    pub(crate) fn write(self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         let Self { fields, count, .. } = &self;
         let Some(count) = *count else {
             let index = below(turn, fields.len());

@@ -10,12 +10,12 @@ use crate::resp::writer::Writer;
 /// Longest string that Redis keeps beside its object.
 const EMBSTR_BYTES_MAX: usize = 44;
 /// Most fields, and longest field or value, of a hash that Redis keeps as one listpack.
-pub const LISTPACK_FIELDS_MAX: usize = 512;
+pub(crate) const LISTPACK_FIELDS_MAX: usize = 512;
 const LISTPACK_BYTES_MAX: usize = 64;
 
 /// Which part of a string is answered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum StringPart {
+pub(crate) enum StringPart {
     /// All of it, or nil.
     Whole,
     /// Its length.
@@ -26,7 +26,7 @@ pub enum StringPart {
 
 impl StringPart {
     /// Answers the part of this string.
-    pub fn write(self, value: Option<&Bytes>, reply: &mut Writer<'_>) {
+    pub(crate) fn write(self, value: Option<&Bytes>, reply: &mut Writer<'_>) {
         match self {
             Self::Whole => reply.bulk_or_nil(value.map(|value| &value[..])),
             Self::Length => reply.integer(value.map_or(0, |value| value.len() as i64)),
@@ -36,7 +36,7 @@ impl StringPart {
 }
 
 /// True if a field and its value are no longer than those of a listpack.
-pub fn is_short((field, value): &Field) -> bool {
+pub(crate) fn is_short((field, value): &Field) -> bool {
     field.len() <= LISTPACK_BYTES_MAX && value.as_ref().is_none_or(|value| value.len() <= LISTPACK_BYTES_MAX)
 }
 
@@ -54,7 +54,7 @@ fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
 }
 
 /// What OBJECT ENCODING answers: what Redis would choose.
-pub fn encoding(view: &KeyView) -> Option<&'static str> {
+pub(crate) fn encoding(view: &KeyView) -> Option<&'static str> {
     match view {
         KeyView::Absent => None,
         KeyView::String { value, .. } if number::integer(value).is_some() => Some("int"),

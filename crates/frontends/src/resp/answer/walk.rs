@@ -20,7 +20,7 @@ const SHORT_CURSOR: u64 = 1 << (u64::BITS - CURSOR_DROPPED_BITS);
 
 /// SCAN: how many keys a page has, and which of them are shown.
 #[derive(Debug)]
-pub struct Scan {
+pub(crate) struct Scan {
     /// COUNT.
     pub count: u32,
     /// MATCH.
@@ -31,7 +31,7 @@ pub struct Scan {
 
 impl Scan {
     /// Where the page of a cursor begins.
-    pub fn start_of(cursor: u64) -> KeysStart {
+    pub(crate) fn start_of(cursor: u64) -> KeysStart {
         let above = if cursor / SHORT_CURSOR == 1 {
             (cursor << CURSOR_DROPPED_BITS).saturating_sub(1)
         } else {
@@ -56,7 +56,7 @@ impl Scan {
 
 /// What becomes of the keys of a bucket.
 #[derive(Debug)]
-pub enum Keys {
+pub(crate) enum Keys {
     /// SCAN: a page of them is shown, or more, until there is a cursor for what follows.
     Scanned(Scan, Items),
     /// KEYS: those that match a pattern are shown.
@@ -72,14 +72,14 @@ pub enum Keys {
 
 /// A command about the keys of a bucket, under way: page after page.
 #[derive(Debug)]
-pub struct Walk {
+pub(crate) struct Walk {
     scope: Scope,
     keys: Keys,
 }
 
 impl Walk {
     /// The first page, and the answer that asks for the others.
-    pub fn start(scope: Scope, start: KeysStart, keys: Keys) -> (Command, Answer) {
+    pub(crate) fn start(scope: Scope, start: KeysStart, keys: Keys) -> (Command, Answer) {
         let walk = Box::new(Self { scope, keys });
         (walk.page(start), Answer::Walk(walk))
     }
@@ -94,12 +94,12 @@ impl Walk {
     }
 
     /// Where and how it runs.
-    pub fn scope(&self) -> &Scope {
+    pub(crate) fn scope(&self) -> &Scope {
         &self.scope
     }
 
     /// What was gathered for the reply.
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         match &self.keys {
             Keys::Scanned(_, items) | Keys::Matching(_, items) => items.held_bytes(),
             Keys::Counted(_) | Keys::Any { .. } => 0,
@@ -107,7 +107,7 @@ impl Walk {
     }
 
     /// Takes a page.
-    pub fn on(mut self: Box<Self>, mut page: KeysPage, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(mut self: Box<Self>, mut page: KeysPage, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let protocol = turn.reply.protocol;
         if let Keys::Scanned(
             Scan {
@@ -178,7 +178,7 @@ impl Walk {
 }
 
 /// −2: no key; −1: no expiry.
-pub fn ttl(view: &KeyView, form: TtlForm, now: Wall) -> i64 {
+pub(crate) fn ttl(view: &KeyView, form: TtlForm, now: Wall) -> i64 {
     let at = match view {
         KeyView::Absent => return -2,
         KeyView::String { expires_at, .. } | KeyView::Hash { expires_at, .. } => *expires_at,

@@ -12,13 +12,13 @@ use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
 use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::refused::Refused;
 use crate::resp::roster::Roster;
-pub use subscriber::Subscriber;
+pub(crate) use subscriber::Subscriber;
 use subscriber::{Content, Inbox, Message};
 
 /// Longest channel or pattern.
-pub const NAME_BYTES_MAX: usize = 1_024;
+pub(crate) const NAME_BYTES_MAX: usize = 1_024;
 /// Visiting a pattern, a channel or a subscriber counts as this many steps of matching.
-pub const VISIT_STEPS: usize = 64;
+pub(crate) const VISIT_STEPS: usize = 64;
 /// The steps that trying a pattern takes beside its bytes.
 const PATTERN_STEPS: usize = 16;
 /// What a subscription holds in memory beside its name: mostly a node of a map.
@@ -44,7 +44,7 @@ pub struct Delivered {
 
 /// What a connection can subscribe to. Each kind has its own names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// SUBSCRIBE.
     Channel,
     /// PSUBSCRIBE.
@@ -181,7 +181,7 @@ impl Channels {
 
     /// The most steps that a message for this many subscribers takes.
     #[must_use]
-    pub fn delivery_steps(&self, subscribers: usize) -> usize {
+    pub(crate) fn delivery_steps(&self, subscribers: usize) -> usize {
         self.table().patterns_weight + VISIT_STEPS * (1 + subscribers)
     }
 
@@ -253,6 +253,6 @@ fn held_by(name: &[u8]) -> usize {
 }
 
 /// The most steps that a pattern adds to every message.
-pub fn pattern_steps(pattern: &[u8]) -> usize {
+pub(crate) fn pattern_steps(pattern: &[u8]) -> usize {
     VISIT_STEPS + glob::steps_max(pattern, NAME_BYTES_MAX)
 }

@@ -24,7 +24,7 @@ pub(super) struct Content {
 }
 
 impl Content {
-    pub fn new(channel: &[u8], text: &[u8], position: u64, bytes: usize, sum: &Arc<AtomicUsize>) -> Self {
+    pub(crate) fn new(channel: &[u8], text: &[u8], position: u64, bytes: usize, sum: &Arc<AtomicUsize>) -> Self {
         sum.fetch_add(bytes, Ordering::Relaxed);
         Self {
             channel: channel.into(),
@@ -53,7 +53,7 @@ pub(super) struct Message {
 
 impl Message {
     /// What it counts for each of them.
-    pub fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         MESSAGE_BYTES + self.name.len() + self.content.channel.len() + self.content.text.len()
     }
 }
@@ -103,7 +103,7 @@ impl Mail {
 
 impl Inbox {
     /// Leaves a message, and says how many bytes wait now.
-    pub fn put(&self, message: &Arc<Message>) -> usize {
+    pub(crate) fn put(&self, message: &Arc<Message>) -> usize {
         let mut waiting = self.waiting();
         if waiting.bytes > UNREAD_BYTES_MAX {
             waiting.lose();
@@ -116,7 +116,7 @@ impl Inbox {
     }
 
     /// Loses all messages if the first lies before this position.
-    pub fn lose_if_before(&self, position: u64) {
+    pub(crate) fn lose_if_before(&self, position: u64) {
         let mut waiting = self.waiting();
         if waiting
             .messages
@@ -134,7 +134,7 @@ impl Inbox {
 
 /// A connection that has subscriptions. They end when this is dropped.
 #[derive(Debug)]
-pub struct Subscriber {
+pub(crate) struct Subscriber {
     id: u64,
     channels: Arc<Channels>,
     inbox: Arc<Inbox>,
@@ -145,7 +145,7 @@ pub struct Subscriber {
 
 impl Subscriber {
     /// The connection of this number, before its first subscription.
-    pub fn new(id: u64, channels: Arc<Channels>) -> Self {
+    pub(crate) fn new(id: u64, channels: Arc<Channels>) -> Self {
         Self {
             id,
             channels,
@@ -156,22 +156,22 @@ impl Subscriber {
     }
 
     /// What it has subscribed to.
-    pub fn names(&self, kind: Kind) -> &BTreeSet<Bytes> {
+    pub(crate) fn names(&self, kind: Kind) -> &BTreeSet<Bytes> {
         &self.names[kind as usize]
     }
 
     /// What its subscriptions hold in memory.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// What waits in its inbox. That counts in full: the others who share it may have read it.
-    pub fn waiting_bytes(&self) -> usize {
+    pub(crate) fn waiting_bytes(&self) -> usize {
         self.inbox.waiting().bytes
     }
 
     /// True if it has no subscription left, and no loss that must close the connection.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.bytes == 0 && !self.inbox.waiting().has_lost
     }
 
@@ -179,7 +179,7 @@ impl Subscriber {
     ///
     /// # Errors
     /// BUSY: the node has too many.
-    pub fn add(&mut self, kind: Kind, name: &[u8]) -> Result<bool, Refused> {
+    pub(crate) fn add(&mut self, kind: Kind, name: &[u8]) -> Result<bool, Refused> {
         if self.names(kind).contains(name) {
             return Ok(false);
         }
@@ -190,7 +190,7 @@ impl Subscriber {
     }
 
     /// Unsubscribes.
-    pub fn remove(&mut self, kind: Kind, name: &[u8]) {
+    pub(crate) fn remove(&mut self, kind: Kind, name: &[u8]) {
         if self.names[kind as usize].remove(name) {
             self.channels.remove(kind, name, self.id);
             self.bytes -= held_by(name);
@@ -198,7 +198,7 @@ impl Subscriber {
     }
 
     /// Has the next message wake a task. False if the client is too far behind, given the bytes still in its output.
-    pub fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
+    pub(crate) fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
         let mut waiting = self.inbox.waiting();
         waiting.waker.get_or_insert_with(|| waker.clone());
         let is_behind = waiting.bytes > 0 && unsent_bytes > 0 && waiting.bytes + unsent_bytes > UNREAD_BYTES_MAX;
@@ -206,7 +206,7 @@ impl Subscriber {
     }
 
     /// Writes the messages that have arrived, up to about the given number of bytes. True if some are left.
-    pub fn write_messages(&self, writer: &mut Writer<'_>, bytes: usize) -> bool {
+    pub(crate) fn write_messages(&self, writer: &mut Writer<'_>, bytes: usize) -> bool {
         let (messages, has_more) = {
             let mut waiting = self.inbox.waiting();
             (waiting.take(bytes), waiting.bytes > 0)

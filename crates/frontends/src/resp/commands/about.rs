@@ -8,10 +8,10 @@ use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, 
 use crate::resp::writer::Writer;
 
 /// The Redis version that Torc follows.
-pub const REDIS_VERSION: &str = "7.0.15";
+pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
 /// `COMMAND [COUNT | DOCS name … | INFO name … | LIST | GETKEYS command …]`
-pub fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() == 1 {
         call.reply.array(COMMANDS.len());
         for spec in COMMANDS.iter() {
@@ -176,7 +176,7 @@ fn count_at(name: &str) -> Option<usize> {
 }
 
 /// What INFO and HELLO call the node.
-pub fn mode(call: &Call<'_>) -> &'static str {
+pub(crate) fn mode(call: &Call<'_>) -> &'static str {
     if call.host.discovery().is_cluster {
         "cluster"
     } else {
@@ -185,7 +185,7 @@ pub fn mode(call: &Call<'_>) -> &'static str {
 }
 
 /// `INFO [section …]`
-pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let asked: Vec<Vec<u8>> = (1..call.args.len())
         .map(|index| call.args.at(index).to_ascii_lowercase())
         .collect();

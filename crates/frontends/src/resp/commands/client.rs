@@ -15,14 +15,14 @@ use crate::resp::writer::Protocol;
 const NAME_BYTES_MAX: usize = 1_024;
 
 /// `SELECT index`
-pub fn select(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn select(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.choose(Choice::database(call.args)?, call.host.catalog())?;
     call.reply.ok();
     Ok(Plan::Replied)
 }
 
 /// `AUTH [user] password`: as a Redis without a password.
-pub fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match call.args.len() {
         2 => Err(Refused::of(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure your \
@@ -48,7 +48,7 @@ fn check_user(call: &Call<'_>, index: usize) -> Result<(), Refused> {
 }
 
 /// `HELLO [protover [AUTH username password] [SETNAME clientname]]`
-pub fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let mut protocol = call.session.protocol;
     let mut name = None;
     if call.args.len() > 1 {
@@ -101,7 +101,7 @@ pub fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `RESET`
-pub fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.reset();
     set_name(call, String::new());
     call.reply.protocol = Protocol::Resp2;
@@ -110,7 +110,7 @@ pub fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `CLIENT ID|INFO|LIST|GETNAME|SETNAME|SETINFO|NO-EVICT|NO-TOUCH`
-pub fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let words = call.args.len();
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let expected = match subcommand.as_slice() {

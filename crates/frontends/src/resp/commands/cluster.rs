@@ -24,7 +24,7 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
 }
 
 /// `READONLY`: followers may answer the connection's reads, until it writes or watches a key.
-pub fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let is_watching = call.session.watches.are_outside(None);
     call.session.reads_stale = !is_watching && !call.host.discovery().ignores_readonly;
     call.reply.ok();
@@ -32,21 +32,21 @@ pub fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `READWRITE`
-pub fn readwrite(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn readwrite(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.reads_stale = false;
     call.reply.ok();
     Ok(Plan::Replied)
 }
 
 /// `ASKING`: any node takes any command.
-pub fn asking(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn asking(call: &mut Call<'_>) -> Result<Plan, Refused> {
     discovery(call)?;
     call.reply.ok();
     Ok(Plan::Replied)
 }
 
 /// `CLUSTER SLOTS|SHARDS|NODES|INFO|MYID`, `CLUSTER KEYSLOT key`
-pub fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let discovery = discovery(call)?;
     let subcommand = call.args.words().nth(1).ok_or_else(|| Refused::arity("cluster"))?;
     let reply = &mut call.reply;

@@ -24,7 +24,7 @@ const WITHOUT_EFFECT: &[&str] = &[
 ];
 
 /// `CONFIG GET parameter …`, `SET parameter value …`, `RESETSTAT`
-pub fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match call.args.at(1).to_ascii_lowercase().as_slice() {
         b"get" if call.args.len() >= 3 => read(call)?,
         b"set" if call.args.len() >= 4 && call.args.len().is_multiple_of(2) => write(call)?,

@@ -7,7 +7,7 @@ use crate::resp::refused::Refused;
 
 /// The unit of a number that names a time, and from when it counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TimeForm {
+pub(crate) struct TimeForm {
     /// Milliseconds, not seconds.
     pub in_ms: bool,
     /// Since 1970, not from now.
@@ -15,28 +15,28 @@ pub struct TimeForm {
 }
 
 /// EX, EXPIRE.
-pub const IN_SECONDS: TimeForm = TimeForm {
+pub(crate) const IN_SECONDS: TimeForm = TimeForm {
     in_ms: false,
     is_absolute: false,
 };
 /// PX, PEXPIRE.
-pub const IN_MS: TimeForm = TimeForm {
+pub(crate) const IN_MS: TimeForm = TimeForm {
     in_ms: true,
     is_absolute: false,
 };
 /// EXAT, EXPIREAT.
-pub const AT_SECONDS: TimeForm = TimeForm {
+pub(crate) const AT_SECONDS: TimeForm = TimeForm {
     in_ms: false,
     is_absolute: true,
 };
 /// PXAT, PEXPIREAT.
-pub const AT_MS: TimeForm = TimeForm {
+pub(crate) const AT_MS: TimeForm = TimeForm {
     in_ms: true,
     is_absolute: true,
 };
 
 /// The form that an option of SET or GETEX names.
-pub fn form_of(option: &[u8]) -> Option<TimeForm> {
+pub(crate) fn form_of(option: &[u8]) -> Option<TimeForm> {
     let forms: [(&[u8], TimeForm); 4] = [
         (b"ex", IN_SECONDS),
         (b"px", IN_MS),
@@ -51,7 +51,7 @@ pub fn form_of(option: &[u8]) -> Option<TimeForm> {
 ///
 /// # Errors
 /// Redis's error text, if it is not a number or not a valid time.
-pub fn moment(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Refused> {
+pub(crate) fn moment(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Refused> {
     let invalid = || Refused::expiry(call.spec.name);
     let mut ms = call.args.integer(index)?;
     if !form.in_ms {
@@ -68,7 +68,7 @@ pub fn moment(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Ref
 ///
 /// # Errors
 /// Redis's error text.
-pub fn later(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Refused> {
+pub(crate) fn later(call: &Call<'_>, index: usize, form: TimeForm) -> Result<Wall, Refused> {
     if call.args.integer(index)? <= 0 {
         return Err(Refused::expiry(call.spec.name));
     }

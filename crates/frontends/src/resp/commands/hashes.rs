@@ -13,7 +13,7 @@ use crate::resp::hash_cursors::Walked;
 use crate::resp::refused::{Refused, of_failure};
 
 /// `HSET key field value …`, `HMSET`
-pub fn hset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if !call.args.len().is_multiple_of(2) {
         return Err(Refused::arity(call.spec.name));
     }
@@ -56,7 +56,7 @@ fn check_sizes(call: &mut Call<'_>) -> Result<(), Refused> {
 }
 
 /// `HDEL key field …`
-pub fn hdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() > 3 {
         return in_parts(call, Gathering::DeleteFields);
     }
@@ -64,42 +64,42 @@ pub fn hdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `HGET key field`
-pub fn hget(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hget(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.view(Want::Fields(call.words_from(2)), Answer::Field)
 }
 
 /// `HMGET key field …`
-pub fn hmget(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hmget(call: &mut Call<'_>) -> Result<Plan, Refused> {
     in_parts(call, Gathering::GetFields)
 }
 
 /// `HEXISTS key field`
-pub fn hexists(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hexists(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.view(Want::Fields(call.words_from(2)), Answer::FieldExists)
 }
 
 /// `HSTRLEN key field`
-pub fn hstrlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hstrlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.view(Want::Fields(call.words_from(2)), Answer::FieldLength)
 }
 
 /// `HGETALL key`
-pub fn hgetall(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hgetall(call: &mut Call<'_>) -> Result<Plan, Refused> {
     all_fields(call, Fields::Shown(HashPart::Both, Items::default()))
 }
 
 /// `HKEYS key`
-pub fn hkeys(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hkeys(call: &mut Call<'_>) -> Result<Plan, Refused> {
     all_fields(call, Fields::Shown(HashPart::Names, Items::default()))
 }
 
 /// `HVALS key`
-pub fn hvals(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hvals(call: &mut Call<'_>) -> Result<Plan, Refused> {
     all_fields(call, Fields::Shown(HashPart::Values, Items::default()))
 }
 
 /// `HLEN key`
-pub fn hlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
     all_fields(call, Fields::Counted(0))
 }
 
@@ -110,7 +110,7 @@ fn all_fields(call: &mut Call<'_>, fields: Fields) -> Result<Plan, Refused> {
 }
 
 /// `HRANDFIELD key [count [WITHVALUES]]`
-pub fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let count = match call.args.len() {
         2 => None,
         _ => Some(call.args.integer(2)?),
@@ -126,7 +126,7 @@ pub fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`
-pub fn hscan(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn hscan(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let page = Page::read(call, 2, false)?;
     let (hash, known) = (Walked::of(call.args.at(1)), call.host.hash_cursors());
     let scan = HashScan::new(hash, page.cursor, page.pattern, page.count as usize, known);

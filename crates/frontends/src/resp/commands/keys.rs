@@ -8,7 +8,7 @@ use crate::resp::commands::expiry::{self, AT_MS, AT_SECONDS, IN_MS, IN_SECONDS, 
 use crate::resp::refused::Refused;
 
 /// `DEL key …`, `UNLINK key …`
-pub fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() == 2 {
         if call.scope()?.keeps_siblings {
             return call.get(Answer::DeleteFound);
@@ -20,7 +20,7 @@ pub fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `EXISTS key …`, `TOUCH key …`
-pub fn exists(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn exists(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() == 2 {
         return look(call, Answer::Exists);
     }
@@ -29,7 +29,7 @@ pub fn exists(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `TYPE key`
-pub fn kind(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn kind(call: &mut Call<'_>) -> Result<Plan, Refused> {
     look(call, Answer::Kind)
 }
 
@@ -42,7 +42,7 @@ fn look(call: &mut Call<'_>, answer: Answer) -> Result<Plan, Refused> {
 }
 
 /// `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`
-pub fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let answer = match call.args.at(1).to_ascii_lowercase().as_slice() {
         b"help" if call.args.len() == 2 => {
             let lines = [
@@ -79,22 +79,22 @@ pub fn object(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `EXPIRE key seconds [NX | XX | GT | LT]`
-pub fn expire(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn expire(call: &mut Call<'_>) -> Result<Plan, Refused> {
     expire_at(call, IN_SECONDS)
 }
 
 /// `PEXPIRE key milliseconds [NX | XX | GT | LT]`
-pub fn pexpire(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pexpire(call: &mut Call<'_>) -> Result<Plan, Refused> {
     expire_at(call, IN_MS)
 }
 
 /// `EXPIREAT key seconds [NX | XX | GT | LT]`
-pub fn expireat(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn expireat(call: &mut Call<'_>) -> Result<Plan, Refused> {
     expire_at(call, AT_SECONDS)
 }
 
 /// `PEXPIREAT key milliseconds [NX | XX | GT | LT]`
-pub fn pexpireat(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pexpireat(call: &mut Call<'_>) -> Result<Plan, Refused> {
     expire_at(call, AT_MS)
 }
 
@@ -155,27 +155,27 @@ fn expire_at(call: &mut Call<'_>, form: TimeForm) -> Result<Plan, Refused> {
 }
 
 /// `PERSIST key`
-pub fn persist(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn persist(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.update(Update::Persist, Answer::Integer)
 }
 
 /// `TTL key`
-pub fn ttl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn ttl(call: &mut Call<'_>) -> Result<Plan, Refused> {
     shown_as(call, false, false)
 }
 
 /// `PTTL key`
-pub fn pttl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pttl(call: &mut Call<'_>) -> Result<Plan, Refused> {
     shown_as(call, true, false)
 }
 
 /// `EXPIRETIME key`
-pub fn expiretime(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn expiretime(call: &mut Call<'_>) -> Result<Plan, Refused> {
     shown_as(call, false, true)
 }
 
 /// `PEXPIRETIME key`
-pub fn pexpiretime(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pexpiretime(call: &mut Call<'_>) -> Result<Plan, Refused> {
     shown_as(call, true, true)
 }
 

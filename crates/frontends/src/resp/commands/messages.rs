@@ -11,7 +11,7 @@ use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
 
 /// `SUBSCRIBE channel …`, `PSUBSCRIBE pattern …`, `SSUBSCRIBE channel …`: all of them, or none.
-pub fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.args.words().try_for_each(check_name)?;
     with_subscriber(call, |call, subscriber, kind| {
         let mut added = Vec::new();
@@ -30,7 +30,7 @@ pub fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `UNSUBSCRIBE [channel …]`, `PUNSUBSCRIBE [pattern …]`, `SUNSUBSCRIBE [channel …]`
-pub fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
     with_subscriber(call, |call, subscriber, kind| {
         let mut names = call.words_from(1);
         if names.is_empty() {
@@ -85,7 +85,7 @@ fn check_name(name: &[u8]) -> Result<(), Refused> {
 }
 
 /// `PUBLISH channel message`, `SPUBLISH channel message`
-pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let name = call.args.at(1);
     check_name(name)?;
     if is_sentinel_channel(name) {
@@ -114,7 +114,7 @@ pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`
-pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let kind = if subcommand.starts_with(b"shard") {
         Kind::Shard

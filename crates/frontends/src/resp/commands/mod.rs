@@ -1,16 +1,16 @@
 //! Command handlers: one file per group, one function per command.
 
-pub mod about;
-pub mod client;
-pub mod cluster;
-pub mod config;
-pub mod expiry;
-pub mod hashes;
-pub mod keys;
-pub mod messages;
-pub mod scans;
-pub mod sentinel;
-pub mod server;
-pub mod strings;
-pub mod torc;
-pub mod transactions;
+pub(crate) mod about;
+pub(crate) mod client;
+pub(crate) mod cluster;
+pub(crate) mod config;
+pub(crate) mod expiry;
+pub(crate) mod hashes;
+pub(crate) mod keys;
+pub(crate) mod messages;
+pub(crate) mod scans;
+pub(crate) mod sentinel;
+pub(crate) mod server;
+pub(crate) mod strings;
+pub(crate) mod torc;
+pub(crate) mod transactions;

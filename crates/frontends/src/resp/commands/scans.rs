@@ -14,7 +14,7 @@ use crate::resp::refused::Refused;
 const COUNT_DEFAULT: u32 = 10;
 
 /// What SCAN and HSCAN have in common.
-pub struct Page {
+pub(crate) struct Page {
     pub cursor: u64,
     /// MATCH.
     pub pattern: Option<Bytes>,
@@ -29,7 +29,7 @@ impl Page {
     ///
     /// # Errors
     /// Redis's error text.
-    pub fn read(call: &Call<'_>, index: usize, takes_type: bool) -> Result<Self, Refused> {
+    pub(crate) fn read(call: &Call<'_>, index: usize, takes_type: bool) -> Result<Self, Refused> {
         let cursor = number::cursor(call.args.at(index)).ok_or_else(|| Refused::of("ERR invalid cursor"))?;
         let mut page = Self {
             cursor,
@@ -72,7 +72,7 @@ fn walk(call: &mut Call<'_>, start: KeysStart, keys: Keys) -> Result<Plan, Refus
 }
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
-pub fn scan(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn scan(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let page = Page::read(call, 1, true)?;
     let start = Scan::start_of(page.cursor);
     let scan = Scan {
@@ -84,25 +84,25 @@ pub fn scan(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `KEYS pattern`
-pub fn keys(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn keys(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let pattern = call.args.bytes(1);
     walk(call, KeysStart::Beginning, Keys::Matching(pattern, Items::default()))
 }
 
 /// `RANDOMKEY`
-pub fn randomkey(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn randomkey(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let start = KeysStart::AboveHash(call.host.random());
     let is_from_beginning = false;
     walk(call, start, Keys::Any { is_from_beginning })
 }
 
 /// `DBSIZE`
-pub fn dbsize(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn dbsize(call: &mut Call<'_>) -> Result<Plan, Refused> {
     walk(call, KeysStart::Beginning, Keys::Counted(0))
 }
 
 /// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`
-pub fn flush(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn flush(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match call.args.len() {
         1 => {}
         2 if call.args.is(1, "async") || call.args.is(1, "sync") => {}

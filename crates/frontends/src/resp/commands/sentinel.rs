@@ -13,7 +13,7 @@ const HELP: &[&str] = &[
 ];
 
 /// `SENTINEL GET-MASTER-ADDR-BY-NAME|MASTER|REPLICAS|SLAVES|SENTINELS|CKQUORUM name`, `SENTINEL MASTERS|MYID`
-pub fn sentinel(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn sentinel(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let discovery = call.host.discovery();
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let words = match subcommand.as_slice() {
@@ -120,7 +120,7 @@ fn write_node(name: &str, node: &RedisNode, flags: &str, more: &[(&str, &str)], 
 }
 
 /// `ROLE`: every node takes writes. So a client believes the Sentinel that has sent it here, even if this node names another primary.
-pub fn role(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn role(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.reply.array(3);
     call.reply.bulk(b"master");
     call.reply.integer(0);
@@ -129,7 +129,7 @@ pub fn role(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `TORC.READY`: the health check of a load balancer.
-pub fn ready(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn ready(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if let Some(why) = call.host.discovery().waits_for() {
         return Err(Refused::of(format!("NOTREADY {why}")));
     }

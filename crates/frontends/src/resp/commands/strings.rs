@@ -12,17 +12,17 @@ use crate::resp::refused::Refused;
 const STRING_BYTES_MAX: i64 = 512 << 20;
 
 /// `GET key`
-pub fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.string(StringPart::Whole)
 }
 
 /// `STRLEN key`
-pub fn strlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn strlen(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.string(StringPart::Length)
 }
 
 /// `GETRANGE key start end`, `SUBSTR`
-pub fn getrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let part = StringPart::Range(call.args.integer(2)?, call.args.integer(3)?);
     call.string(part)
 }
@@ -67,7 +67,7 @@ impl SetOptions {
 }
 
 /// `SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`
-pub fn set(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn set(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() == 3 {
         return set_until(call, 2, Ttl::BucketDefault);
     }
@@ -102,19 +102,19 @@ fn set_until(call: &mut Call<'_>, value: usize, ttl: Ttl) -> Result<Plan, Refuse
 }
 
 /// `SETEX key seconds value`
-pub fn setex(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn setex(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let at = expiry::later(call, 2, IN_SECONDS)?;
     set_until(call, 3, Ttl::At(at))
 }
 
 /// `PSETEX key milliseconds value`
-pub fn psetex(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn psetex(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let at = expiry::later(call, 2, IN_MS)?;
     set_until(call, 3, Ttl::At(at))
 }
 
 /// `GETSET key value`
-pub fn getset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let update = Update::Set {
         value: call.args.bytes(2),
         expiry: call.default_expiry()?,
@@ -124,12 +124,12 @@ pub fn getset(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `GETDEL key`
-pub fn getdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.update(Update::GetDel, Answer::Value)
 }
 
 /// `GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]`
-pub fn getex(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn getex(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let change = match call.args.len() {
         2 => return get(call),
         3 if call.args.is(2, "persist") => ExpiryChange::Clear,
@@ -143,12 +143,12 @@ pub fn getex(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `APPEND key value`
-pub fn append(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn append(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.update(Update::Append(call.args.bytes(2)), Answer::Integer)
 }
 
 /// `SETRANGE key offset value`
-pub fn setrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn setrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let offset = call.args.integer(2)?;
     let data = call.args.bytes(3);
     if offset < 0 {
@@ -168,13 +168,13 @@ pub fn setrange(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `MGET key …`
-pub fn mget(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn mget(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let (command, answer) = call.gather(Gathering::Get)?;
     Ok(Plan::Barrier(command, answer))
 }
 
 /// `MSET key value …`
-pub fn mset(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn mset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len().is_multiple_of(2) {
         return Err(Refused::arity(call.spec.name));
     }

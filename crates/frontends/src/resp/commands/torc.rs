@@ -10,13 +10,13 @@ use crate::resp::refused::Refused;
 use crate::resp::session::Choice;
 
 /// `TORC.GET key` → context, value, …
-pub fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let seal = Box::new(call.seal()?);
     call.get(|_| Answer::Siblings(seal))
 }
 
 /// `TORC.PUT key context value` → context. An empty context replaces nothing.
-pub fn put(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn put(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let seal = Box::new(call.seal()?);
     let context = match call.args.at(2) {
         b"" => PutContext::Blind,
@@ -38,7 +38,7 @@ pub fn put(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `TORC.QUORUM r w`: `default` is what the bucket says.
-pub fn quorum(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn quorum(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let (read, write) = (size(call, 1)?, size(call, 2)?);
     call.session.options.read = read;
     call.session.options.write = write;
@@ -59,7 +59,7 @@ fn size(call: &Call<'_>, index: usize) -> Result<Option<QuorumSize>, Refused> {
 }
 
 /// `TORC.USE bucket`
-pub fn use_bucket(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn use_bucket(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.choose(Choice::named(call.args), call.host.catalog())?;
     call.reply.ok();
     Ok(Plan::Replied)

@@ -21,7 +21,7 @@ use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
 const REPLY_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`
-pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR MULTI calls can not be nested"));
     }
@@ -35,7 +35,7 @@ pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
 ///
 /// # Errors
 /// The transaction can't have this command.
-pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, host: &dyn Host) -> Result<(), Refused> {
+pub(crate) fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, host: &dyn Host) -> Result<(), Refused> {
     let catalog = host.catalog();
     let bucket = session.consistent_bucket(catalog);
     if spec.has(NO_MULTI) {
@@ -76,7 +76,7 @@ pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, host: &d
 }
 
 /// `EXEC`
-pub fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let Some(transaction) = call.session.transaction.take() else {
         return Err(Refused::of("ERR EXEC without MULTI"));
     };
@@ -133,7 +133,7 @@ fn as_job(
 }
 
 /// `DISCARD`
-pub fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.session.transaction.take().is_none() {
         return Err(Refused::of("ERR DISCARD without MULTI"));
     }
@@ -141,7 +141,7 @@ pub fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `WATCH key …`
-pub fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR WATCH inside MULTI is not allowed"));
     }
@@ -167,7 +167,7 @@ pub fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `UNWATCH`
-pub fn unwatch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+pub(crate) fn unwatch(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.watches = Watches::default();
     call.reply.ok();
     Ok(Plan::Replied)

@@ -9,7 +9,7 @@ use crate::resp::session::Transaction;
 
 /// The steps in order.
 #[derive(Debug, Default)]
-pub struct Backlog {
+pub(crate) struct Backlog {
     steps: VecDeque<Step>,
     bytes: usize,
     is_in_transaction: bool,
@@ -17,7 +17,7 @@ pub struct Backlog {
 
 /// What comes next.
 #[derive(Debug)]
-pub enum Step {
+pub(crate) enum Step {
     /// A command.
     Command(OwnedArgs),
     /// What is left of a transaction. It stays in one piece: moving a million commands would hold up the thread.
@@ -43,39 +43,39 @@ impl Step {
 
 impl Backlog {
     /// True if input is next.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
 
     /// True if the next step needs all commands before it answered.
-    pub fn waits(&self) -> bool {
+    pub(crate) fn waits(&self) -> bool {
         matches!(self.steps.front(), Some(Step::Wait | Step::EndOfTransaction))
     }
 
     /// True while the reply to EXEC is written in part.
-    pub fn is_in_transaction(&self) -> bool {
+    pub(crate) fn is_in_transaction(&self) -> bool {
         self.is_in_transaction
     }
 
     /// What the steps hold.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// A command behind all others.
-    pub fn push(&mut self, command: OwnedArgs) {
+    pub(crate) fn push(&mut self, command: OwnedArgs) {
         self.bytes += command.weight();
         self.steps.push_back(Step::Command(command));
     }
 
     /// A step before all others.
-    pub fn push_front(&mut self, step: Step) {
+    pub(crate) fn push_front(&mut self, step: Step) {
         self.bytes += step.weight();
         self.steps.push_front(step);
     }
 
     /// A transaction before all others.
-    pub fn begin_transaction(&mut self, steps: Vec<Step>) {
+    pub(crate) fn begin_transaction(&mut self, steps: Vec<Step>) {
         self.is_in_transaction = true;
         self.steps.reserve(steps.len() + 1);
         self.push_front(Step::EndOfTransaction);
@@ -85,7 +85,7 @@ impl Backlog {
     }
 
     /// Puts the first command of a transaction before all others, and the rest behind it.
-    pub fn unpack_first(&mut self, mut transaction: Transaction) {
+    pub(crate) fn unpack_first(&mut self, mut transaction: Transaction) {
         if let Some(first) = transaction.pop() {
             self.push_front(Step::Queued(transaction));
             self.push_front(Step::Command(first));
@@ -93,7 +93,7 @@ impl Backlog {
     }
 
     /// Takes the next step.
-    pub fn next(&mut self) -> Option<Step> {
+    pub(crate) fn next(&mut self) -> Option<Step> {
         let step = self.steps.pop_front()?;
         self.bytes -= step.weight();
         self.is_in_transaction &= !matches!(step, Step::EndOfTransaction);

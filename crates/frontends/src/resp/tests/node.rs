@@ -20,7 +20,7 @@ use torc_core::protocol::effect::{Effect, Input, Outbox};
 use crate::resp::{Connection, Discovery, HashCursors, Host, Scope, ServerFacts, Ticket};
 
 /// A node by itself: n is 1, every command ends in the step that begins it or in the next.
-pub struct World {
+pub(crate) struct World {
     node: Node,
     catalog: Arc<Catalog>,
     seals: Seals,
@@ -45,12 +45,12 @@ pub struct World {
 }
 
 impl World {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::of(Bucket::initial())
     }
 
     /// A node with these buckets.
-    pub fn of(buckets: Vec<Bucket>) -> Self {
+    pub(crate) fn of(buckets: Vec<Bucket>) -> Self {
         let catalog = Arc::new(Catalog::new(buckets.clone()));
         let cluster = Cluster::found(1, 4, vec![Member::named("n1")], buckets);
         let now = Now {
@@ -87,7 +87,7 @@ impl World {
         world
     }
 
-    pub fn pass_ms(&mut self, ms: u64) {
+    pub(crate) fn pass_ms(&mut self, ms: u64) {
         for _ in 0..ms.div_ceil(20) {
             self.now.time = self.now.time.plus_ms(20);
             self.now.wall.0 += 20;
@@ -165,12 +165,12 @@ impl World {
     }
 
     /// Runs the oldest command that waits; its outcome.
-    pub fn run_one(&mut self) -> Option<(Ticket, Outcome)> {
+    pub(crate) fn run_one(&mut self) -> Option<(Ticket, Outcome)> {
         self.run_nth(0)
     }
 
     /// Runs one of the commands that wait, whatever came before it.
-    pub fn run_nth(&mut self, nth: usize) -> Option<(Ticket, Outcome)> {
+    pub(crate) fn run_nth(&mut self, nth: usize) -> Option<(Ticket, Outcome)> {
         let (ticket, command) = self.waiting.remove(nth)?;
         let id = self.begin(command);
         for _ in 0..1_000 {
@@ -183,7 +183,7 @@ impl World {
     }
 
     /// Gives the node a command of another client.
-    pub fn begin(&mut self, command: Command) -> RequestId {
+    pub(crate) fn begin(&mut self, command: Command) -> RequestId {
         self.next_request += 1;
         let id = RequestId(self.next_request);
         self.step(Input::Request(Box::new(Request { id, command })));
@@ -191,12 +191,12 @@ impl World {
     }
 
     /// True if such a command has its outcome.
-    pub fn has_answered(&self, id: RequestId) -> bool {
+    pub(crate) fn has_answered(&self, id: RequestId) -> bool {
         self.outcomes.contains_key(&id)
     }
 
     /// How many commands wait.
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.waiting.len()
     }
 }
@@ -298,19 +298,19 @@ impl Host for World {
 }
 
 /// A connection, driven as the shell drives it.
-pub struct Client {
+pub(crate) struct Client {
     pub connection: Connection,
     pub world: World,
     pub input: BytesMut,
 }
 
 impl Client {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::of(World::new())
     }
 
     /// A client of this node.
-    pub fn of(world: World) -> Self {
+    pub(crate) fn of(world: World) -> Self {
         Self {
             connection: Connection::new(2, "127.0.0.1:2".into()),
             world,
@@ -319,19 +319,19 @@ impl Client {
     }
 
     /// Gives bytes; nothing of the core runs yet.
-    pub fn give(&mut self, bytes: &[u8]) {
+    pub(crate) fn give(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
         self.connection.receive(&mut self.input, &mut self.world);
     }
 
     /// The node has no memory for the rest of the partial input.
-    pub fn exhaust_memory(&mut self) {
+    pub(crate) fn exhaust_memory(&mut self) {
         self.connection.refuse_begun(&self.input);
         self.give(b"");
     }
 
     /// Runs the core until nothing is left to do.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         while self.settle_nth(0) {
             if self.connection.wants_input() && !self.input.is_empty() {
                 self.connection.receive(&mut self.input, &mut self.world);
@@ -340,7 +340,7 @@ impl Client {
     }
 
     /// Runs one of the submitted commands. False if there is none.
-    pub fn settle_nth(&mut self, nth: usize) -> bool {
+    pub(crate) fn settle_nth(&mut self, nth: usize) -> bool {
         let Some((ticket, outcome)) = self.world.run_nth(nth) else {
             return false;
         };
@@ -349,20 +349,20 @@ impl Client {
     }
 
     /// What was answered so far.
-    pub fn taken(&mut self) -> String {
+    pub(crate) fn taken(&mut self) -> String {
         let output = self.connection.output().split();
         String::from_utf8_lossy(&output).into_owned()
     }
 
     /// One inline command, its whole answer.
-    pub fn ask(&mut self, line: &str) -> String {
+    pub(crate) fn ask(&mut self, line: &str) -> String {
         self.give(format!("{line}\r\n").as_bytes());
         self.settle();
         self.taken()
     }
 
     /// Each line is a command, ` => `, its answer with `|` for each line end (the last one left out).
-    pub fn script(&mut self, script: &str) {
+    pub(crate) fn script(&mut self, script: &str) {
         for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let (command, expected) = line.split_once(" => ").expect("a command and its answer");
             let answer = self.ask(command.trim());
@@ -373,7 +373,7 @@ impl Client {
 }
 
 /// Words as an array of bulk strings.
-pub fn command(words: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn command(words: &[&[u8]]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
         bytes.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());

@@ -26,7 +26,7 @@ use Operation::{Difference, Intersection, Union};
 use Output::{Count, List, Store};
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("sunion", -2, READ, ALL, "set", plain, "Lists what any set has", Union, List),
     spec!("sinter", -2, READ, ALL, "set", plain, "Lists what all sets have", Intersection, List),
     spec!("sdiff", -2, READ, ALL, "set", plain, "Lists what only the first set has", Difference, List),

@@ -15,7 +15,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("hset", -4, WRITE | GROWS | FAST, ONE, "hash", hset, "Sets fields, and counts the new ones"),
     spec!("hmset", -4, WRITE | GROWS | FAST, ONE, "hash", hmset, "Sets fields"),
     spec!("hsetnx", 4, WRITE | GROWS | FAST, ONE, "hash", hsetnx, "Sets a field that does not exist"),

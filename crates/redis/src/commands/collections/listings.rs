@@ -18,7 +18,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("hgetall", 2, READ, ONE, "hash", hgetall, "Lists the fields with their values"),
     spec!("hkeys", 2, READ, ONE, "hash", column, "Lists the fields", |entry| entry.key),
     spec!("hvals", 2, READ, ONE, "hash", column, "Lists the values", |entry| entry.value),
@@ -45,7 +45,7 @@ async fn column(tx: &Tx, words: &[Bytes], text: fn(Entry) -> Text) -> Result<Rep
     texts(&mut hash, ranks, text).await.map(Reply::Array)
 }
 
-pub async fn smembers(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn smembers(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut set = Collection::open(tx, &words[1], Set).await?;
     let ranks = set.listing().await?;
     texts(&mut set, ranks, |entry| entry.key).await.map(Reply::Set)

@@ -16,7 +16,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("lpush", -3, WRITE | GROWS | FAST, ONE, "list", push, "Adds elements on the left", Low),
     spec!("rpush", -3, WRITE | GROWS | FAST, ONE, "list", push, "Adds elements on the right", High),
     spec!("lpushx", -3, WRITE | GROWS | FAST, ONE, "list", pushx, "LPUSH, if the list exists", Low),

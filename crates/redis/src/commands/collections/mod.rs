@@ -2,17 +2,17 @@
 //!
 //! Each checks its arguments and its key in the same order as Redis, so that it returns the same error.
 
-pub mod algebra;
+pub(crate) mod algebra;
 mod arguments;
-pub mod hashes;
-pub mod listings;
-pub mod lists;
-pub mod pops;
-pub mod ranges;
-pub mod sets;
-pub mod sort;
-pub mod sorted_sets;
-pub mod streams;
+pub(crate) mod hashes;
+pub(crate) mod listings;
+pub(crate) mod lists;
+pub(crate) mod pops;
+pub(crate) mod ranges;
+pub(crate) mod sets;
+pub(crate) mod sort;
+pub(crate) mod sorted_sets;
+pub(crate) mod streams;
 
 use crate::reply::Reply;
 

@@ -22,7 +22,7 @@ use crate::word::Word;
 const BUT_LAST: (i8, i8, i8) = (1, -2, 1);
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("lpop", -2, WRITE | FAST, ONE, "list", pop, "Takes elements from the left", Low),
     spec!("rpop", -2, WRITE | FAST, ONE, "list", pop, "Takes elements from the right", High),
     spec!("lmpop", -4, WRITE, NONE, "list", mpop, "Takes elements from the first list that has any", List),
@@ -152,7 +152,7 @@ async fn blmove(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 /// Refuses too many keys, whether or not they have elements now.
-pub fn check_waited(keys: &[Bytes]) -> Result<()> {
+pub(crate) fn check_waited(keys: &[Bytes]) -> Result<()> {
     if keys.len() <= WAITED_KEYS_MAX {
         return Ok(());
     }
@@ -163,7 +163,7 @@ pub fn check_waited(keys: &[Bytes]) -> Result<()> {
 }
 
 /// Lets the job wait for elements at the keys. Returns the reply for a timeout.
-pub async fn wait(tx: &Tx, kind: Kind, keys: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn wait(tx: &Tx, kind: Kind, keys: &[Bytes]) -> Result<Reply> {
     for key in keys {
         tx.work(1).await;
         tx.hold(key.len())?;

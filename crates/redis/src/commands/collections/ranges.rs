@@ -19,7 +19,7 @@ use crate::word::Word;
 const GROUP: &str = "sorted-set";
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("zrange", -4, READ, ONE, GROUP, zrange, "Lists a range of ranks, scores or names", None),
     spec!("zrevrange", -4, READ, ONE, GROUP, zrange, "ZRANGE with REV", Some((By::Rank, High))),
     spec!("zrangebyscore", -4, READ, ONE, GROUP, zrange, "ZRANGE with BYSCORE", Some((By::Score, Low))),
@@ -51,7 +51,7 @@ struct Query {
 }
 
 /// The reply that lists members, with or without their scores.
-pub fn with_scores(members: Vec<(Bytes, f64)>, has_scores: bool) -> Reply {
+pub(crate) fn with_scores(members: Vec<(Bytes, f64)>, has_scores: bool) -> Reply {
     let pairs = members
         .into_iter()
         .map(|(member, score)| (Reply::Bulk(member), Reply::Double(score)));

@@ -14,7 +14,7 @@ use crate::table::{ONE, Spec, TWO, spec};
 use crate::tx::Tx;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("sadd", -3, WRITE | GROWS | FAST, ONE, "set", sadd, "Adds members"),
     spec!("srem", -3, WRITE | FAST, ONE, "set", remove, "Removes members", Set),
     spec!("smove", 4, WRITE | FAST, TWO, "set", smove, "Moves a member to another set"),
@@ -24,16 +24,16 @@ pub const SPECS: &[Spec] = &[
     spec!("scard", 2, READ | FAST, ONE, "set", length, "Counts the members", Set),
 ];
 
-pub async fn length(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+pub(crate) async fn length(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     Ok(counted(Collection::open(tx, &words[1], kind).await?.len()))
 }
 
-pub async fn contains(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+pub(crate) async fn contains(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     let mut collection = Collection::open(tx, &words[1], kind).await?;
     Ok(Reply::flag(collection.contains(&words[2]).await?))
 }
 
-pub async fn remove(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+pub(crate) async fn remove(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     let mut collection = Collection::open(tx, &words[1], kind).await?;
     let before = collection.len();
     for member in &words[2..] {

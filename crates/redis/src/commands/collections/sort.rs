@@ -17,7 +17,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("sort", -2, WRITE | GROWS, ONE, "generic", sort, "Sorts the elements of a list, set or sorted set"),
     spec!("sort_ro", -2, READ, ONE, "generic", sort, "SORT without STORE"),
 ];

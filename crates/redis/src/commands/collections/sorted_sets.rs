@@ -15,7 +15,7 @@ use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("zadd", -4, WRITE | GROWS | FAST, ONE, "sorted-set", zadd, "Adds members, or changes their scores", 0),
     spec!("zincrby", 4, WRITE | GROWS | FAST, ONE, "sorted-set", zadd, "Adds to the score of a member", INCR),
     spec!("zrem", -3, WRITE | FAST, ONE, "sorted-set", remove, "Removes members", SortedSet),

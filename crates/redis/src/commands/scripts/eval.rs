@@ -17,7 +17,7 @@ const HELP: &[&str] = &[
     "SCRIPT FLUSH [SYNC|ASYNC]: forgets all scripts of the bucket",
 ];
 
-pub async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (invocation, (flags, lua)) = (Invocation::of(words)?, split(&words[1])?);
     let sha = texts::sha_of(tx, &words[1]).await;
     if !tx.moment().is_full && texts::find(tx, &sha).await.is_none() {
@@ -29,7 +29,7 @@ pub async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(result.unwrap_or_else(Reply::from))
 }
 
-pub async fn eval_sha(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn eval_sha(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let invocation = Invocation::of(words)?;
     let (_, text) = texts::find(tx, &words[1])
         .await
@@ -40,7 +40,7 @@ pub async fn eval_sha(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .await
 }
 
-pub async fn script(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn script(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     match (words[1].shown().to_ascii_lowercase().as_str(), &words[2..]) {
         ("load", [text]) => load(tx, text).await,
         ("exists", shas @ [_, ..]) => {

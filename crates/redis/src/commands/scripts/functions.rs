@@ -26,7 +26,7 @@ const HELP: &[&str] = &[
 /// A dump is this, each text after its length, and the SHA-1 of all that.
 const DUMP_START: &[u8] = b"torc functions 1";
 
-pub async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (flags, text) = Library::find_function(tx, &words[1])
         .await
         .ok_or(Error::fixed("ERR Function not found"))?;
@@ -39,7 +39,7 @@ pub async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .await
 }
 
-pub async fn function(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn function(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     match (words[1].shown().to_ascii_lowercase().as_str(), &words[2..]) {
         ("load" | "restore", _) if tx.moment().is_full => Err(Error::FULL),
         ("load", [options @ .., text]) => load(tx, options, text).await,

@@ -23,7 +23,7 @@ const FUNCTIONS: u8 = b'f';
 /// What FUNCTION LIST makes of a function, beside its name and description.
 const LISTED_BYTES: usize = 512;
 
-pub struct Library {
+pub(crate) struct Library {
     pub name: Bytes,
     pub text: Bytes,
     pub functions: Vec<Function>,
@@ -31,7 +31,7 @@ pub struct Library {
 
 impl Library {
     /// Runs a text to learn its functions.
-    pub async fn of(tx: &Tx, text: &Bytes) -> Result<Self> {
+    pub(crate) async fn of(tx: &Tx, text: &Bytes) -> Result<Self> {
         let (Some(shebang), lua) = split_shebang(text)? else {
             return Err(Error::fixed("ERR Missing library metadata"));
         };
@@ -62,7 +62,7 @@ impl Library {
         .await
     }
 
-    pub async fn all(tx: &Tx) -> Result<Vec<Self>> {
+    pub(crate) async fn all(tx: &Tx) -> Result<Vec<Self>> {
         let prefix = lasting(LIBRARIES, b"");
         let (mut walk, mut all) = (Walk::under(&prefix, 16), Vec::new());
         while let Some((name, record)) = walk.next(tx).await {
@@ -77,7 +77,7 @@ impl Library {
     }
 
     /// Fails the command that has stored libraries if the bucket has too many now.
-    pub async fn check_total(tx: &Tx) -> Result<()> {
+    pub(crate) async fn check_total(tx: &Tx) -> Result<()> {
         let bytes: usize = Self::all(tx).await?.iter().map(Self::weight).sum();
         if bytes <= LIBRARIES_BYTES_MAX {
             return Ok(());
@@ -89,7 +89,7 @@ impl Library {
     }
 
     /// The first library whose name is above this one.
-    pub async fn after(tx: &Tx, name: &[u8]) -> Result<Option<Self>> {
+    pub(crate) async fn after(tx: &Tx, name: &[u8]) -> Result<Option<Self>> {
         let prefix = lasting(LIBRARIES, b"");
         let mut walk = Walk::new(lasting(LIBRARIES, &[name, &[0]].concat()), end_of(&prefix), 1);
         let Some((name, record)) = walk.next(tx).await else {
@@ -101,7 +101,7 @@ impl Library {
     }
 
     /// The flags of a function, and the text of its library.
-    pub async fn find_function(tx: &Tx, name: &[u8]) -> Option<(Flags, Bytes)> {
+    pub(crate) async fn find_function(tx: &Tx, name: &[u8]) -> Option<(Flags, Bytes)> {
         check_name(name).ok()?;
         let record = tx.get(&function_name(name)).await?;
         let (flags, library) = record.split_first()?;
@@ -109,7 +109,7 @@ impl Library {
     }
 
     /// No library has its name.
-    pub async fn store(&self, tx: &Tx) -> Result<()> {
+    pub(crate) async fn store(&self, tx: &Tx) -> Result<()> {
         let mut record = Vec::new();
         put_bytes(&mut record, &self.text);
         for Function {
@@ -133,7 +133,7 @@ impl Library {
     }
 
     /// False if there was none.
-    pub async fn delete(tx: &Tx, name: &Bytes) -> Result<bool> {
+    pub(crate) async fn delete(tx: &Tx, name: &Bytes) -> Result<bool> {
         let Some(record) = Self::record(tx, name).await else {
             return Ok(false);
         };
@@ -145,7 +145,7 @@ impl Library {
         Ok(true)
     }
 
-    pub async fn delete_all(tx: &Tx) {
+    pub(crate) async fn delete_all(tx: &Tx) {
         for space in [LIBRARIES, FUNCTIONS] {
             let mut walk = Walk::under(lasting(space, b""), 16);
             while let Some((name, _)) = walk.next(tx).await {
@@ -154,7 +154,7 @@ impl Library {
         }
     }
 
-    pub async fn record(tx: &Tx, name: &[u8]) -> Option<Bytes> {
+    pub(crate) async fn record(tx: &Tx, name: &[u8]) -> Option<Bytes> {
         check_name(name).ok()?;
         tx.get(&lasting(LIBRARIES, name)).await
     }

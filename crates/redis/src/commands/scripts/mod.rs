@@ -2,7 +2,7 @@
 
 mod eval;
 mod functions;
-pub mod libraries;
+pub(crate) mod libraries;
 mod run;
 mod texts;
 
@@ -19,7 +19,7 @@ const WRITES: u8 = MAY_WRITE | NO_SCRIPT;
 const READS: u8 = READ | NO_SCRIPT;
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("eval", -3, WRITES, NONE, "scripting", eval::eval, "Runs a Lua script as one step"),
     // It stores its text for EVALSHA_RO.
     spec!("eval_ro", -3, WRITES, NONE, "scripting", eval::eval, "Runs a Lua script that only reads"),

@@ -35,14 +35,14 @@ const NOT_OF_BUCKETS: &[&str] = &[
 ];
 
 /// `COMMAND what numkeys key… argument…`
-pub struct Invocation<'a> {
+pub(crate) struct Invocation<'a> {
     keys: &'a [Bytes],
     arguments: &'a [Bytes],
     is_read_only: bool,
 }
 
 impl<'a> Invocation<'a> {
-    pub fn of(words: &'a [Bytes]) -> Result<Self> {
+    pub(crate) fn of(words: &'a [Bytes]) -> Result<Self> {
         let count =
             usize::try_from(words[2].integer()?).map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
         let too_many = Error::fixed("ERR Number of keys can't be greater than number of args");
@@ -55,7 +55,14 @@ impl<'a> Invocation<'a> {
     }
 
     /// A script without a shebang has no flags.
-    pub async fn run(&self, tx: &Tx, goal: Goal, name: Bytes, text: Bytes, flags: Option<Flags>) -> Result<Reply> {
+    pub(crate) async fn run(
+        &self,
+        tx: &Tx,
+        goal: Goal,
+        name: Bytes,
+        text: Bytes,
+        flags: Option<Flags>,
+    ) -> Result<Reply> {
         let is_read_only = flags.map_or(self.is_read_only, Flags::is_read_only);
         if self.is_read_only && !is_read_only {
             return Err(Error::fixed(
@@ -75,7 +82,7 @@ impl<'a> Invocation<'a> {
 }
 
 /// Compiles a script, or finds the functions of a library.
-pub async fn examine(tx: &Tx, goal: Goal, text: Bytes) -> Result<Vec<Function>> {
+pub(crate) async fn examine(tx: &Tx, goal: Goal, text: Bytes) -> Result<Vec<Function>> {
     Ok(drive(
         tx,
         Task {

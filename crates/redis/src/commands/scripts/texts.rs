@@ -16,16 +16,16 @@ use crate::tx::Tx;
 
 const TEXTS: u8 = b's';
 const SHELVES: u8 = b't';
-pub const SHA_BYTES: usize = 40;
+pub(crate) const SHA_BYTES: usize = 40;
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Shelf {
+pub(crate) enum Shelf {
     Evaluated = 0,
     Loaded = 1,
 }
 
 /// The SHA-1 in hexadecimal.
-pub async fn sha_of(tx: &Tx, text: &[u8]) -> Bytes {
+pub(crate) async fn sha_of(tx: &Tx, text: &[u8]) -> Bytes {
     let mut hash = sha1_smol::Sha1::new();
     for piece in text.chunks(64 << 10) {
         hash.update(piece);
@@ -35,7 +35,7 @@ pub async fn sha_of(tx: &Tx, text: &[u8]) -> Bytes {
 }
 
 /// `sha` is what a client says, in any case.
-pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
+pub(crate) async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
     if sha.len() != SHA_BYTES {
         return None;
     }
@@ -48,7 +48,7 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
     Some((shelf, record.slice(1..)))
 }
 
-pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &[u8]) {
+pub(crate) async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &[u8]) {
     let (tag, counter) = (&[shelf as u8][..], lasting(SHELVES, &[shelf as u8]));
     let count = tx
         .get(&counter)
@@ -66,7 +66,7 @@ pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &[u8]) {
     tx.put(lasting(TEXTS, sha), [tag, text].concat().into());
 }
 
-pub async fn flush(tx: &Tx) {
+pub(crate) async fn flush(tx: &Tx) {
     let mut shelves = Walk::under(lasting(SHELVES, b""), PAGE_RECORDS_MAX);
     while let Some((name, sha)) = shelves.next(tx).await {
         tx.delete(name);

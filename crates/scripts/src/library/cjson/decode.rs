@@ -7,7 +7,7 @@ use crate::table::Table;
 use crate::value::Value;
 use crate::vm::{Fault, Result};
 
-pub fn decode(call: &Call) -> Results {
+pub(crate) fn decode(call: &Call) -> Results {
     call.check(call.count() == 1, 1, "expected 1 argument")?;
     let text = call.text(1)?;
     if text.get(..2).is_some_and(|start| start.contains(&0)) {

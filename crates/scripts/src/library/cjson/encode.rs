@@ -8,7 +8,7 @@ use crate::value::Value;
 use crate::vm::{Fault, Result};
 use crate::{meter, number};
 
-pub fn encode(call: &Call) -> Results {
+pub(crate) fn encode(call: &Call) -> Results {
     call.check(call.count() == 1, 1, "expected 1 argument")?;
     let mut writer = Writer {
         call,

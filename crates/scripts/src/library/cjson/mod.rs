@@ -33,7 +33,7 @@ const FUNCTIONS: Functions = &[
 ];
 
 /// `settings` is a table, or nil for those of the script.
-pub fn library(settings: &Value) -> Rc<Table> {
+pub(crate) fn library(settings: &Value) -> Rc<Table> {
     let table = bound_library(FUNCTIONS, settings);
     table.set("null", Value::Null);
     table.set("_NAME", "cjson");

@@ -9,26 +9,26 @@ use crate::world::image::{Entry, Image, Records};
 impl Disk {
     /// What survives a loss of power.
     #[must_use]
-    pub fn durable(&self) -> &Image {
+    pub(crate) fn durable(&self) -> &Image {
         &self.durable
     }
 
     /// The records of disk buckets, durable or not. A damaged one shows what it held.
     #[must_use]
-    pub fn applied(&self) -> &Records {
+    pub(crate) fn applied(&self) -> &Records {
         &self.applied
     }
 
     /// An entry of a group's log that survives a loss of power.
     #[must_use]
-    pub fn durable_entry(&self, group: GroupId, index: u64) -> Option<&Bytes> {
+    pub(crate) fn durable_entry(&self, group: GroupId, index: u64) -> Option<&Bytes> {
         let log = self.durable.logs.get(&group)?;
         log.entries.get(index.checked_sub(log.start + 1)? as usize)
     }
 
     /// An entry of a group's log, once all that was asked for is done.
     #[must_use]
-    pub fn asked_entry(&self, group: GroupId, index: u64) -> Option<&Bytes> {
+    pub(crate) fn asked_entry(&self, group: GroupId, index: u64) -> Option<&Bytes> {
         for entry in self.log.iter().chain(self.asked.iter().map(|asked| &asked.entry)).rev() {
             if let Entry::Log(change) = entry
                 && change.group == group

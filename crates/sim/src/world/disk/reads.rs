@@ -11,7 +11,7 @@ use crate::world::disk::Disk;
 impl Disk {
     /// Answers a read.
     #[must_use]
-    pub fn read(&self, op: &StoreOp) -> StoreReply {
+    pub(crate) fn read(&self, op: &StoreOp) -> StoreReply {
         if self.is_out_of_service {
             return StoreReply::Failed(StoreError::OutOfService);
         }

@@ -32,7 +32,7 @@ use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::event::Event;
 
 #[derive(Clone, PartialEq, Debug)]
-pub enum RoundState {
+pub(crate) enum RoundState {
     /// More answers are needed.
     Pending,
     /// The answer may be given.
@@ -50,7 +50,7 @@ struct WriteBack {
 }
 
 #[derive(Debug)]
-pub struct ReadRound {
+pub(crate) struct ReadRound {
     meta: Meta,
     /// The number and the epoch of what was asked last.
     attempt: Attempt,
@@ -79,7 +79,7 @@ pub struct ReadRound {
 
 /// Whose answers count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Sources {
+pub(crate) struct Sources {
     /// The result is written back first if too few replicas hold it.
     pub strict: bool,
     /// Fallbacks are not asked.
@@ -89,7 +89,7 @@ pub struct Sources {
 impl Sources {
     /// Replicas, and fallbacks unless it is strict.
     #[must_use]
-    pub fn of(strict: bool) -> Self {
+    pub(crate) fn of(strict: bool) -> Self {
         let replicas_alone = strict;
         Self { strict, replicas_alone }
     }
@@ -98,7 +98,7 @@ impl Sources {
 impl ReadRound {
     /// Asks every reachable replica but the slow ones, if the others are enough; the unreachable have failed already.
     #[must_use]
-    pub fn start(
+    pub(crate) fn start(
         meta: Meta,
         replicas: &Replicas,
         r: QuorumSize,
@@ -111,7 +111,7 @@ impl ReadRound {
 
     /// Starts a round that counts these sources.
     #[must_use]
-    pub fn start_at(
+    pub(crate) fn start_at(
         sources: Sources,
         meta: Meta,
         replicas: &Replicas,
@@ -185,7 +185,7 @@ impl ReadRound {
 
     /// What is asked, and under which epoch.
     #[must_use]
-    pub fn question(&self) -> (&ReadWant, Epoch) {
+    pub(crate) fn question(&self) -> (&ReadWant, Epoch) {
         (&self.want, self.attempt.epoch)
     }
 
@@ -233,7 +233,7 @@ impl ReadRound {
     }
 
     /// Handles an event and returns the round's state. Unrelated events change nothing.
-    pub fn on(&mut self, event: Event, site: &mut Site) -> RoundState {
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> RoundState {
         match event {
             Event::Read(from, attempt, answer) if attempt == self.attempt.number => self.on_answer(from, answer, site),
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
@@ -279,7 +279,7 @@ impl ReadRound {
     }
 
     /// Where the round stands; starts the write-back when a strict answer needs one.
-    pub fn state(&mut self, site: &mut Site) -> RoundState {
+    pub(crate) fn state(&mut self, site: &mut Site) -> RoundState {
         if let LongAnswers::GivenUp(cause) = &self.long_answers {
             return RoundState::Failed(cause.clone());
         }
@@ -308,7 +308,7 @@ impl ReadRound {
 
     /// The merged answers. A strict read shows only what was known when its write-back began: later answers may not be held by enough replicas.
     #[must_use]
-    pub fn merged(&self) -> Merged {
+    pub(crate) fn merged(&self) -> Merged {
         let shown = self.write_back.as_ref().map_or(self.answers.len(), |back| back.answers);
         self.merge(&self.answers[..shown])
     }
@@ -321,7 +321,7 @@ impl ReadRound {
     }
 
     /// True if the round ends with its reply. Long answers are not waited for, since they take memory, nor are any while too many reads wait for slow replicas. Anti-entropy then repairs what those replicas lack.
-    pub fn is_over(&mut self, site: &Site) -> bool {
+    pub(crate) fn is_over(&mut self, site: &Site) -> bool {
         if self.is_complete() || (self.long_answers.are_reserved() && self.is_ready()) {
             return true;
         }
@@ -335,7 +335,7 @@ impl ReadRound {
 
     /// True once every replica that was asked has answered or failed.
     #[must_use]
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         let is_held_back = |node: NodeId| {
             self.held_back
                 .as_ref()
@@ -346,13 +346,13 @@ impl ReadRound {
 
     /// True if this replica's answer counts.
     #[must_use]
-    pub fn has_counted(&self, node: NodeId) -> bool {
+    pub(crate) fn has_counted(&self, node: NodeId) -> bool {
         self.tally.has_counted(node)
     }
 
     /// Whose answers count so far.
     #[must_use]
-    pub fn answered(&self) -> Answered {
+    pub(crate) fn answered(&self) -> Answered {
         Answered {
             answered: self.tally.answered(),
             n: self.tally.n(),

@@ -10,7 +10,7 @@ use crate::site::Site;
 
 impl ReadRound {
     /// Read repair: sends the replicas that answered what they lack, without waiting for acknowledgements.
-    pub fn repair(&self, site: &mut Site) {
+    pub(crate) fn repair(&self, site: &mut Site) {
         let merged = self.merge(&self.answers);
         let agree = self
             .answers

@@ -24,9 +24,9 @@ mod v3;
 /// The version of a record without growth times.
 pub const VERSION: u8 = 1;
 /// The version of a record with growth times.
-pub const VERSION_TIMED: u8 = 2;
+pub(crate) const VERSION_TIMED: u8 = 2;
 /// The version of a record that remembers many requests, or one that was marked by a clock behind the others.
-pub const VERSION_MARKED: u8 = 3;
+pub(crate) const VERSION_MARKED: u8 = 3;
 const CHECKSUM_BYTES: usize = 4;
 
 /// Why bytes are no record.

@@ -9,9 +9,10 @@ use crate::base::limits::SORT_KEY_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Dot, Expiry, LwwRecord, Payload, Record, Timestamp, Value};
 use crate::model::key::RecordKey;
+use crate::model::keyspace::update::head_write;
 use crate::model::keyspace::{
     Applied, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, apply,
-    decides, head_write, look_again, records_wanted, view, want_of,
+    decides, look_again, records_wanted, view, want_of,
 };
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;

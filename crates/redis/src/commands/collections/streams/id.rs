@@ -11,17 +11,17 @@ const INVALID: Error = Error::fixed("ERR Invalid stream ID specified as stream c
 
 /// Milliseconds in the upper half, a sequence number in the lower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Id(pub u128);
+pub(crate) struct Id(pub u128);
 
 impl Id {
-    pub const MAX: Id = Id(u128::MAX);
+    pub(crate) const MAX: Id = Id(u128::MAX);
 
-    pub fn new(ms: u64, sequence: u64) -> Id {
+    pub(crate) fn new(ms: u64, sequence: u64) -> Id {
         Id(u128::from(ms) << 64 | u128::from(sequence))
     }
 
     /// Reads `ms-sequence`, or `ms` alone, which gets the given sequence number.
-    pub fn parse(word: &[u8], sequence: u64) -> Result<Id> {
+    pub(crate) fn parse(word: &[u8], sequence: u64) -> Result<Id> {
         match word.iter().position(|byte| *byte == b'-') {
             Some(dash) => Ok(Id::new(Id::half(&word[..dash])?, Id::half(&word[dash + 1..])?)),
             None => Ok(Id::new(Id::half(word)?, sequence)),
@@ -29,20 +29,20 @@ impl Id {
     }
 
     /// Reads one of the two numbers.
-    pub fn half(digits: &[u8]) -> Result<u64> {
+    pub(crate) fn half(digits: &[u8]) -> Result<u64> {
         number::cursor(digits).ok_or(INVALID)
     }
 
-    pub fn of(entry: &Entry) -> Result<Id> {
+    pub(crate) fn of(entry: &Entry) -> Result<Id> {
         let sequence = entry.key.inline().try_into().map_err(|_| Error::DAMAGED)?;
         Ok(Id::new(entry.order, u64::from_be_bytes(sequence)))
     }
 
-    pub fn ms(self) -> u64 {
+    pub(crate) fn ms(self) -> u64 {
         (self.0 >> 64) as u64
     }
 
-    pub fn entry(self, value: Text) -> Entry {
+    pub(crate) fn entry(self, value: Text) -> Entry {
         Entry {
             order: self.ms(),
             note: 0,
@@ -51,15 +51,15 @@ impl Id {
         }
     }
 
-    pub fn before(self) -> Gap {
+    pub(crate) fn before(self) -> Gap {
         Side::Before.of(self.ms(), self.key())
     }
 
-    pub fn after(self) -> Gap {
+    pub(crate) fn after(self) -> Gap {
         Side::After.of(self.ms(), self.key())
     }
 
-    pub fn reply(self) -> Reply {
+    pub(crate) fn reply(self) -> Reply {
         Reply::bulk(format!("{}-{}", self.ms(), self.0 as u64))
     }
 

@@ -1,6 +1,6 @@
 //! Streams as logs of events: adding, trimming and reading. Consumer groups are refused.
 
-pub mod id;
+pub(crate) mod id;
 mod read;
 mod write;
 
@@ -19,7 +19,7 @@ use crate::word::Word;
 pub use read::{pin_job, pinned};
 
 #[rustfmt::skip]
-pub const SPECS: &[Spec] = &[
+pub(crate) const SPECS: &[Spec] = &[
     spec!("xadd", -5, WRITE | GROWS | FAST, ONE, "stream", write::xadd, "Adds an entry"),
     spec!("xtrim", -4, WRITE, ONE, "stream", write::xtrim, "Removes the oldest entries"),
     spec!("xdel", -3, WRITE | FAST, ONE, "stream", write::xdel, "Removes entries by their ids"),

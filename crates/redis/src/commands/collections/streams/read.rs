@@ -29,7 +29,7 @@ struct Request<'a> {
     wait_ms: Option<u64>,
 }
 
-pub async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
+pub(crate) async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
     let (low, high) = if end == End::Low { (2, 3) } else { (3, 2) };
     let (low, high) = (bound(&words[low], End::Low)?, bound(&words[high], End::High)?);
     let mut count = u64::MAX;
@@ -47,7 +47,7 @@ pub async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
     entries(&mut stream, end.walk(end.part(ranks, 0, count))).await
 }
 
-pub async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let request = Request::parse(words)?;
     if request.wait_ms.is_some() {
         check_waited(request.keys)?;
@@ -70,7 +70,7 @@ pub async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-pub async fn last_id(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn last_id(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     match stream.len().checked_sub(1) {
         Some(last) => Ok(Id::of(&stream.sequence.at(last).await?)?.reply()),
@@ -78,7 +78,7 @@ pub async fn last_id(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-pub fn wait_of(words: &[Bytes]) -> Option<u64> {
+pub(crate) fn wait_of(words: &[Bytes]) -> Option<u64> {
     Request::parse(words).ok()?.wait_ms
 }
 

@@ -37,7 +37,7 @@ enum Kept {
     From(Id),
 }
 
-pub async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (options, rest) = Options::parse(words)?;
     let allowed = rest
         .first()
@@ -70,7 +70,7 @@ pub async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(id.reply())
 }
 
-pub async fn xtrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn xtrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (options, []) = Options::parse(words)? else {
         return Err(Error::SYNTAX);
     };
@@ -86,7 +86,7 @@ pub async fn xtrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(counted(before - stream.save().await?))
 }
 
-pub async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     if !stream.exists() {
         return Ok(counted(0));
