@@ -1,5 +1,5 @@
-//! Clients that send back changed what the nodes of a cluster in memory gave them, and a peer whose words arrive changed: see
-//! `torc_sim::workloads::claims`, whose tests play random scripts too.
+//! Clients that send back changed what the nodes of a cluster in memory gave them, and a peer whose words arrive
+//! changed: see `torc_sim::workloads::claims`, whose tests play random scripts too.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

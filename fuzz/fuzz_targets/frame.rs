@@ -1,5 +1,5 @@
-//! A stream from a peer, in pieces: no bytes panic, a frame takes no more than its bytes, and what is read twice is equal.
-//! A handshake that was read can be written, and is read as the same again.
+//! A stream from a peer, in pieces: no bytes panic, a frame takes no more than its bytes, and what is read twice is
+//! equal. A handshake that was read can be written, and is read as the same again.
 #![no_main]
 
 use bytes::BytesMut;

@@ -1,5 +1,5 @@
-//! What a Redis client sends, in two parts: no bytes panic, every command that is submitted is answered, and neither where
-//! the stream was cut nor whether reads were answered inside the call shows in the answers.
+//! What a Redis client sends, in two parts: no bytes panic, every command that is submitted is answered, and neither
+//! where the stream was cut nor whether reads were answered inside the call shows in the answers.
 #![no_main]
 
 use std::collections::VecDeque;

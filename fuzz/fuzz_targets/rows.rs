@@ -1,4 +1,5 @@
-//! What `torc load` reads: no file panics, lines only grow, and a table that the `csv` crate wrote gives back its cells.
+//! What `torc load` reads: no file panics, lines only grow, and a table that the `csv` crate wrote gives back its
+//! cells.
 #![no_main]
 
 #[allow(dead_code, clippy::large_enum_variant)]

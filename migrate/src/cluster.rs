@@ -1,5 +1,5 @@
-//! The first snapshot of the cluster group's log, derived from the old configuration. Every node comes to the same one without
-//! asking another, and it says that each partition is where the old release has put it: so nothing has to move.
+//! The first snapshot of the cluster group's log, derived from the old configuration. Every node comes to the same one
+//! without asking another, and it says that each partition is where the old release has put it: so nothing has to move.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ use twox_hash::XxHash3_64;
 
 use crate::old::{self, Identity, Layout};
 
-/// The first voters must know one another's member ids without having met. [`Snapshot::log_of`] makes this number of this seed.
+/// The first voters must know one another's member ids without having met. [`Snapshot::log_of`] makes this number of
+/// this seed.
 const VOTER_SEED: u64 = 1;
 const VOTER_MEMBER_ID: u64 = 2;
 /// A cluster counts its buckets' ids up from the highest, so a bucket with an id from here on gets a lower one.

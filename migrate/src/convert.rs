@@ -174,8 +174,8 @@ impl Conversion {
                 && torc_core::metadata::known(&boot) == Some(cluster),
             "the new store does not give back what was written to it: see to the disk, and run this again"
         );
-        // A node that was killed gets no marker, and so mistrusts its buffered buckets as it would have. The actor epoch is a new
-        // one: the node has another id now.
+        // A node that was killed gets no marker, and so mistrusts its buffered buckets as it would have. The actor
+        // epoch is a new one: the node has another id now.
         let actor_epoch = ActorEpoch(getrandom::u64()?);
         let marker = stopped_at.map(|hlc| CleanMarker {
             actor_epoch,

@@ -1,5 +1,5 @@
-//! The files of a data directory, and the order in which they change. Both releases go by `identity`, and it is replaced by
-//! one rename: before that the old release finds all that it needs, afterwards the new one.
+//! The files of a data directory, and the order in which they change. Both releases go by `identity`, and it is
+//! replaced by one rename: before that the old release finds all that it needs, afterwards the new one.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -52,7 +52,10 @@ impl Directory {
     pub fn format(&self) -> anyhow::Result<Format> {
         let (dir, identity) = (self.0.display(), self.at(IDENTITY));
         File::open(&identity).with_context(|| {
-            format!("{dir} holds no data of Torc; name the node's directory with --config or --dir. Cannot read its identity")
+            format!(
+                "{dir} holds no data of Torc; name the node's directory with --config or --dir. Cannot read its \
+                identity"
+            )
         })?;
         match torc_store::format_of(&self.0) {
             Some(1) => Ok(Format::Old),

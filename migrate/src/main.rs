@@ -1,7 +1,8 @@
 //! `torc-migrate` converts the data directory of a stopped node of Torc 0.1.0 (format 1) to the format of this release.
 //!
-//! `old` reads what that release wrote. `cluster` derives the state of the cluster from it, and `convert` copies records and
-//! facts into a `new_store`. `directory` puts that in place, so that a crash at any point leaves one whole store in force.
+//! `old` reads what that release wrote. `cluster` derives the state of the cluster from it, and `convert` copies
+//! records and facts into a `new_store`. `directory` puts that in place, so that a crash at any point leaves one whole
+//! store in force.
 
 mod cluster;
 mod convert;
@@ -22,8 +23,8 @@ use crate::old::{Config, Identity, Layout};
 
 /// Convert the data directory of a stopped node of Torc 0.1.0 to the format of this release
 ///
-/// Run it on every node while the whole cluster is stopped. The old files are kept in DIR/format-1. It is safe to run it
-/// again, also after a crash.
+/// Run it on every node while the whole cluster is stopped. The old files are kept in DIR/format-1. It is safe to run
+/// it again, also after a crash.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Args {
@@ -103,7 +104,8 @@ fn migrate(dir: &Directory, path: &Path, config: &Config) -> anyhow::Result<()> 
         say("start the node as before");
     } else {
         say(format!(
-            "the state of the cluster is {:016x}: it must be the same on all {} nodes; convert the others, then start all as before",
+            "the state of the cluster is {:016x}: it must be the same on all {} nodes; convert the others, then start \
+             all as before",
             report.cluster_digest,
             layout.members.len()
         ));

@@ -1,5 +1,6 @@
-//! `cargo xtask fuzz`: runs the fuzz targets of `fuzz/`, each for a while. Needs a C++ compiler for libFuzzer; cargo-fuzz
-//! is installed into `target/tools` when it is missing. What a target finds stays in `fuzz/artifacts`, as a regression.
+//! `cargo xtask fuzz`: runs the fuzz targets of `fuzz/`, each for a while. Needs a C++ compiler for libFuzzer;
+//! cargo-fuzz is installed into `target/tools` when it is missing. What a target finds stays in `fuzz/artifacts`, as a
+//! regression.
 
 use std::path::Path;
 use std::process::Command;

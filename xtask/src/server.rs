@@ -1,4 +1,5 @@
-//! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when dropped.
+//! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when
+//! dropped.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -1,5 +1,5 @@
-//! One client connection: connects without blocking, writes a batch at once, judges replies where they lie, and comes back
-//! after a loss with growing pauses.
+//! One client connection: connects without blocking, writes a batch at once, judges replies where they lie, and comes
+//! back after a loss with growing pauses.
 //!
 //! ```text
 //! Down ──retry──▶ Connecting ──writable──▶ Greeting ──replies──▶ Ready
@@ -177,8 +177,8 @@ impl Connection {
         }
     }
 
-    /// Reads what is there and judges every whole reply. `clock` gives the time after the bytes came; `hung_up` says that
-    /// the server closed its side, which raises no second event: then everything is read up to the end.
+    /// Reads what is there and judges every whole reply. `clock` gives the time after the bytes came; `hung_up` says
+    /// that the server closed its side, which raises no second event: then everything is read up to the end.
     pub(crate) fn on_readable<P: Protocol>(
         &mut self,
         hung_up: bool,
@@ -381,8 +381,8 @@ impl Connection {
         self.written = 0;
     }
 
-    /// Gives up on an answer, or a connection attempt, that takes longer than the timeout; tries again when a pause is over.
-    /// Returns true if it is time to connect.
+    /// Gives up on an answer, or a connection attempt, that takes longer than the timeout; tries again when a pause is
+    /// over. Returns true if it is time to connect.
     pub(crate) fn on_tick<P>(&mut self, now_ns: u64, timeout_ns: u64, bench: &mut Workbench<'_, P>) -> bool {
         match self.link {
             Link::Down { retry_ns } => return now_ns >= retry_ns,

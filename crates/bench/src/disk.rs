@@ -35,7 +35,8 @@ pub(crate) struct Disk {
 pub(crate) enum DiskError {
     /// Its content lives in memory.
     #[error(
-        "{directory} is on {file_system}, which keeps files in memory: durable results there mean nothing; choose a directory on a disk"
+        "{directory} is on {file_system}, which keeps files in memory: durable results there mean nothing; choose a \
+         directory on a disk"
     )]
     InMemory {
         directory: PathBuf,

@@ -1,4 +1,5 @@
-//! HTTP/1.1 with keep-alive and pipelining: `PUT` and `GET /v1/kv/{bucket}/{key}`, and any reply with a length or in chunks.
+//! HTTP/1.1 with keep-alive and pipelining: `PUT` and `GET /v1/kv/{bucket}/{key}`, and any reply with a length or in
+//! chunks.
 
 use memchr::memchr;
 use memchr::memmem;
@@ -262,7 +263,8 @@ mod tests {
             (b"HTTP/1.1 204 No Content\r\nTorc-Context: abc_-\r\n\r\n", Verdict::Done, b"abc_-", false),
             (b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\ntorc-answered: 2/3\r\n\r\nhello", Verdict::Done, b"", false),
             (b"HTTP/1.1 200 OK\r\ncontent-length:0\r\nconnection: close\r\n\r\n", Verdict::Done, b"", true),
-            (b"HTTP/1.1 404 Not Found\r\ncontent-length: 21\r\n\r\n{\"error\":\"not_found\"}", Verdict::Missing, b"", false),
+            (b"HTTP/1.1 404 Not Found\r\ncontent-length: 21\r\n\r\n{\"error\":\"not_found\"}", Verdict::Missing, b"",
+                false),
             (
                 b"HTTP/1.1 404 Not Found\r\ncontent-length: 26\r\n\r\n{\"error\":\"no_such_bucket\"}",
                 Verdict::Refused(Refusal { status: 404, code: b"no_such_bucket", text: gone }),
@@ -270,7 +272,8 @@ mod tests {
                 false,
             ),
             (
-                b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 34\r\n\r\n{\"error\":\"busy\",\"message\":\"later\"}",
+                b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 34\r\n\r\n\
+                 {\"error\":\"busy\",\"message\":\"later\"}",
                 Verdict::Refused(Refusal { status: 429, code: b"busy", text: busy }),
                 b"",
                 false,
@@ -281,7 +284,8 @@ mod tests {
                 b"",
                 false,
             ),
-            (b"HTTP/1.1 300 M\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\na;x=1\r\n0123456789\r\n0\r\nT: x\r\n\r\n", Verdict::Done, b"", false),
+            (b"HTTP/1.1 300 M\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\na;x=1\r\n0123456789\r\n0\r\nT: x\r\n\
+                \r\n", Verdict::Done, b"", false),
             (b"HTTP/1.1 200 OK\r\nx: y\r\n\r\n", Verdict::Done, b"", false),
         ];
         for (bytes, verdict, context, closes) in replies {
@@ -322,7 +326,8 @@ mod tests {
         http().append_set(&mut out, 5, b"abc", b"token");
         assert_eq!(
             out,
-            b"PUT /v1/kv/redis/key%3A000000000005?w=1 HTTP/1.1\r\nhost: 127.0.0.1:7002\r\ncontent-length: 3\r\ntorc-context: token\r\n\r\nabc"
+            b"PUT /v1/kv/redis/key%3A000000000005?w=1 HTTP/1.1\r\nhost: 127.0.0.1:7002\r\ncontent-length: 3\r\n\
+             torc-context: token\r\n\r\nabc"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! Which key an operation touches: uniform, zipf (hot keys scattered over the key space), or latest (the newest are hottest).
+//! Which key an operation touches: uniform, zipf (hot keys scattered over the key space), or latest (the newest are
+//! hottest).
 //!
 //! Keys are numbers; a key's name is the prefix and twelve decimal digits, as redis-benchmark writes them.
 

@@ -1,7 +1,8 @@
 //! `torc bench`: load over RESP or HTTP, and what came of it.
 //!
-//! Light on purpose, since it shares the machine with the server it measures: one epoll loop a thread, one write a batch,
-//! replies judged in place, no allocation per operation. A failed operation is counted by kind and never ends the run.
+//! Light on purpose, since it shares the machine with the server it measures: one epoll loop a thread, one write a
+//! batch, replies judged in place, no allocation per operation. A failed operation is counted by kind and never ends
+//! the run.
 
 #![warn(unreachable_pub)]
 // Its loop is made of epoll.

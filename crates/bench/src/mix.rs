@@ -1,7 +1,7 @@
 //! Which operation comes next: the read/write mixes, YCSB's among them.
 //!
-//! A 50 % reads, 50 % updates · B 95/5 · C reads only · D 95 % reads of the latest, 5 % inserts · F 50 % reads, 50 % read-modify-write.
-//! (E is scans, which the load generator does not send.)
+//! A 50 % reads, 50 % updates · B 95/5 · C reads only · D 95 % reads of the latest, 5 % inserts · F 50 % reads, 50 %
+//! read-modify-write. (E is scans, which the load generator does not send.)
 
 use clap::ValueEnum;
 use serde::Serialize;

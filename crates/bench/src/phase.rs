@@ -161,8 +161,8 @@ impl<P: Protocol> Phase<'_, P> {
         })
     }
 
-    /// The connections of one worker: every `threads`th, so that each worker reaches every node. Each has all nodes, from
-    /// the one on that it begins with.
+    /// The connections of one worker: every `threads`th, so that each worker reaches every node. Each has all nodes,
+    /// from the one on that it begins with.
     fn nodes_of(&self, worker: usize) -> Vec<Vec<SocketAddr>> {
         let from = |index: usize| {
             let mut nodes = self.addresses.to_vec();

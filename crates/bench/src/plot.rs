@@ -1,5 +1,5 @@
-//! A picture of a run, as SVG: latency by percentile (both axes logarithmic, so that the tail is as wide as the middle), and
-//! throughput over time.
+//! A picture of a run, as SVG: latency by percentile (both axes logarithmic, so that the tail is as wide as the
+//! middle), and throughput over time.
 
 use std::fmt::Write as _;
 
@@ -43,7 +43,8 @@ pub(crate) fn draw(title: &str, subtitle: &str, recorder: &Recorder) -> String {
     let mut svg = String::new();
     let _ = writeln!(
         svg,
-        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" font-family="system-ui, sans-serif" font-size="13" fill="#222">
+        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}"
+ font-family="system-ui, sans-serif" font-size="13" fill="#222">
 <rect width="100%" height="100%" fill="#ffffff"/>"##
     );
     text(

@@ -56,7 +56,8 @@ pub(crate) struct Recorder {
     pub failed: u64,
     /// Reads that found no key.
     pub missing: u64,
-    /// Operations that were due inside the window but not even sent at its end; their latency counts as what it was by then.
+    /// Operations that were due inside the window but not even sent at its end; their latency counts as what it was by
+    /// then.
     pub backlog: u64,
     /// Connections made again after the first time.
     pub reconnects: u64,

@@ -1,7 +1,7 @@
 //! The result of a run: the JSON shape and the table for people.
 //!
-//! Latencies are in microseconds. An operation's latency counts if it was due inside the measured time; `operations` are
-//! those completed inside it. In the JSON nothing is left out: what does not apply is `null`.
+//! Latencies are in microseconds. An operation's latency counts if it was due inside the measured time; `operations`
+//! are those completed inside it. In the JSON nothing is left out: what does not apply is `null`.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,5 @@
-//! The Redis protocol, as much of it as a load generator meets: GET, SET, a greeting, and every kind of reply that those bring in RESP2 or RESP3.
+//! The Redis protocol, as much of it as a load generator meets: GET, SET, a greeting, and every kind of reply that
+//! those bring in RESP2 or RESP3.
 //!
 //! Nested replies are skipped by counting what is still missing, never by recursion.
 
@@ -205,7 +206,8 @@ mod tests {
 
     #[test]
     fn a_stream_split_at_every_byte_gives_the_same_replies() {
-        let stream: &[u8] = b"+OK\r\n-WRONGMODE no\r\n$5\r\nhe\r\no\r\n$-1\r\n_\r\n$0\r\n\r\n:42\r\n*2\r\n$1\r\na\r\n*1\r\n:1\r\n%1\r\n+k\r\n#t\r\n!9\r\nBUSY wait\r\n*-1\r\n*0\r\n+\r\n-X\r\n";
+        let stream: &[u8] = b"+OK\r\n-WRONGMODE no\r\n$5\r\nhe\r\no\r\n$-1\r\n_\r\n$0\r\n\r\n:42\r\n*2\r\n$1\r\na\r\n\
+            *1\r\n:1\r\n%1\r\n+k\r\n#t\r\n!9\r\nBUSY wait\r\n*-1\r\n*0\r\n+\r\n-X\r\n";
         let refused = |code: &'static [u8], text: &'static [u8]| Verdict::Refused(Refusal { status: 0, code, text });
         let expected: [(usize, Verdict<'_>); 14] = [
             (5, Verdict::Done),

@@ -1,7 +1,8 @@
 //! A fixed permutation of 0..n, so that the hot ranks of a distribution are spread over the whole key space.
 //!
 //! YCSB hashes the rank modulo n, which leaves a third of the keys undrawn and doubles others; a permutation keeps the
-//! distribution exact. Mixing steps that are reversible on b bits (xor-shift, odd multiplication), walked until below n.
+//! distribution exact. Mixing steps that are reversible on b bits (xor-shift, odd multiplication), walked until below
+//! n.
 
 /// A permutation of the numbers below a count.
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +23,8 @@ impl Scatter {
     /// Where `rank` (below the count) lands.
     pub(crate) fn place(&self, rank: u64) -> u64 {
         let mut value = rank;
-        // The mixing permutes 0..2^bits, less than twice the count: fewer than two rounds on average, and a cycle always returns.
+        // The mixing permutes 0..2^bits, less than twice the count: fewer than two rounds on average, and a cycle
+        // always returns.
         loop {
             value = self.mix(value);
             if value < self.count {

@@ -1,7 +1,8 @@
 //! The open loop's timetable: operation k is due at start + k / rate, whatever the server does.
 //!
-//! Operations go round-robin to the worker's connections and wait there if the connection is busy or down; their latency
-//! runs from when they were due. That is the correction for coordinated omission: a stall delays what is due during it.
+//! Operations go round-robin to the worker's connections and wait there if the connection is busy or down; their
+//! latency runs from when they were due. That is the correction for coordinated omission: a stall delays what is due
+//! during it.
 
 /// When a worker's operations are due.
 #[derive(Debug, Clone, Copy)]

@@ -1,4 +1,5 @@
-//! Where a worker's operations come from: the fill of all keys, or the mix, until a budget shared by all workers is used up.
+//! Where a worker's operations come from: the fill of all keys, or the mix, until a budget shared by all workers is
+//! used up.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -63,7 +64,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The next operation, or `None` when the budget is used up. Unmeasured ones (of a warm-up) are not taken from the budget.
+    /// The next operation, or `None` when the budget is used up. Unmeasured ones (of a warm-up) are not taken from the
+    /// budget.
     pub(crate) fn next(&mut self, measured: bool) -> Option<(Kind, u64)> {
         if let Some(key) = self.retries.pop() {
             return Some((Kind::Insert, key));

@@ -1,8 +1,8 @@
 //! One thread of load: an edge-triggered epoll loop over its share of the connections.
 //!
 //! Closed loop: an idle connection sends the next batch at once. Open loop: operations come due by the [`Schedule`] and
-//! leave as soon as their connection has room. A timerfd wakes the loop to the nanosecond, which epoll's own timeout can
-//! only from Linux 5.11 on. Nothing spins.
+//! leave as soon as their connection has room. A timerfd wakes the loop to the nanosecond, which epoll's own timeout
+//! can only from Linux 5.11 on. Nothing spins.
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;

@@ -1,7 +1,7 @@
 //! Zipf-distributed ranks: rank k (from 1) of n is drawn with probability proportional to 1/k^exponent.
 //!
-//! Rejection-inversion (Hörmann and Derflinger, 1996) rather than YCSB's approximation: exact for every n, no table and no
-//! sum over n at the start, about one round a draw, and n may grow between draws at the price of one logarithm.
+//! Rejection-inversion (Hörmann and Derflinger, 1996) rather than YCSB's approximation: exact for every n, no table and
+//! no sum over n at the start, about one round a draw, and n may grow between draws at the price of one logarithm.
 
 use super::random::Random;
 

@@ -1,4 +1,6 @@
-//! Torc's distributed protocols, as deterministic state machines without IO: inputs in, effects out (`effect.rs`). No clock, thread, socket, file, async, global randomness or unordered map lives here; time and randomness are handed in.
+//! Torc's distributed protocols, as deterministic state machines without IO: inputs in, effects out (`effect.rs`). No
+//! clock, thread, socket, file, async, global randomness or unordered map lives here; time and randomness are handed
+//! in.
 
 #![warn(unreachable_pub)]
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.

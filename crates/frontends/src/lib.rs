@@ -5,4 +5,5 @@ pub mod http;
 pub mod resp;
 
 /// The error message for a long reply that exceeds the memory budget.
-const NO_MEMORY: &str = "clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long; ask again in a moment";
+const NO_MEMORY: &str = "clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long; \
+    ask again in a moment";

@@ -10,14 +10,17 @@ pub const SENTINEL_CHANNEL_REFUSAL: &str =
 /// Sentinel's events, without the `+` or `-` before them. Some clients take any of them for a reason to connect anew.
 #[rustfmt::skip]
 const SENTINEL_EVENTS: &[&str] = &[
-    "switch-master", "sdown", "odown", "slave", "sentinel", "dup-sentinel", "reboot", "reset-master", "role-change", "tilt",
-    "convert-to-slave", "fix-slave-config", "promoted-slave", "selected-slave", "elected-leader", "try-failover", "new-epoch",
+    "switch-master", "sdown", "odown", "slave", "sentinel", "dup-sentinel", "reboot", "reset-master", "role-change",
+    "tilt",
+    "convert-to-slave", "fix-slave-config", "promoted-slave", "selected-slave", "elected-leader", "try-failover",
+    "new-epoch",
     "redirect-to-master", "config-update-from", "sentinel-address-switch", "sentinel-address-update",
 ];
 /// Families of such events.
 const SENTINEL_PREFIXES: &[&str] = &["failover-end", "failover-state-", "failover-abort-", "slave-reconf-"];
 
-/// True if Sentinel's clients act on messages of this channel. Other names may begin with `+` too, such as phone numbers.
+/// True if Sentinel's clients act on messages of this channel. Other names may begin with `+` too, such as phone
+/// numbers.
 pub fn is_sentinel_channel(channel: &[u8]) -> bool {
     match channel {
         [b'+' | b'-', event @ ..] => {

@@ -22,8 +22,8 @@ impl Error {
     pub(crate) const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
     pub(crate) const DAMAGED: Self = Self::fixed(
-        "IOERR a record has a form that this version of Torc does not know, so nothing was written; check that all nodes \
-         run the same version",
+        "IOERR a record has a form that this version of Torc does not know, so nothing was written; check that all \
+         nodes run the same version",
     );
 
     pub const fn fixed(text: &'static str) -> Self {

@@ -1,5 +1,5 @@
-//! Redis's glob patterns: `*`, `?`, `[a-c]`, `[^x]`, `\` before a literal. Linear in time for all but nested stars, and those
-//! go back only to the last one.
+//! Redis's glob patterns: `*`, `?`, `[a-c]`, `[^x]`, `\` before a literal. Linear in time for all but nested stars, and
+//! those go back only to the last one.
 
 /// True if all of `text` matches `pattern`. For a client's pattern, bound [`steps_max`] first.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {

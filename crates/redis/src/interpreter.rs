@@ -121,7 +121,11 @@ pub fn check_name(name: &[u8]) -> Result<(), String> {
             "the name of a library or function may have {FUNCTION_NAME_BYTES_MAX} bytes; use a shorter one"
         ))
     } else if name.is_empty() || !name.iter().all(|&byte| byte.is_ascii_alphanumeric() || byte == b'_') {
-        Err("Library names can only contain letters, numbers, or underscores(_) and must be at least one character long".to_owned())
+        Err(
+            "Library names can only contain letters, numbers, or underscores(_) and must be at least one character \
+            long"
+                .to_owned(),
+        )
     } else {
         Ok(())
     }

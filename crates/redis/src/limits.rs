@@ -36,8 +36,8 @@ pub(crate) const SCRIPT_BYTES_MAX: usize = 4 << 20;
 pub(crate) const SHEBANG_BYTES_MAX: usize = 1024;
 /// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
 pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
-/// The libraries of a bucket together: their texts, and what FUNCTION LIST makes of their functions. One job can list or
-/// dump them all, or delete them all and write as many.
+/// The libraries of a bucket together: their texts, and what FUNCTION LIST makes of their functions. One job can list
+/// or dump them all, or delete them all and write as many.
 pub(crate) const LIBRARIES_BYTES_MAX: usize = 8 << 20;
 /// The name of a library or function is part of the name of a record.
 pub(crate) const FUNCTION_NAME_BYTES_MAX: usize = 256;

@@ -46,7 +46,8 @@ pub struct Spec {
 /// A row of the table. The handler is an `async fn(&Tx, &[Bytes]) -> Result<Reply>`. It gets what follows the summary
 /// as further arguments.
 macro_rules! spec {
-    ($name:expr, $arity:expr, $flags:expr, $keys:expr, $group:expr, $run:expr, $summary:expr $(, $more:expr)* $(,)?) => {
+    ($name:expr, $arity:expr, $flags:expr, $keys:expr, $group:expr, $run:expr,
+        $summary:expr $(, $more:expr)* $(,)?) => {
         $crate::table::Spec {
             name: $name,
             arity: $arity,

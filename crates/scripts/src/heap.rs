@@ -1,8 +1,9 @@
-//! Memory reclamation: frees what reference counts alone can't, namely cycles and chains that are too long for the stack.
+//! Memory reclamation: frees what reference counts alone can't, namely cycles and chains that are too long for the
+//! stack.
 //!
 //! A cycle needs an object that was changed after it was made. The script notes such objects, and empties them when it
-//! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what exceeds a slice waits
-//! as [`Garbage`], and the script goes on when that is gone.
+//! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what exceeds a slice
+//! waits as [`Garbage`], and the script goes on when that is gone.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};

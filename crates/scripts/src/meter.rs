@@ -1,6 +1,7 @@
 //! Metering: counts the work and the memory of the script that runs on this thread.
 //!
-//! Values count themselves when they are made and dropped, so the counts are thread-local. A script installs its remaining memory budget when it resumes, and takes it out when it pauses. Only `Vm::tick` acts on the counts.
+//! Values count themselves when they are made and dropped, so the counts are thread-local. A script installs its
+//! remaining memory budget when it resumes, and takes it out when it pauses. Only `Vm::tick` acts on the counts.
 
 use std::cell::Cell;
 

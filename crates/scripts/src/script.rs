@@ -97,7 +97,8 @@ impl Running {
                 ControlFlow::Continue(Need::Command(words)) => Stop::Command(words),
                 ControlFlow::Break(Ok(end)) => Stop::End(end),
                 ControlFlow::Break(Err(Fault::Memory)) => Stop::End(End::Failed(format!(
-                    "ERR a script may use {MEMORY_BYTES_MAX} bytes of memory, so nothing was written; do the work in smaller parts"
+                    "ERR a script may use {MEMORY_BYTES_MAX} bytes of memory, so nothing was written; do the work in \
+                     smaller parts"
                 ))),
                 ControlFlow::Continue(Need::Yield(_)) | ControlFlow::Break(Err(Fault::Raised(_) | Fault::Stopped)) => {
                     unreachable!("only coroutines yield, a task words its errors, and only a drop stops it")

@@ -1,7 +1,7 @@
 //! A Lua table: an array for the keys 1 to n, and a hash table that keeps the other keys in order of arrival.
 //!
-//! The array is sized as in "The Implementation of Lua 5.0", section 4, because `#` of a table with holes depends on it.
-//! Every probe counts as work, so keys that collide slow the script down but not the node.
+//! The array is sized as in "The Implementation of Lua 5.0", section 4, because `#` of a table with holes depends on
+//! it. Every probe counts as work, so keys that collide slow the script down but not the node.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -337,8 +337,8 @@ fn bytes_of(size: usize, keys: usize) -> usize {
         + room_for(keys) * (size_of::<Entry>() + size_of::<u32>())
 }
 
-/// The largest power of two that positions fill more than half, and how many of them lie within it. They are counted by the
-/// next power of two.
+/// The largest power of two that positions fill more than half, and how many of them lie within it. They are counted by
+/// the next power of two.
 fn array_size(by_power: [usize; 27]) -> (usize, usize) {
     let (mut best, mut inside) = ((0, 0), 0);
     for (power, count) in by_power.into_iter().enumerate() {

@@ -52,8 +52,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "P")]
     base_port: Option<u16>,
 
-    /// Peer ports (base port + 1) of any members. Without it, a node with an empty directory founds a cluster. Nodes that all
-    /// have the same list of one another found one together
+    /// Peer ports (base port + 1) of any members. Without it, a node with an empty directory founds a cluster. Nodes
+    /// that all have the same list of one another found one together
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
 
@@ -73,7 +73,9 @@ pub struct ServeArgs {
     #[arg(long, value_enum, value_name = "MODE")]
     redis: Option<RedisMode>,
 
-    /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's replicas from the other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of damaged tables
+    /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's replicas from
+    /// the other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of
+    /// damaged tables
     #[arg(long, value_enum, value_name = "WHEN", num_args = 0..=1, default_missing_value = "damaged")]
     rebuild: Option<Rebuild>,
 

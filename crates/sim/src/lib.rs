@@ -1,4 +1,5 @@
-//! Deterministic simulation testing: nodes of Torc's core in virtual time, on a faulty network and faulty disks, with clients, and checkers of what the clients were promised. One seed gives one run, always the same.
+//! Deterministic simulation testing: nodes of Torc's core in virtual time, on a faulty network and faulty disks, with
+//! clients, and checkers of what the clients were promised. One seed gives one run, always the same.
 
 #![warn(unreachable_pub)]
 mod checkers;

@@ -9,7 +9,8 @@ use torc_sim::sweep::sweep;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenarios --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds \
+    N [NAME…] | scenarios --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 
@@ -152,8 +153,8 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
         let started = Instant::now();
         let peace = peace(nodes, Weather::FOUL, seconds, 1);
         println!(
-            "{nodes:>5} nodes, loss 20 %, {seconds} s: {} false deaths, {} suspicions, {:.0} bytes and {:.1} messages per \
-             node and second ({:.1} s to simulate)",
+            "{nodes:>5} nodes, loss 20 %, {seconds} s: {} false deaths, {} suspicions, {:.0} bytes and {:.1} messages \
+             per node and second ({:.1} s to simulate)",
             peace.false_deaths,
             peace.suspicions,
             peace.bytes_a_second,
@@ -167,8 +168,8 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
             let noticed = spreads.iter().map(|spread| spread.noticed_s).sum::<f64>() / deaths as f64;
             let rounds = spreads.iter().map(|spread| spread.rounds).sum::<f64>() / deaths as f64;
             println!(
-                "{nodes:>5} nodes, loss {name}: suspected after {suspected:.1} s, dead after {noticed:.1} s, all know {rounds:.1} \
-                 periods later"
+                "{nodes:>5} nodes, loss {name}: suspected after {suspected:.1} s, dead after {noticed:.1} s, all know \
+                 {rounds:.1} periods later"
             );
         }
         false_deaths += peace.false_deaths;

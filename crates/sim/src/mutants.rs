@@ -1,4 +1,5 @@
-//! Mutation testing with planted bugs: each must be caught by some checker within a bounded number of seeds, or that checker proves nothing.
+//! Mutation testing with planted bugs: each must be caught by some checker within a bounded number of seeds, or that
+//! checker proves nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -73,7 +74,8 @@ impl Bug {
     }
 }
 
-/// The seed that caught each bug last, as lines of `NAME SEED`. It is tried first; if it no longer does, that costs one run.
+/// The seed that caught each bug last, as lines of `NAME SEED`. It is tried first; if it no longer does, that costs one
+/// run.
 const REMEMBERED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutant_seeds.txt");
 
 /// What became of one planted bug.
@@ -142,9 +144,9 @@ fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'sta
     None
 }
 
-/// A bug of gossip that ends with the faults is looked for in gossip alone: in the whole world a wrong belief costs time
-/// and breaks no promise. In the whole world clients also send back only what they were given. Where faults end updates as
-/// `unknown`, little can be said of what two primary replicas make of them.
+/// A bug of gossip that ends with the faults is looked for in gossip alone: in the whole world a wrong belief costs
+/// time and breaks no promise. In the whole world clients also send back only what they were given. Where faults end
+/// updates as `unknown`, little can be said of what two primary replicas make of them.
 fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
     if let Some(scenario) = scenarios::catching(mutant) {
         return scenarios::play(scenario, seed).err();

@@ -1,4 +1,5 @@
-//! A run's randomness: one seed, split into independent streams, so that what one part of the world draws does not shift what another gets.
+//! A run's randomness: one seed, split into independent streams, so that what one part of the world draws does not
+//! shift what another gets.
 
 use torc_core::base::random::Random;
 

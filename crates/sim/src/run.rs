@@ -1,4 +1,5 @@
-//! The run of one seed: clients and faults go on for a while, faults stop, the cluster comes to rest, every key is read at all replicas, and the checkers give their verdict.
+//! The run of one seed: clients and faults go on for a while, faults stop, the cluster comes to rest, every key is read
+//! at all replicas, and the checkers give their verdict.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -194,7 +195,8 @@ impl Run {
         self.heal_unread()
     }
 
-    /// New replicas and fallbacks have promised nothing to tombstone GC. All nodes meet anew, and compare their promises.
+    /// New replicas and fallbacks have promised nothing to tombstone GC. All nodes meet anew, and compare their
+    /// promises.
     fn move_after_tombstone_gc(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
         self.go_on_for(ROUND_US)?;

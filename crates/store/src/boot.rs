@@ -1,4 +1,5 @@
-//! The boot state: what the disk says when a node starts, read once before the first operation. One durable commit counts this boot and removes the clean-shutdown marker, so an actor epoch never continues after a crash.
+//! The boot state: what the disk says when a node starts, read once before the first operation. One durable commit
+//! counts this boot and removes the clean-shutdown marker, so an actor epoch never continues after a crash.
 
 use std::io;
 use std::path::Path;

@@ -1,11 +1,13 @@
-//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub of the cache would vouch for a disk that it never read.
+//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub of the cache would vouch for a disk that it
+//! never read.
 
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Offsets, lengths and addresses of direct reads must be multiples of the device's block, which is no longer than this.
+/// Offsets, lengths and addresses of direct reads must be multiples of the device's block, which is no longer than
+/// this.
 const ALIGNMENT: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
 

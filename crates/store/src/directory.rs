@@ -16,7 +16,8 @@ use crate::error::OpenError;
 use crate::options::StoreOptions;
 use crate::wal::Salt;
 
-/// The format that is written. It also rises when the cluster group's rules change, since a start replays that group's log.
+/// The format that is written. It also rises when the cluster group's rules change, since a start replays that group's
+/// log.
 pub const FORMAT: u32 = 7;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
@@ -130,7 +131,8 @@ pub fn format_of(dir: &Path) -> Option<u32> {
     identity.strip_prefix(BEGINNING)?.lines().next()?.parse().ok()
 }
 
-/// Moves a data directory's contents into a new subdirectory, `damaged-1` and so on, and deletes nothing. The next start finds the directory empty, and fetches this node's replicas from the others. Returns the subdirectory.
+/// Moves a data directory's contents into a new subdirectory, `damaged-1` and so on, and deletes nothing. The next
+/// start finds the directory empty, and fetches this node's replicas from the others. Returns the subdirectory.
 ///
 /// # Errors
 /// `NotOurs` while a process has it open, or the file system's error.

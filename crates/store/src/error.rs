@@ -11,17 +11,20 @@ pub enum OpenError {
     NotOurs(PathBuf, String),
     /// Torc 0.1.0 has written the directory, with another storage engine.
     #[error(
-        "{0} has format 1, of Torc 0.1.0: stop the node, and convert it with `torc-migrate` (docs/operations/upgrades.md)"
+        "{0} has format 1, of Torc 0.1.0: stop the node, and convert it with `torc-migrate` \
+         (docs/operations/upgrades.md)"
     )]
     Unmigrated(PathBuf),
     /// A build between two releases has written the directory.
     #[error(
-        "{0} has format {1}, which was never released: export its buckets with the build that wrote it, and import them; a node whose cluster runs this version already fetches them from the others after `torc serve --rebuild`"
+        "{0} has format {1}, which was never released: export its buckets with the build that wrote it, and import \
+         them; a node whose cluster runs this version already fetches them from the others after `torc serve --rebuild`"
     )]
     UnreleasedFormat(PathBuf, u32),
     /// Something is missing in this file or directory, or is not what was written.
     #[error(
-        "{0} is damaged ({1}): restore it, or run `torc serve --rebuild`, which sets the damaged data aside and fetches this node's copies from the others"
+        "{0} is damaged ({1}): restore it, or run `torc serve --rebuild`, which sets the damaged data aside and \
+         fetches this node's copies from the others"
     )]
     Damaged(PathBuf, String),
     /// An IO error on this file or directory, which may be transient.

@@ -1,4 +1,6 @@
-//! Flush and compaction. One thread flushes each full WAL segment to a table; another merges tables. Failures are retried, and until a flush succeeds the WAL holds everything. While disk space is short, the merger reclaims it sooner.
+//! Flush and compaction. One thread flushes each full WAL segment to a table; another merges tables. Failures are
+//! retried, and until a flush succeeds the WAL holds everything. While disk space is short, the merger reclaims it
+//! sooner.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -19,7 +21,8 @@ use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
 use crate::wal::Spot;
 
-/// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold up commits.
+/// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold
+/// up commits.
 const NICENESS: i32 = 5;
 /// The pause before a failure is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
@@ -37,7 +40,8 @@ const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 /// Shorter than any stored record, so it reads as damaged.
 const NO_RECORD: Bytes = Bytes::from_static(&[0]);
 
-/// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then stays in the WAL.
+/// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then
+/// stays in the WAL.
 pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Sender<()>) {
     give_way();
     loop {
@@ -86,7 +90,8 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
     true
 }
 
-/// Reads a stored form from the WAL. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
+/// Reads a stored form from the WAL. A record that is lost there goes into the table as a damaged one, which the other
+/// replicas repair.
 fn read(shared: &Shared, part: &Part, name: &[u8], place: Spot) -> io::Result<Option<Bytes>> {
     part.segment.read(place).or_else(|error| {
         let path = shared.log.path(part.segment.number);
@@ -159,8 +164,8 @@ fn reclaim(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one. Files with I/O errors are left
-/// to the prober.
+/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one. Files with I/O errors
+/// are left to the prober.
 fn find_damage(shared: &Shared) -> bool {
     let must_stop = || {
         std::thread::sleep(SEARCH_PAUSE);

@@ -1,4 +1,6 @@
-//! Garbage-triggered compaction: decides when tombstones and overwritten records are compacted away. Ordinary flushes and merges are triggered by the volume written. A delete writes next to nothing, so without this its space would not come back, and scans would skip over it for ever.
+//! Garbage-triggered compaction: decides when tombstones and overwritten records are compacted away. Ordinary flushes
+//! and merges are triggered by the volume written. A delete writes next to nothing, so without this its space would not
+//! come back, and scans would skip over it for ever.
 //!
 //! ```text
 //! look ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge all tables ──▶ pause
@@ -15,8 +17,8 @@ use crate::tables::{Garbage, Kind, TOMBSTONE_BYTES};
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
 /// Where look-ups wait for the disk, the period is this multiple of the time that a check takes.
 const LOOK_FACTOR: u32 = 5;
-/// Garbage has settled if it has changed by less than this part since the last look. A merge in the middle of a large delete would have
-/// to be repeated.
+/// Garbage has settled if it has changed by less than this part since the last look. A merge in the middle of a large
+/// delete would have to be repeated.
 const SETTLED_PART: u64 = 32;
 /// Garbage that does not settle is waited for no longer than this.
 const UNSETTLED_MAX: Duration = Duration::from_secs(60);
@@ -25,7 +27,8 @@ const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// The factor after one that has found no space, or has given way to commits.
 const IN_VAIN_PAUSE_FACTOR: u32 = 100;
-/// When a delete of this many names has ended, the WAL is flushed however large the tables are. That drops the tombstones of names that no table holds.
+/// When a delete of this many names has ended, the WAL is flushed however large the tables are. That drops the
+/// tombstones of names that no table holds.
 const REMOVALS_MIN: usize = 20_000;
 /// Merges that are due wait meanwhile, so a flush is awaited no longer than this.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(10);

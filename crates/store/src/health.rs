@@ -1,4 +1,5 @@
-//! The health watchdog: a thread that watches free disk space and the age of the current batch, and reports changes in the store's health. It is a separate thread because a writer that hangs in a sync can't report anything.
+//! The health watchdog: a thread that watches free disk space and the age of the current batch, and reports changes in
+//! the store's health. It is a separate thread because a writer that hangs in a sync can't report anything.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -94,8 +95,8 @@ pub(crate) fn space_for_merges(shared: &Shared) -> u64 {
     free.saturating_sub(needed_by_log(shared))
 }
 
-/// What there is space for, if before there was space for `before`. A merge that finds no space can't free any, and then nothing does:
-/// so what flushes and merges may need is taken off first, whatever the settings are.
+/// What there is space for, if before there was space for `before`. A merge that finds no space can't free any, and
+/// then nothing does: so what flushes and merges may need is taken off first, whatever the settings are.
 ///
 /// ```text
 ///                  ┌──── what flushes and merges may need ────┬── free_space_min ──┬───────────┐

@@ -1,10 +1,10 @@
-//! Torc's storage engine, an LSM tree that keeps one node's records. `docs/internals/storage.md` has the pictures. In reading order:
+//! Torc's storage engine, an LSM tree that keeps one node's records (`docs/internals/storage.md`). In reading order:
 //!
-//! 1. **Write-ahead log** (WAL), `log/`: every commit goes here first. It also holds the node's metadata ("facts", `meta`) and the Raft logs (`groups`).
-//! 2. **Memtables** map each storage key ("name") to its place in the WAL: `names`, `unflushed`.
-//! 3. **Sorted tables**: `tables/`. Reads try the memtables first, then the tables: `loads`, `scan`, `readers`.
-//! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`. `watch` reserves disk space for them.
-//! 5. **Recovery.** At startup: `directory`, `log/recovery`, `boot`. From damage: `scrub`, `disk`, `read_errors`, `prober`, `tables/damage`, `salvage`.
+//! 1. **Write-ahead log**, `wal`: every commit goes here first, as do node metadata ("facts", `meta`) and `raft_logs`.
+//! 2. **Memtables** map each storage key ("name") to its place in the WAL: `memtable`, `unflushed`.
+//! 3. **Sorted tables**: `tables`. Reads try the memtables first, then the tables: `loads`, `scan`, `readers`.
+//! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`. `health` reserves disk space for them.
+//! 5. **Recovery.** At startup: `directory`, `wal/recovery`, `boot`. From damage: `scrub`, `read_errors`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
 #![warn(unreachable_pub)]

@@ -1,4 +1,5 @@
-//! Cache misses: how records are loaded, and which operations wait for each load. A load that a write overtakes still answers those who asked before the write, but must not enter the cache.
+//! Cache misses: how records are loaded, and which operations wait for each load. A load that a write overtakes still
+//! answers those who asked before the write, but must not enter the cache.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -49,7 +50,8 @@ impl Loads {
         self.newest.clear();
     }
 
-    /// Finishes a load. Returns its key if the record may be cached, and the other waiters. `None` if the token is not a load's.
+    /// Finishes a load. Returns its key if the record may be cached, and the other waiters. `None` if the token is not
+    /// a load's.
     pub(crate) fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
         let (key, others) = self.loads.remove(&token)?;
         let is_newest = self.newest.get(&key) == Some(&token);

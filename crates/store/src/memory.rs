@@ -1,4 +1,5 @@
-//! The records of `memory` buckets: never on disk, and gone with the process. Only the node's thread uses them, so their reads and writes are answered at once.
+//! The records of `memory` buckets: never on disk, and gone with the process. Only the node's thread uses them, so
+//! their reads and writes are answered at once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

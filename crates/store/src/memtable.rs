@@ -1,4 +1,5 @@
-//! The memtable: one WAL segment's names (storage keys), in table order, each with the position of its latest stored form.
+//! The memtable: one WAL segment's names (storage keys), in table order, each with the position of its latest stored
+//! form.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ const SAMPLE_MAX: usize = 256;
 /// A name of a record or a fact.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
-/// A name, preceded by its first sixteen bytes as a number that sorts the same. They hold the hash of a record's name, so a search mostly compares numbers.
+/// A name, preceded by its first sixteen bytes as a number that sorts the same. They hold the hash of a record's name,
+/// so a search mostly compares numbers.
 fn ranked(name: &[u8]) -> (u128, Name) {
     let mut first = [0; 16];
     let length = name.len().min(16);

@@ -123,7 +123,8 @@ pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> Stored {
     Stored::new(b'm', &[], &words, trees)
 }
 
-/// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was cleared.
+/// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was
+/// cleared.
 pub(crate) fn stored_head(head: &Write) -> Stored {
     match head.record.as_ref().and_then(|record| record.as_lww()) {
         Some(lww) if lww.cleared_at > Hlc::ZERO => Stored::new(b'h', head.key.as_bytes(), &[lww.cleared_at.0], &[]),
@@ -155,7 +156,8 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the facts to store for that.
+    /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the
+    /// facts to store for that.
     pub(crate) fn boot(&mut self, nonce: u64) -> [Stored; 3] {
         let incarnation = self.state.incarnation.saturating_add(1);
         let earlier = self.boots.iter().sorted().map(|boot| boot.1).tail(LINEAGE_MAX - 1);

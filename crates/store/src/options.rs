@@ -50,9 +50,9 @@ pub struct Faults {
     pub read_delay: Duration,
 }
 
-/// How the memory is split, in bytes. An eighth, of small budgets a quarter, is left for buffers, indexes and what the allocator keeps.
-/// Of the rest the record cache gets half, because a hit there is far cheaper than any read of a table; blocks get a quarter; the names of at most four segments
-/// of the log get a sixteenth each.
+/// How the memory is split, in bytes. An eighth, of small budgets a quarter, is left for buffers, indexes and what the
+/// allocator keeps. Of the rest the record cache gets half, because a hit there is far cheaper than any read of a
+/// table; blocks get a quarter; the names of at most four segments of the log get a sixteenth each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
     /// Decoded records with keys and bookkeeping. `memory` buckets take from it; if they need more, the store is full.

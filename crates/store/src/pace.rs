@@ -1,4 +1,5 @@
-//! Inline or offloaded reads: estimates from their latency whether cache misses are served from the page cache. Such a read is cheaper inline than two thread hops; one that waits for the disk must not block the node's thread.
+//! Inline or offloaded reads: estimates from their latency whether cache misses are served from the page cache. Such a
+//! read is cheaper inline than two thread hops; one that waits for the disk must not block the node's thread.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

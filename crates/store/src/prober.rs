@@ -1,4 +1,5 @@
-//! The prober: a thread that follows up failed reads. It reports tables whose I/O errors persist, and has a damaged WAL segment flushed so that it can go. It is a separate thread because a bad sector may block a read for seconds.
+//! The prober: a thread that follows up failed reads. It reports tables whose I/O errors persist, and has a damaged WAL
+//! segment flushed so that it can go. It is a separate thread because a bad sector may block a read for seconds.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,4 +1,6 @@
-//! Raft logs: the logs that this node keeps as a member of groups. They are stored only in the write-ahead log, never in tables, since most entries are dropped before their segment is full. What is needed longer is rewritten to the WAL, so an idle group pins no segment. Used only by the node's thread.
+//! Raft logs: the logs that this node keeps as a member of groups. They are stored only in the write-ahead log, never
+//! in tables, since most entries are dropped before their segment is full. What is needed longer is rewritten to the
+//! WAL, so an idle group pins no segment. Used only by the node's thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -28,7 +30,8 @@ const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
 const HEAD: u8 = 0;
 const SNAPSHOT: u8 = 1;
 const ENTRY: u8 = 2;
-/// The bytes rewritten at a time, or one item if that is longer: they are read on the node's thread. Clients may write fifty times as much meanwhile.
+/// The bytes rewritten at a time, or one item if that is longer: they are read on the node's thread. Clients may write
+/// fifty times as much meanwhile.
 const COPY_BYTES: usize = 1 << 20;
 /// The token of the commits that rewrite items. The core uses neither this one nor the next.
 const COPIED: Token = Token(0);
@@ -146,7 +149,8 @@ impl Groups {
         }
     }
 
-    /// Lists the live items of flushed segments, if rewriting them frees more than it writes; otherwise long logs would be rewritten for ever. A damaged segment must go whatever that costs.
+    /// Lists the live items of flushed segments, if rewriting them frees more than it writes; otherwise long logs would
+    /// be rewritten for ever. A damaged segment must go whatever that costs.
     fn look_for_left(&mut self, shared: &Shared) {
         let left = self.needed.iter().filter(|(_, found)| found.segment.is_flushed());
         let bytes: u64 = left.clone().map(|(_, found)| u64::from(found.place.bytes)).sum();
@@ -157,7 +161,8 @@ impl Groups {
         }
     }
 
-    /// Rewrites the next items, so that their segments can go. Skips names with a commit in flight, which the rewrite would undo.
+    /// Rewrites the next items, so that their segments can go. Skips names with a commit in flight, which the rewrite
+    /// would undo.
     fn copy_left(&mut self, shared: &Shared) {
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while bytes < COPY_BYTES

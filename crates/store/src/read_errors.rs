@@ -1,4 +1,5 @@
-//! Read errors: tells persistent I/O errors from transient ones. ZFS and Btrfs report a flipped bit as an I/O error, as a disk does a bad sector. But a cable that is loose for a moment causes one too, and then the data are sound.
+//! Read errors: tells persistent I/O errors from transient ones. ZFS and Btrfs report a flipped bit as an I/O error, as
+//! a disk does a bad sector. But a cable that is loose for a moment causes one too, and then the data are sound.
 //!
 //! ```text
 //! a read fails ──▶ suspect ──the same place fails for LASTING, while another file can be read──▶ damaged
@@ -42,7 +43,8 @@ pub(crate) struct ReadErrors {
     pub count: AtomicU64,
 }
 
-/// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing about them.
+/// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing
+/// about them.
 pub(crate) fn is_of_medium(error: &io::Error) -> bool {
     // The others are what file systems and the block layer say of wrong checksums and bad media.
     let errors = [Errno::IO, Errno::BADMSG, Errno::ILSEQ, Errno::NODATA];
@@ -79,8 +81,8 @@ impl ReadErrors {
         lock(&self.suspects).len()
     }
 
-    /// Reads each of these files again, and gives the damaged ones. `control` is another file on the same disk: if that fails too,
-    /// the disk is away, and nothing is known of the files.
+    /// Reads each of these files again, and gives the damaged ones. `control` is another file on the same disk: if that
+    /// fails too, the disk is away, and nothing is known of the files.
     pub(crate) fn probe(&self, control: &Path, now: Instant) -> Vec<PathBuf> {
         let (suspects, mut damaged) = (lock(&self.suspects).clone(), Vec::new());
         for (path, mut suspect) in suspects {
@@ -90,7 +92,8 @@ impl ReadErrors {
                     let (since, count) = failures.unwrap_or((now, 0));
                     (suspect.offset, suspect.failures) = (offset, Some((since, count + 1)));
                     if !suspect.is_damaged && count + 1 >= FAILURES_MIN && now >= since + LASTING {
-                        tracing::error!(file = %path.display(), offset, %error, "an I/O error lasts: the file is damaged");
+                        tracing::error!(file = %path.display(), offset, %error,
+                            "an I/O error lasts: the file is damaged");
                         suspect.is_damaged = true;
                     }
                 }

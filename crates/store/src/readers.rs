@@ -8,7 +8,8 @@ use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::shared::{Shared, lock};
 
-/// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the page cache.
+/// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the
+/// page cache.
 const WAITING_EACH: usize = 2;
 
 type Read = Box<dyn FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send>;

@@ -1,4 +1,5 @@
-//! Salvage: the last resort for damaged tables of which no other node has a replica. An operator must ask for it, since it loses records.
+//! Salvage: the last resort for damaged tables of which no other node has a replica. An operator must ask for it, since
+//! it loses records.
 
 use std::fs::File;
 use std::io;
@@ -17,7 +18,9 @@ use crate::tables::Tables;
 
 const CACHE_BYTES: u64 = 8 << 20;
 
-/// Replaces damaged tables with a copy of their readable records. The store must have been opened with `boot` and dropped, so that the next start takes a new actor epoch. Returns where the old tables went and how many entries had no readable name; `None` if all is sound.
+/// Replaces damaged tables with a copy of their readable records. The store must have been opened with `boot` and
+/// dropped, so that the next start takes a new actor epoch. Returns where the old tables went and how many entries had
+/// no readable name; `None` if all is sound.
 ///
 /// # Errors
 /// If the file system fails. The store then has all old tables, or all new ones.
@@ -40,8 +43,9 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
         // Before the exchange, so that no crash can make the loss a silent one.
         tracing::error!(
             entries_without_name = unread,
-            "the records that can't be read are given up now; the lines above name those whose keys are known. \
-             A hash that loses its head may show deleted fields again, and a consistent bucket may be incomplete or out of date"
+            "the records that can't be read are given up now; the lines above name those whose keys are known. A hash \
+             that loses its head may show deleted fields again, and a consistent bucket may be incomplete or out of \
+             date"
         );
         let [old, new] = [&tables, &aside].map(|dir| dir.join("records"));
         renameat_with(CWD, old, CWD, new, RenameFlags::EXCHANGE)?;

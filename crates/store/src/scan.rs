@@ -12,7 +12,8 @@ use torc_core::model::storage::{Range, ScanPage, StoreError};
 use crate::memtable::Name;
 use crate::shared::{Shared, lock};
 
-/// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the page ends early.
+/// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
+/// page ends early.
 const REMOVED_MAX: usize = 1_000;
 /// A page ends early when it has passed this many tombstones: about a millisecond's work.
 const TOMBSTONES_MAX: u64 = 4_000;

@@ -1,4 +1,5 @@
-//! The scrub, one part at a time. First the WAL and every table file are read from the disk, bypassing all caches, and their checksums verified: a bad Bloom filter would hide records. Then the checksum of every record and of the node's metadata is verified.
+//! The scrub, one part at a time. First the WAL and every table file are read from the disk, bypassing all caches, and
+//! their checksums verified: a bad Bloom filter would hide records. Then those of all records and facts.
 //!
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
@@ -33,7 +34,8 @@ struct Reading {
     sum: Hasher,
 }
 
-/// Keeps the half-read file from one part to the next. If that was forgotten, the file is read again from its beginning.
+/// Keeps the half-read file from one part to the next. If that was forgotten, the file is read again from its
+/// beginning.
 #[derive(Default)]
 pub(crate) struct Scrubber {
     reading: Option<Reading>,
@@ -169,7 +171,8 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     for item in tables.entries(from, None, |_| true) {
         let (name, stored) = match item {
             Ok(item) => item,
-            // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the names.
+            // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the
+            // names.
             Err(StoreError::Damaged) if !meta::is_fact(from) => {
                 // The bucket and the first byte of the hash.
                 let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));

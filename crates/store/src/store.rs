@@ -1,4 +1,5 @@
-//! The store's API, as the node's thread sees it. An operation is answered at once if nothing blocks, and through [`Completions`] if a commit must become durable first.
+//! The store's API, as the node's thread sees it. An operation is answered at once if nothing blocks, and through
+//! [`Completions`] if a commit must become durable first.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -33,7 +34,8 @@ use crate::tables::Tables;
 use crate::unflushed::Part;
 use crate::wal::{self, Writer};
 
-/// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread hops.
+/// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
+/// hops.
 const ON_THE_SPOT_RECORDS: u32 = 64;
 
 /// The number of concurrent reads that may wait for the disk.
@@ -41,7 +43,9 @@ const LOADERS: usize = 4;
 
 /// Where answers go; called from the store's threads.
 pub trait Completions: Send + Sync + 'static {
-    /// Answers to operations for which [`Store::submit`] returned `None`, a whole batch at once. Whatever is left in `batch` is dropped. The store's internal notifications come this way too, so [`Store::answered`] must see them all, in order.
+    /// Answers to operations for which [`Store::submit`] returned `None`, a whole batch at once. Whatever is left in
+    /// `batch` is dropped. The store's internal notifications come this way too, so [`Store::answered`] must see them
+    /// all, in order.
     fn stored(&self, batch: &mut Vec<(Token, StoreReply)>);
     /// The store's health has changed.
     fn health(&self, health: StoreHealth);
@@ -211,10 +215,13 @@ impl Store {
         }
     }
 
-    /// Stops cleanly: writes what was submitted, then durably stores the marker and its Merkle trees. Nothing may be asked of the store afterwards. The other threads are joined only on drop, since a merge does not notice a stop while it only drops records.
+    /// Stops cleanly: writes what was submitted, then durably stores the marker and its Merkle trees. Nothing may be
+    /// asked of the store afterwards. The other threads are joined only on drop, since a merge does not notice a stop
+    /// while it only drops records.
     ///
     /// # Errors
-    /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot takes a new actor epoch.
+    /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot takes a new actor
+    /// epoch.
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
         let mut writer = self.close().ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
@@ -259,8 +266,8 @@ impl Store {
         lock(&self.shared.faults)
     }
 
-    /// Writes to memory at once, and to the log what is to be on disk. The core asks for no record with a commit on the way, and
-    /// after a failed commit for none at all, so the cache may know the new record already now.
+    /// Writes to memory at once, and to the log what is to be on disk. The core asks for no record with a commit on the
+    /// way, and after a failed commit for none at all, so the cache may know the new record already now.
     fn commit(&mut self, token: Token, writes: &[Write], durability: Durability, is_cold: bool) -> Option<StoreReply> {
         let are_in = |class| writes.iter().filter(move |write| write.class == class);
         if are_in(StorageClass::Memory).next().is_some() {
@@ -303,7 +310,8 @@ impl Store {
         self.fit_cache();
     }
 
-    /// The cache gives way to what must stay in memory: the records of `memory` buckets, and the filters and indexes of tables.
+    /// The cache gives way to what must stay in memory: the records of `memory` buckets, and the filters and indexes of
+    /// tables.
     fn fit_cache(&mut self) {
         let (share, bytes) = (
             self.budget.record_cache,
@@ -362,7 +370,8 @@ impl Store {
         None
     }
 
-    /// Must see every answer of [`Completions::stored`] before anybody else does: it caches a loaded record, and lets groups release their segments. Returns the other operations that have the same answer.
+    /// Must see every answer of [`Completions::stored`] before anybody else does: it caches a loaded record, and lets
+    /// groups release their segments. Returns the other operations that have the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
         self.groups.answered(token, reply, &self.shared);
@@ -383,7 +392,8 @@ impl Store {
         others
     }
 
-    /// Tells all threads to end. Gives back the writer if all went well. A thread that panicked is a bug, as it is here.
+    /// Tells all threads to end. Gives back the writer if all went well. A thread that panicked is a bug, as it is
+    /// here.
     fn close(&mut self) -> Option<Writer> {
         self.shared.queue.close();
         self.shared.loaders.close();

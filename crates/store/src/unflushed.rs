@@ -1,6 +1,7 @@
 //! The memtables: the names in the WAL segment being written, and in those that wait for their flush.
 //!
-//! The writer inserts a batch's names all at once, after writing the batch and before answering. So nobody reads half a commit, or one that may yet fail. That work is mostly memory-bound, and the node's thread is spared it.
+//! The writer inserts a batch's names all at once, after writing the batch and before answering. So nobody reads half a
+//! commit, or one that may yet fail. That work is mostly memory-bound, and the node's thread is spared it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

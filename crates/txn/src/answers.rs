@@ -1,4 +1,5 @@
-//! Deduplication of retries: the stored answer of a job that may write. A repeated call gets this answer, and does not run twice.
+//! Deduplication of retries: the stored answer of a job that may write. A repeated call gets this answer, and does not
+//! run twice.
 //!
 //! ```text
 //! number of the call | group's time | 1 if it timed out, else 0 | replies

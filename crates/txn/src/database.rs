@@ -1,4 +1,5 @@
-//! The state machine's executor. It runs one job at a time: looks for its stored answer, lets its language run it, and collects its writes.
+//! The state machine's executor. It runs one job at a time: looks for its stored answer, lets its language run it, and
+//! collects its writes.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! A key's head: the main record that every key has. Flags in the first byte say which of the parts in brackets are present.
+//! A key's head: the main record that every key has. Flags in the first byte say which of the parts in brackets are
+//! present.
 //!
 //! ```text
 //! flags and kind | revision | [renewal] | [expiry: group's time, calendar] | [content type] | [id] | body

@@ -1,4 +1,5 @@
-//! Jobs and their replies. A job is a batch of operations that a node sends to the leader at once. Its body and its replies are opaque to all but its language.
+//! Jobs and their replies. A job is a batch of operations that a node sends to the leader at once. Its body and its
+//! replies are opaque to all but its language.
 //!
 //! ```text
 //! in language 0:  flags | body

@@ -1,4 +1,5 @@
-//! The interface between the database and the client protocols. A node is given its languages, and each job names one of them.
+//! The interface between the database and the client protocols. A node is given its languages, and each job names one
+//! of them.
 
 use std::fmt;
 use std::rc::Rc;

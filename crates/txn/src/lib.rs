@@ -1,4 +1,5 @@
-//! The state machine of consistent buckets: runs jobs on ordered records. A job's [`Language`] defines what its bytes mean.
+//! The state machine of consistent buckets: runs jobs on ordered records. A job's [`Language`] defines what its bytes
+//! mean.
 //!
 //! The leader of a group hands its [`Database`] one [`Job`] at a time. The database asks for records, [`Step`] by step,
 //! and ends with the replies and the records to write. It has no IO, no clock and no randomness of its own. A language

@@ -1,4 +1,5 @@
-//! The key space layout: the names of all records, as drawn in `docs/internals/transactions.md`. Numbers are big-endian.
+//! The key space layout: the names of all records, as drawn in `docs/internals/transactions.md`. Numbers are
+//! big-endian.
 //!
 //! The first eight bytes are a generation (2), a space (1) and a place (5). A flush begins a new generation, and
 //! generation 0 holds what outlasts it. The place is a hash for records that are read singly, and 0 for those that are

@@ -1,4 +1,5 @@
-//! Key statistics: how many keys a bucket has, and how many of them expire. The latter are counted in the expiry index. If there are many, their share is estimated from the first heads, which are in hash order and so are a fair sample.
+//! Key statistics: how many keys a bucket has, and how many of them expire. The latter are counted in the expiry index.
+//! If there are many, their share is estimated from the first heads, which are in hash order and so are a fair sample.
 
 use bytes::Bytes;
 

@@ -1,4 +1,5 @@
-//! The expiry sweep: deletes expired keys, orphaned records (which notes name) and old stored answers, a bounded piece at a time. A page skips only a limited number of tombstones, so each scan resumes where the last one ended.
+//! The expiry sweep: deletes expired keys, orphaned records (which notes name) and old stored answers, a bounded piece
+//! at a time. A page skips only a limited number of tombstones, so each scan resumes where the last one ended.
 
 use bytes::Bytes;
 

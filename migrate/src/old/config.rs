@@ -1,5 +1,5 @@
-//! What a configuration file of Torc 0.1.0 says of the directory, the members and the buckets. Other settings are the server's
-//! concern.
+//! What a configuration file of Torc 0.1.0 says of the directory, the members and the buckets. Other settings are the
+//! server's concern.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,6 @@
-//! `DIR/engine` of format 1: a fjall database with the keyspaces `records` and `meta`. Opening one changes its files, so a
-//! copy is opened. Tables and blob files are never written again: the copy has links to them, and takes little space.
+//! `DIR/engine` of format 1: a fjall database with the keyspaces `records` and `meta`. Opening one changes its files,
+//! so a copy is opened. Tables and blob files are never written again: the copy has links to them, and takes little
+//! space.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -101,7 +102,8 @@ fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
         if from.is_dir() {
             copy_folder(&from, &to)?;
         } else if journal_number(&from).is_some() || sections_of(&from) > Some(SECTIONS_MAX) {
-            // The engine would allocate for so many sections, and abort. If it needs the file, it says that one is missing.
+            // The engine would allocate for so many sections, and abort. If it needs the file, it says that one is
+            // missing.
             continue;
         } else if !(is_immutable && fs::hard_link(&from, &to).is_ok()) {
             fs::copy(&from, &to)?;
@@ -113,7 +115,8 @@ fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
 /// How many sections a file of the engine says it has; `None` if it has no table of contents.
 ///
 /// ```text
-/// | sections | "TOC!" | count u32 LE | entries | "SFA!" | 2 bytes | checksum u128 | offset of "TOC!" u64 LE | length u64 |
+/// | sections | "TOC!" | count u32 LE | entries | "SFA!" | 2 bytes |
+/// | checksum u128 | offset of "TOC!" u64 LE | length u64 |
 /// ```
 fn sections_of(path: &Path) -> Option<u32> {
     let file = fs::File::open(path).ok()?;

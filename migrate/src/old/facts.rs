@@ -1,9 +1,9 @@
-//! What a node of format 1 knew beside its records: the keyspace `meta`. An empty value means that the fact is no longer so.
+//! What a node of format 1 knew beside its records: the keyspace `meta`. An empty value retracts a fact.
 //!
 //! ```text
 //! value: | 01 | words u64 LE | rest | CRC32C u32 LE of all before |
-//! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k node u32, name: a hint
-//! words and rest:   actor epoch, key epoch, clock, boot               pinned, collected              since, 01, the record
+//! key, numbers BE:  m: a clean stop   r bucket u32: rebuilding   g partition u16, bucket u32   k node u32, name: hint
+//! words and rest:   actor epoch, key epoch, clock, boot          pinned, collected             since, 01, the record
 //! ```
 
 use bytes::Bytes;
@@ -36,8 +36,8 @@ pub struct Hint {
     pub since: Wall,
 }
 
-/// Kinds that are left behind: boots of the node and of its peers, which begin anew on all nodes; the list of heads, which
-/// the new store makes itself; the scrub's position; the last removal.
+/// Kinds that are left behind: boots of the node and of its peers, which begin anew on all nodes; the list of heads,
+/// which the new store makes itself; the scrub's position; the last removal.
 const LEFT_BEHIND: &[u8] = b"inphsf";
 
 /// True if nothing of this entry is needed.

@@ -1,4 +1,5 @@
-//! `DIR/identity` of format 1: whose data these are, and under which ring they were written. Texts are escaped as in Rust.
+//! `DIR/identity` of format 1: whose data these are, and under which ring they were written. Texts are escaped as in
+//! Rust.
 //!
 //! ```text
 //! torc-store / format 1 / cluster NAME / node NAME / epoch 1 HASH / ring DESCRIPTION / crc32c SUM of all lines before

@@ -1,9 +1,10 @@
-//! A journal of fjall 3.1. The engine drops all that follows the first batch which it can't read. That is right for a write
-//! that a crash has torn, and loses acknowledged writes anywhere else: so journals are checked before it sees them.
+//! A journal of fjall 3.1. The engine drops all that follows the first batch which it can't read. That is right for a
+//! write that a crash has torn, and loses acknowledged writes anywhere else: so journals are checked before it sees
+//! them.
 //!
 //! ```text
 //! batch: | 01 | items u32 | sequence number u64 | items | 03 | XXH3-64 of the items u64 | "FJL" 03 |     numbers LE
-//! item:  | 02 | type u8 | compression u8 | keyspace u64 | key bytes u16 | value bytes u32 | stored bytes u32 | key | value |
+//! item:  | 02 | type u8 | compression u8 | keyspace u64 | bytes of key u16, value u32, stored u32 | key | value |
 //! ```
 
 use twox_hash::XxHash3_64;
@@ -87,7 +88,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_torn_batch_is_dropped_from_the_newest_journal_alone(value in vec(any::<u8>(), 0..50), cut: Index, zeros in 0..9_000_usize) {
+        fn a_torn_batch_is_dropped_from_the_newest_journal_alone(
+            value in vec(any::<u8>(), 0..50),
+            cut: Index,
+            zeros in 0..9_000_usize,
+        ) {
             let (whole, torn) = (written(1, &value), written(2, &value));
             let journal = [&whole[..], &torn[..1 + cut.index(torn.len() - 1)], &vec![0; zeros]].concat();
             assert_eq!(whole_batches(&journal, true), Ok(&whole[..]));
@@ -95,7 +100,11 @@ mod tests {
         }
 
         #[test]
-        fn a_changed_byte_before_a_whole_batch_is_damage(value in vec(any::<u8>(), 0..50), at: Index, flip in 1..=255_u8) {
+        fn a_changed_byte_before_a_whole_batch_is_damage(
+            value in vec(any::<u8>(), 0..50),
+            at: Index,
+            flip in 1..=255_u8,
+        ) {
             let mut first = written(0, &value);
             *at.get_mut(&mut first) ^= flip;
             assert!(whole_batches(&[first, written(1, &value)].concat(), true).is_err());

@@ -1,5 +1,5 @@
-//! All that decided where a record was stored, and under which settings: partitions, members and buckets. The directory keeps
-//! a hash of it, so a conversion under another configuration than the node's own is refused.
+//! All that decided where a record was stored, and under which settings: partitions, members and buckets. The directory
+//! keeps a hash of it, so a conversion under another configuration than the node's own is refused.
 //!
 //! ```text
 //! hashed: | 01 01 | 1 u64 | partitions u32 | members u32 | member … | buckets u32 | bucket … |         all big-endian
@@ -23,7 +23,8 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// What flags and variables could set is taken from the directory. `[[members]]` and `[[buckets]]` stood only in files.
+    /// What flags and variables could set is taken from the directory. `[[members]]` and `[[buckets]]` stood only in
+    /// files.
     pub fn of(config: &Config, identity: &Identity) -> anyhow::Result<Self> {
         let (partitions, alone) = described(config, identity).with_context(|| super::damaged("the identity's ring"))?;
         let mut members = config.members.clone();
@@ -38,8 +39,8 @@ impl Layout {
         };
         ensure!(
             layout.hash() == identity.ring_hash && layout.members.iter().any(|member| member.name == identity.node),
-            "they were written under other [[members]] or [[buckets]]; name with --config the file that the node last ran \
-             with. It had these, and the buckets' other settings must be the same too:\n{}",
+            "they were written under other [[members]] or [[buckets]]; name with --config the file that the node last \
+             ran with. It had these, and the buckets' other settings must be the same too:\n{}",
             identity.ring.trim_end()
         );
         Ok(layout)
@@ -72,8 +73,8 @@ impl Layout {
     }
 }
 
-/// The number of partitions and the directory's own node, as its identity describes them. The address may be another one by
-/// now: a node tells its cluster where it is when it starts.
+/// The number of partitions and the directory's own node, as its identity describes them. The address may be another
+/// one by now: a node tells its cluster where it is when it starts.
 fn described(config: &Config, identity: &Identity) -> Option<(u32, Member)> {
     let (partitions, _) = identity.ring.strip_prefix("partitions ")?.split_once('\n')?;
     let (_, own) = identity.ring.split_once(&format!("\nmember {} dc ", identity.node))?;
@@ -98,7 +99,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_single_node_is_found_in_its_description_or_refused(dc in "[a-z é]{1,4}", partitions: u32, capacity: u32, cut in 0..80_usize) {
+        fn a_single_node_is_found_in_its_description_or_refused(
+            dc in "[a-z é]{1,4}",
+            partitions: u32,
+            capacity: u32,
+            cut in 0..80_usize,
+        ) {
             let ring = format!("partitions {partitions}\nmember n1 dc {dc}. rack r 1 capacity {capacity}\nbucket 1\n");
             let mut identity = Identity { cluster: "torc".into(), node: "n1".into(), ring_hash: 0, ring };
             let (found, own) = described(&Config::default(), &identity).expect("described");

@@ -20,7 +20,7 @@ pub use ring::preference_lists;
 /// What is said of old data that can't be read whole.
 pub fn damaged(what: impl std::fmt::Display) -> String {
     format!(
-        "the old data are damaged ({what}): restore them from a copy; or convert the other nodes of the cluster, and start \
-         this one with `torc serve --rebuild=always`"
+        "the old data are damaged ({what}): restore them from a copy; or convert the other nodes of the cluster, and \
+         start this one with `torc serve --rebuild=always`"
     )
 }

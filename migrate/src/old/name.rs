@@ -58,7 +58,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_no_name_or_one_in_their_partition(bytes in vec(prop_oneof![0_u8..2, 0_u8..2, any::<u8>()], 0..24)) {
+        fn any_bytes_are_no_name_or_one_in_their_partition(
+            bytes in vec(prop_oneof![0_u8..2, 0_u8..2, any::<u8>()], 0..24),
+        ) {
             let partitions = Partitions::new(256);
             if let Some(name) = Name::read(&bytes) && let Some(key) = name.converted(BucketId(7), partitions) {
                 assert_eq!(partitions.place_of(&key), (name.partition, BucketId(7)));

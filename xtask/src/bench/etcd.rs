@@ -1,7 +1,7 @@
 //! Three nodes of Torc against three of etcd: synced writes and linearizable reads, in alternating runs.
 //!
-//! Clients are spread over all nodes. etcd is measured twice: each client has a connection, as Torc's have; and the clients of a
-//! node share one, which gRPC allows and which costs etcd less.
+//! Clients are spread over all nodes. etcd is measured twice: each client has a connection, as Torc's have; and the
+//! clients of a node share one, which gRPC allows and which costs etcd less.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -137,9 +137,9 @@ impl AgainstEtcd {
     pub fn append(&self, text: &mut String) {
         let _ = writeln!(
             text,
-            "\n## Three nodes against etcd\n\n{}, over gRPC. Ratios are over the first row of each case.\n\n\
-             | case | server | operations/s | ratio | spread | server CPU, µs/op | ratio | client CPU, µs/op | p50 µs | p99 µs |\n\
-             |---|---|--:|--:|--:|--:|--:|--:|--:|--:|",
+            "\n## Three nodes against etcd\n\n{}, over gRPC. Ratios are over the first row of each case.\n\n| case | \
+             server | operations/s | ratio | spread | server CPU, µs/op | ratio | client CPU, µs/op | p50 µs | p99 µs \
+             |\n|---|---|--:|--:|--:|--:|--:|--:|--:|--:|",
             self.version
         );
         for (case, sides) in &self.rows {

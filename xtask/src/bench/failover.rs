@@ -61,8 +61,8 @@ impl Failover {
     pub fn sentence(&self) -> String {
         let (done, failed): (u64, u64) = (self.series.completed.iter().sum(), self.series.failed.iter().sum());
         format!(
-            "Three nodes, {} operations a second, half reads and half writes at quorum. One node is killed after {:.0} s and \
-             started again after {:.0} s: {done} operations were done, {failed} failed.",
+            "Three nodes, {} operations a second, half reads and half writes at quorum. One node is killed after {:.0} \
+             s and started again after {:.0} s: {done} operations were done, {failed} failed.",
             self.rate, self.killed_at, self.started_at
         )
     }

@@ -1,6 +1,6 @@
-//! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has five
-//! times more data than memory, three that repair what differs between them, one with more threads, three of which one is
-//! killed, and a consistent bucket against etcd.
+//! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has
+//! five times more data than memory, three that repair what differs between them, one with more threads, three of which
+//! one is killed, and a consistent bucket against etcd.
 //!
 //! Runs alternate (Redis, Torc, Redis, Torc, …), so that a machine that slows down slows both; what is compared are
 //! medians. Every result stands beside the disk's fdatasync rate; directories in memory are refused.

@@ -1,5 +1,5 @@
-//! Three nodes with a million keys each, of which some differ: what it costs to compare them while they are equal, to find
-//! and repair a few that differ, and to serve clients while many are repaired.
+//! Three nodes with a million keys each, of which some differ: what it costs to compare them while they are equal, to
+//! find and repair a few that differ, and to serve clients while many are repaired.
 
 use std::time::{Duration, Instant};
 
@@ -90,7 +90,8 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
     nodes.wait_until_at_rest()?;
     let idle = nodes.idle()?;
     println!(
-        "idle, {keys} keys a node: {:.2} % of a core and {:.0} bytes/s a node, {:.2} % and {:.0} with anti-entropy paused",
+        "idle, {keys} keys a node: {:.2} % of a core and {:.0} bytes/s a node, {:.2} % and {:.0} with anti-entropy \
+         paused",
         idle.cpu * 100.0,
         idle.bytes_per_second,
         idle.cpu_paused * 100.0,
@@ -101,7 +102,8 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
         nodes.make_differ(&generator, differing, &format!("missed{differing}:"))?;
         let one = nodes.repair(differing, &idle)?;
         println!(
-            "{differing} of {keys} keys differ: repaired in {:.1} s, {} bytes between the nodes, {} of them as when idle",
+            "{differing} of {keys} keys differ: repaired in {:.1} s, {} bytes between the nodes, {} of them as when \
+             idle",
             one.seconds, one.bytes, one.bytes_idle
         );
         repaired.push(one);
@@ -167,7 +169,8 @@ impl<'a> Nodes<'a> {
         nodes.try_for_each(|node| self.post(node, "/v1/admin/anti_entropy", body))
     }
 
-    /// Writes keys while the third node is cut off: nobody keeps hints for it, since all others are replicas themselves.
+    /// Writes keys while the third node is cut off: nobody keeps hints for it, since all others are replicas
+    /// themselves.
     fn make_differ(&self, generator: &Generator, keys: u64, prefix: &str) -> anyhow::Result<()> {
         let third = self.server.http.get(2).context("three nodes")?;
         self.post(third, "/v1/faults", &json!({"cut": ["n1", "n2"]}))?;

@@ -1,5 +1,6 @@
-//! One node with one, two and three shards: throughput, and which threads take the CPU. The node's thread and the writer
-//! are the two that more shards don't make more of, so their CPU of an operation bounds a node of any number of processors.
+//! One node with one, two and three shards: throughput, and which threads take the CPU. The node's thread and the
+//! writer are the two that more shards don't make more of, so their CPU of an operation bounds a node of any number of
+//! processors.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -26,8 +26,8 @@ pub fn markdown(results: &Results) -> String {
     } = results;
     let _ = writeln!(
         text,
-        "100-byte values, 100,000 keys drawn evenly, closed loop, one generator thread on the same machine ({processors} processors). \
-         Medians of {pairs} alternating runs of {seconds} s.\n\n{redis_version}\n"
+        "100-byte values, 100,000 keys drawn evenly, closed loop, one generator thread on the same machine \
+         ({processors} processors). Medians of {pairs} alternating runs of {seconds} s.\n\n{redis_version}\n"
     );
     for disk in &results.disks {
         let _ = writeln!(
@@ -40,8 +40,9 @@ pub fn markdown(results: &Results) -> String {
         text.push_str("\n## One node, fresh directories\n\n");
         append_comparisons(&mut text, &results.comparisons);
         text.push_str(
-            "\nRatios are Torc over Redis: throughput above 1 is better, CPU and latencies below 1. CPU is the server's, per \
-             operation; Redis's excludes the child that rewrites its append-only file. The spread is (highest − lowest) / median.\n",
+            "\nRatios are Torc over Redis: throughput above 1 is better, CPU and latencies below 1. CPU is the \
+             server's, per operation; Redis's excludes the child that rewrites its append-only file. The spread is \
+             (highest − lowest) / median.\n",
         );
     }
     if !results.after_kill.is_empty() {
@@ -50,7 +51,10 @@ pub fn markdown(results: &Results) -> String {
     }
     if !results.cluster.is_empty() {
         text.push_str("\n## Three nodes, quorum, synced\n\n");
-        text.push_str("| case | operations/s | spread | server CPU, µs/op | client CPU, µs/op | p50 µs | p99 µs | p99.9 µs | peak memory MiB |\n");
+        text.push_str(
+            "| case | operations/s | spread | server CPU, µs/op | client CPU, µs/op | p50 µs | p99 µs | \
+            p99.9 µs | peak memory MiB |\n",
+        );
         text.push_str("|---|--:|--:|--:|--:|--:|--:|--:|--:|\n");
         for row in &results.cluster {
             let median = &row.torc.median;
@@ -95,21 +99,25 @@ pub fn markdown(results: &Results) -> String {
 fn append_memory(text: &mut String, comparisons: &[Comparison]) {
     let _ = writeln!(
         text,
-        "\n## Data {} times `memory_max`\n\nReads of {}-byte values of {} keys, zipf 0.99: one node with memory for all (A) \
-         against one with `memory_max = \"{} MiB\"` (B).\n",
+        "\n## Data {} times `memory_max`\n\nReads of {}-byte values of {} keys, zipf 0.99: one node with memory for \
+         all (A) against one with `memory_max = \"{} MiB\"` (B).\n",
         memory::TIMES,
         memory::VALUE_BYTES,
         memory::keys(),
         memory::MEMORY_MAX_MIB
     );
-    text.push_str("| case | A ops/s | B ops/s | ratio | spread A, B | CPU A, B µs/op | p50 A, B µs | p99 A, B µs | peak MiB A, B |\n");
+    text.push_str(
+        "| case | A ops/s | B ops/s | ratio | spread A, B | CPU A, B µs/op | p50 A, B µs | p99 A, B µs | \
+        peak MiB A, B |\n",
+    );
     text.push_str("|---|--:|--:|--:|--:|--:|--:|--:|--:|\n");
     for row in comparisons {
         let (enough, little) = (&row.redis.median, &row.torc.median);
         let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
         let _ = writeln!(
             text,
-            "| get c={} P={} | {:.0} | {:.0} | **{:.2}** | {:.0} %, {:.0} % | {:.2}, {:.2} | {:.0}, {:.0} | {:.0}, {:.0} | {:.0}, {:.0} |",
+            "| get c={} P={} | {:.0} | {:.0} | **{:.2}** | {:.0} %, {:.0} % | {:.2}, {:.2} | {:.0}, {:.0} | {:.0}, \
+             {:.0} | {:.0}, {:.0} |",
             row.case.connections,
             row.case.pipeline,
             enough.operations_per_second,
@@ -133,14 +141,17 @@ fn append_repair(text: &mut String, repair: &Repair) {
     let Repair { keys, idle, .. } = repair;
     let _ = writeln!(
         text,
-        "\n## Anti-entropy, three nodes with {keys} keys each\n\nNothing differs, a node: {:.2} % of a core and {:.0} bytes/s; with \
-         anti-entropy paused {:.2} % and {:.0} bytes/s.\n",
+        "\n## Anti-entropy, three nodes with {keys} keys each\n\nNothing differs, a node: {:.2} % of a core and {:.0} \
+         bytes/s; with anti-entropy paused {:.2} % and {:.0} bytes/s.\n",
         idle.cpu * 100.0,
         idle.bytes_per_second,
         idle.cpu_paused * 100.0,
         idle.bytes_per_second_paused
     );
-    text.push_str("| keys that differ | repaired in s | bytes between the nodes | of them as when idle | the rest, per key |\n|--:|--:|--:|--:|--:|\n");
+    text.push_str(
+        "| keys that differ | repaired in s | bytes between the nodes | of them as when idle | the rest, per \
+        key |\n|--:|--:|--:|--:|--:|\n",
+    );
     for row in &repair.repaired {
         let rest = row.bytes.saturating_sub(row.bytes_idle);
         let _ = writeln!(
@@ -153,7 +164,10 @@ fn append_repair(text: &mut String, repair: &Repair) {
             rest / row.differing
         );
     }
-    text.push_str("\n| clients, operations/s | p50 µs alone, repairing | p99 µs alone, repairing | ratio | repaired, keys/s |\n|--:|--:|--:|--:|--:|\n");
+    text.push_str(
+        "\n| clients, operations/s | p50 µs alone, repairing | p99 µs alone, repairing | ratio | repaired, \
+        keys/s |\n|--:|--:|--:|--:|--:|\n",
+    );
     for (alone, with) in repair.without.iter().zip(&repair.with) {
         let clients = &with.clients;
         let _ = writeln!(
@@ -183,7 +197,8 @@ fn append_comparisons(text: &mut String, comparisons: &[Comparison]) {
         let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
         let _ = writeln!(
             text,
-            "| {} | {:.0} | {:.0} | **{:.2}** | {:.0} %, {:.0} % | {:.2}, {:.2} | **{:.2}** | {:.2}, {:.2} | {} | {} | {} | {:.0}, {:.0} |",
+            "| {} | {:.0} | {:.0} | **{:.2}** | {:.0} %, {:.0} % | {:.2}, {:.2} | **{:.2}** | {:.2}, {:.2} | {} | {} | \
+             {} | {:.0}, {:.0} |",
             row.case.name(),
             redis.operations_per_second,
             torc.operations_per_second,

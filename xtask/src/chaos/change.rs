@@ -96,7 +96,8 @@ impl Change {
 }
 
 impl Begun<'_> {
-    /// Waits until the ring is at rest. Then a node that was removed while dead returns: it must be refused, and say why.
+    /// Waits until the ring is at rest. Then a node that was removed while dead returns: it must be refused, and say
+    /// why.
     pub fn finish(&self, cluster: &Cluster) -> anyhow::Result<()> {
         cluster.await_rest()?;
         let Some(node) = self.dead else { return Ok(()) };

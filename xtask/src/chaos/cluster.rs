@@ -213,7 +213,8 @@ impl Cluster {
         Ok(serde_json::from_value(client.json("GET", &url, None)?["homes"].take())?)
     }
 
-    /// Waits until the replicas of these keys hold the same, without anybody reading them. Says how many do not in the end.
+    /// Waits until the replicas of these keys hold the same, without anybody reading them. Says how many do not in the
+    /// end.
     pub fn await_equal(&self, mut keys: Vec<String>) -> anyhow::Result<u64> {
         let (client, copies) = (Client::new(), self.copies()?);
         let are_equal = |replicas: Vec<Value>| {

@@ -1,4 +1,5 @@
-//! Long values beside the clients' load, in both modes of bucket. Nothing is promised of them: they are there to fill memory.
+//! Long values beside the clients' load, in both modes of bucket. Nothing is promised of them: they are there to fill
+//! memory.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

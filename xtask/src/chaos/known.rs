@@ -1,5 +1,5 @@
-//! What a client knows of a key that only it writes: what it was promised, what may have happened, and what must never be
-//! seen again. It shares no code with the store.
+//! What a client knows of a key that only it writes: what it was promised, what may have happened, and what must never
+//! be seen again. It shares no code with the store.
 
 use std::collections::BTreeSet;
 

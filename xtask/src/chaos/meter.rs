@@ -119,7 +119,8 @@ impl<'a> Meter<'a> {
             let percent = (bytes as f64 / (self.bytes * share(at, count)) - 1.0) * 100.0;
             self.off_percent = self.off_percent.max(percent.abs());
             println!(
-                "{} of {count}, capacity {}: {bytes} bytes, {percent:+.1} % off its share (goal: within {OFF_PERCENT_MAX})",
+                "{} of {count}, capacity {}: {bytes} bytes, {percent:+.1} % off its share (goal: within \
+                 {OFF_PERCENT_MAX})",
                 node.name, CAPACITIES[at]
             );
         }
@@ -142,7 +143,8 @@ impl<'a> Meter<'a> {
             let [before, after] =
                 [during - 1, during + 1].map(|rest| self.phases[*during].p99_ms / self.phases[rest].p99_ms);
             println!(
-                "{from} to {to}: p99 is {before:.2} times that at rest before, {after:.2} times that after (goal: at most 2)"
+                "{from} to {to}: p99 is {before:.2} times that at rest before, {after:.2} times that after (goal: at \
+                 most 2)"
             );
             println!("{from} to {to}: {copied} bytes moved, {more:.2} times the least (goal: at most {MOVED_MAX})");
         }
@@ -165,8 +167,8 @@ pub fn rest() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Idle processors poll while the file is open. A busy host takes milliseconds to wake a virtual one that sleeps, and that would hide
-/// what the nodes do.
+/// Idle processors poll while the file is open. A busy host takes milliseconds to wake a virtual one that sleeps, and
+/// that would hide what the nodes do.
 fn keep_awake() -> std::io::Result<File> {
     let mut file = File::options().write(true).open(AWAKE)?;
     file.write_all(&0_i32.to_ne_bytes())?;

@@ -1,7 +1,7 @@
-//! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one machine.
-//! Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back. After each fault the
-//! ring must come to rest by itself, and at the end all replicas must hold the same. What clients of the consistent bucket
-//! were answered must be linearizable.
+//! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one
+//! machine. Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back.
+//! After each fault the ring must come to rest by itself, and at the end all replicas must hold the same. What clients
+//! of the consistent bucket were answered must be linearizable.
 
 mod calm;
 mod change;
@@ -84,7 +84,8 @@ pub struct Options {
     #[arg(long)]
     torc: Option<PathBuf>,
     /// No faults but restarts: replace --torc by this one, node by node.
-    #[arg(long, value_name = "TORC", requires = "torc", conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
+    #[arg(long, value_name = "TORC", requires = "torc",
+        conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
     upgrade_to: Option<PathBuf>,
     /// Where chaos.json, chaos.svg and the history strong.jsonl go.
     #[arg(long, default_value = "target/chaos")]

@@ -219,7 +219,8 @@ impl Node {
         self.status_bytes("VmRSS:")
     }
 
-    /// The most that any of its processes had resident. The system forgets that with the process, so ask before ending one.
+    /// The most that any of its processes had resident. The system forgets that with the process, so ask before ending
+    /// one.
     pub fn peak_bytes(&self) -> u64 {
         let bytes = self.status_bytes("VmHWM:");
         self.peak_bytes.fetch_max(bytes, Ordering::Relaxed).max(bytes)

@@ -95,7 +95,8 @@ impl Report {
     pub fn summary(&self) -> String {
         let errors: u64 = self.errors.values().sum();
         let mut text = format!(
-            "chaos: {:.0} s, {} reads, {} writes ({} by fallbacks), {errors} errors, {} faults; slowest {} ms, at most {} MiB a node\n",
+            "chaos: {:.0} s, {} reads, {} writes ({} by fallbacks), {errors} errors, {} faults; slowest {} ms, at most \
+             {} MiB a node\n",
             self.seconds,
             self.reads,
             self.writes,

@@ -1,5 +1,5 @@
-//! One round after another: a change of the ring begins, a fault strikes while partitions move, and the cluster has to come
-//! to rest by itself.
+//! One round after another: a change of the ring begins, a fault strikes while partitions move, and the cluster has to
+//! come to rest by itself.
 
 use std::sync::Mutex;
 use std::time::Duration;

@@ -12,7 +12,8 @@ use super::writer::Totals;
 
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// One second. Counters of nodes are summed; a node that starts anew begins at 0, so rises are counted and falls are not.
+/// One second. Counters of nodes are summed; a node that starts anew begins at 0, so rises are counted and falls are
+/// not.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Sample {
     pub at_s: f64,

@@ -1,5 +1,6 @@
-//! Every fault in every stage of a move. A case follows one partition at a witness, a node that has no role in the case. It counts
-//! only if the witness shows the stage before the fault and again once the fault is in force. Otherwise it is tried again.
+//! Every fault in every stage of a move. A case follows one partition at a witness, a node that has no role in the
+//! case. It counts only if the witness shows the stage before the fault and again once the fault is in force. Otherwise
+//! it is tried again.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -22,7 +23,8 @@ const SOURCE: usize = 0;
 const TARGET: usize = 1;
 const LEADER: usize = 2;
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// A stage may last only milliseconds. After a miss the messages of source and target are delayed by this many, which makes it last.
+/// A stage may last only milliseconds. After a miss the messages of source and target are delayed by this many, which
+/// makes it last.
 const DELAY_MS: u32 = 400;
 const TRIES_MAX: u32 = 20;
 /// The witness has this long to hear of a step that was decided just before the fault.
@@ -242,7 +244,8 @@ impl<'a> Scenario<'a> {
         false
     }
 
-    /// The abort has met the stage if that still lasts, if nothing else was decided meanwhile, or if it has turned `joining` back.
+    /// The abort has met the stage if that still lasts, if nothing else was decided meanwhile, or if it has turned
+    /// `joining` back.
     fn abort(&self, stage: &str) -> anyhow::Result<bool> {
         let before = self.look()?;
         Client::new().json("DELETE", &self.witness.url("/v1/cluster/changes"), None)?;

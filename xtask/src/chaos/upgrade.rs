@@ -1,5 +1,6 @@
-//! A rolling upgrade: one node after another gets the new program while the clients work. After each, the two releases serve together
-//! for a while, and the leader of `strong` is killed. Half-way a node joins and another leaves, so partitions move between releases.
+//! A rolling upgrade: one node after another gets the new program while the clients work. After each, the two releases
+//! serve together for a while, and the leader of `strong` is killed. Half-way a node joins and another leaves, so
+//! partitions move between releases.
 
 use std::ffi::OsStr;
 use std::path::Path;

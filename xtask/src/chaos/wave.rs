@@ -1,4 +1,5 @@
-//! The autoscaler under a wave of `torc bench`: three nodes become nine, and four when the wave is over. This program is its executor.
+//! The autoscaler under a wave of `torc bench`: three nodes become nine, and four when the wave is over. This program
+//! is its executor.
 
 use std::path::Path;
 use std::process::Command;

@@ -15,7 +15,8 @@ use super::node::Standing;
 use super::{Draw, Options, patiently};
 use crate::client::{Answer, Client};
 
-/// These keys get most requests. The others lie still for long, so no read or write repairs what a move has lost of them.
+/// These keys get most requests. The others lie still for long, so no read or write repairs what a move has lost of
+/// them.
 const HOT_KEYS: u64 = 50;
 const VALUE_BYTES_MAX: u64 = 2_000;
 /// How long a key is looked up at the end before the lack of an answer counts as a broken promise.

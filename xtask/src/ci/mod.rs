@@ -1,5 +1,5 @@
-//! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long searches, which
-//! must pass before a capability is called done.
+//! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long searches,
+//! which must pass before a capability is called done.
 //!
 //! Everything is built once. Process tests mostly wait, so all other steps run beside them. A failed step does not
 //! hide the others, unless they need what it makes. At the end no process that a step started may be alive.
@@ -53,7 +53,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
                     let run = &run;
                     scope.spawn(move || {
                         if number > 0 {
-                            // Lints must not starve the nodes of tests. On Linux this concerns this thread and what it starts.
+                            // Lints must not starve the nodes of tests. On Linux this concerns this thread and what it
+                            // starts.
                             let _ = rustix::process::nice(10);
                         }
                         lane.iter().for_each(|step| run.step(step));

@@ -1,5 +1,5 @@
-//! The programs that the build of the tests makes. They are started without cargo: it would run one after another, and would
-//! wait for the lints, which hold its lock.
+//! The programs that the build of the tests makes. They are started without cargo: it would run one after another, and
+//! would wait for the lints, which hold its lock.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -21,7 +21,8 @@ const SEARCH_SEEDS: u32 = 5_000;
 /// Seeds that each planted bug has to be caught within.
 const MUTANT_SEEDS: u32 = 5_000;
 
-/// A step: its name, the steps without which it makes no sense, and what it does; the answer is a remark for the summary.
+/// A step: its name, the steps without which it makes no sense, and what it does; the answer is a remark for the
+/// summary.
 pub struct Step {
     pub name: &'static str,
     pub needs: &'static [&'static str],

@@ -1,7 +1,8 @@
 //! Runs test programs, and notes beside each one that it has passed.
 //!
-//! The note holds until cargo makes the program anew, or the binary of its package, which it may start. Tests take other files of
-//! the tree with `include_str!`, so cargo knows of them. Only the tests of `xtask` read the tree; they get no note.
+//! The note holds until cargo makes the program anew, or the binary of its package, which it may start. Tests take
+//! other files of the tree with `include_str!`, so cargo knows of them. Only the tests of `xtask` read the tree; they
+//! get no note.
 
 use std::path::PathBuf;
 

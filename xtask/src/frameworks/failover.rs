@@ -1,7 +1,8 @@
-//! Clients in their default settings, all at once, while each node is killed in turn, the primary restarts, and the primary leaves.
+//! Clients in their default settings, all at once, while each node is killed in turn, the primary restarts, and the
+//! primary leaves.
 //!
-//! Each client must go on, and nothing that it saw acknowledged may be lost. A restart and a leave must cost it no error. Its longest
-//! pauses are shown and not judged: they depend on the machine.
+//! Each client must go on, and nothing that it saw acknowledged may be lost. A restart and a leave must cost it no
+//! error. Its longest pauses are shown and not judged: they depend on the machine.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -111,7 +112,8 @@ impl Trial<'_> {
         self.check_nothing_is_lost()
     }
 
-    /// Celery and Sidekiq pop a job before they run it, and lose it if their node dies just then, as with Redis. So no job is under way.
+    /// Celery and Sidekiq pop a job before they run it, and lose it if their node dies just then, as with Redis. So no
+    /// job is under way.
     fn kill(&mut self, node: usize) -> anyhow::Result<()> {
         self.hold(|subject| subject.work == Work::Jobs)?;
         self.begin_event();
@@ -139,7 +141,8 @@ impl Trial<'_> {
         self.begin_event();
         self.torc(0, &["dev", "--add", "--dir", &self.folder.display().to_string()])?;
         self.torc(0, &["cluster", "wait"])?;
-        // The new node may be the primary by now. It was never given to the clients, and can't be the one that they lose.
+        // The new node may be the primary by now. It was never given to the clients, and can't be the one that they
+        // lose.
         let leaver = self.primary().unwrap_or(0);
         let stayer = (leaver + 1) % 3;
         self.torc(stayer, &["cluster", "leave", &format!("n{}", leaver + 1), "--yes"])?;

@@ -1,7 +1,8 @@
 //! One client under test: a program that does an operation for each number on its input.
 //!
-//! It answers `ok NUMBER`, or `error NUMBER WORDS` if its library gave up. A plain client adds the number to the set `$NAME`. A job queue
-//! adds a job, and its worker says `done NUMBER`. `$NODES` lists the addresses. The next number comes when this one is over.
+//! It answers `ok NUMBER`, or `error NUMBER WORDS` if its library gave up. A plain client adds the number to the set
+//! `$NAME`. A job queue adds a job, and its worker says `done NUMBER`. `$NODES` lists the addresses. The next number
+//! comes when this one is over.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,4 +1,5 @@
-//! The languages and libraries of the programs, installed below one folder, and the commands that run a program with them.
+//! The languages and libraries of the programs, installed below one folder, and the commands that run a program with
+//! them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

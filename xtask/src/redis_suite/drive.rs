@@ -1,5 +1,5 @@
-//! Runs the driver over one unit. A test that hangs is ended and the unit run again without it, so that every other test
-//! is still judged, with the state that the tests before it left behind.
+//! Runs the driver over one unit. A test that hangs is ended and the unit run again without it, so that every other
+//! test is still judged, with the state that the tests before it left behind.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -19,7 +19,8 @@ const HUNG_MAX: usize = 12;
 
 const DRIVER: &str = include_str!("driver.tcl");
 
-/// Runs `unit` from the Redis source at `source` against the server at `address` (`HOST:PORT`); `folder` is for the driver's own files.
+/// Runs `unit` from the Redis source at `source` against the server at `address` (`HOST:PORT`); `folder` is for the
+/// driver's own files.
 pub fn unit(source: &Path, folder: &Path, unit: &str, address: &str) -> anyhow::Result<UnitReport> {
     let (host, port) = address.rsplit_once(':').context("an address has a port")?;
     let driver = folder.join("driver.tcl");

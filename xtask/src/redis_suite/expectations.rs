@@ -166,8 +166,9 @@ mod tests {
 
     fn expectations() -> Expectations {
         toml::from_str(
-            "[tests_minimum]\n\"unit/scan\" = 1\n[commands_outside]\nINCR = \"needs-agreement\"\n\"SET NX\" = \"needs-agreement\"\n\
-             [[exception]]\nunit = \"unit/scan\"\ntests = [\"A\"]\ncategory = \"debug\"\nreason = \"DEBUG JMAP\"\n",
+            "[tests_minimum]\n\"unit/scan\" = 1\n[commands_outside]\nINCR = \"needs-agreement\"\n\"SET NX\" = \
+             \"needs-agreement\"\n[[exception]]\nunit = \"unit/scan\"\ntests = [\"A\"]\ncategory = \"debug\"\nreason = \
+             \"DEBUG JMAP\"\n",
         )
         .expect("the file is well formed")
     }

@@ -29,7 +29,8 @@ pub struct Options {
     /// Units to run instead of all that the expectations name.
     #[arg(long = "unit")]
     units: Vec<String>,
-    /// Write neither docs/reference/redis-suite.md nor the tables in docs/reference/redis.md (for servers other than Torc).
+    /// Write neither docs/reference/redis-suite.md nor the tables in docs/reference/redis.md (for servers other than
+    /// Torc).
     #[arg(long)]
     no_page: bool,
 }

@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn nested_imports_are_spelt_out_with_their_lines() {
-        let text = "use std::{\n    collections::{BTreeMap, HashMap as Map},\n    io::{self, Read},\n};\npub(crate) use a::*;\n";
+        let text = "use std::{\n    collections::{BTreeMap, HashMap as Map},\n    io::{self, Read},\n};\npub(crate) \
+            use a::*;\n";
         let expected = [
             ("std::collections::BTreeMap", 2),
             ("std::collections::HashMap", 2),

@@ -1,4 +1,5 @@
-//! Applying a write to one record: a pure step from the current record to the next. Writes are stamped here and nowhere else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
+//! Applying a write to one record: a pure step from the current record to the next. Writes are stamped here and nowhere
+//! else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
 
 use std::sync::Arc;
 
@@ -202,7 +203,8 @@ fn put_sibling(
     let PutKind::Siblings { context, siblings_max } = put.kind else {
         unreachable!("checked by the caller")
     };
-    // The client of a read-first put sent no context and saw nothing of what the read found. Its answer names only the put, and so does the answer to a retry, whatever came since.
+    // The client of a read-first put sent no context and saw nothing of what the read found. Its answer names only the
+    // put, and so does the answer to a retry, whatever came since.
     let (context, sent) = match (context, put.base.as_deref()) {
         (Some(context), _) => (context, None),
         (None, _) if active(Mutant::UnreadReplaced) => (record.seen.clone(), Some(Context::new())),
@@ -260,7 +262,8 @@ fn put_sibling(
         if entries > limits.timed_from || !record.growth.is_empty() {
             let at = written_at.wall();
             record.note_growth(&before, at);
-            // Other replicas hold the replaced siblings until they hear of this put, so the entries that cover those must not be pruned next.
+            // Other replicas hold the replaced siblings until they hear of this put, so the entries that cover those
+            // must not be pruned next.
             replaced.iter().for_each(|&actor| record.growth.note(actor, at));
         }
         if entries > limits.entries_max {
@@ -286,7 +289,8 @@ fn put_sibling(
     }
 }
 
-/// A node must be able to send whatever it stores: the record to its peers, and the context to a client who sends it back. Merges may already have exceeded these limits, so a put that does not add to the excess is accepted.
+/// A node must be able to send whatever it stores: the record to its peers, and the context to a client who sends it
+/// back. Merges may already have exceeded these limits, so a put that does not add to the excess is accepted.
 fn check_growth(
     record: &SiblingsRecord,
     context: &Context,
@@ -311,7 +315,8 @@ fn check_growth(
         seen.merge(context);
         if !token::fits(&seen) {
             return Err(Cause::BadContext(format!(
-                "with this context the key's own would not fit into {CONTEXT_TOKEN_CHARS_MAX} characters; read the key, and send the context of that answer"
+                "with this context the key's own would not fit into {CONTEXT_TOKEN_CHARS_MAX} characters; read the \
+                 key, and send the context of that answer"
             )));
         }
     }
@@ -374,7 +379,8 @@ fn put_lww(
     }
 }
 
-/// Answers a retried request. If only other replicas know of it, this one merges their record first: it must not count towards the quorum for a write that it does not hold.
+/// Answers a retried request. If only other replicas know of it, this one merges their record first: it must not count
+/// towards the quorum for a write that it does not hold.
 fn repeated(start: Option<Arc<Record>>, current: Option<&Arc<Record>>, stamped: Stamped) -> Changed {
     match start {
         Some(record) if current != Some(&record) => Changed::New { record, stamped },

@@ -1,4 +1,6 @@
-//! Cleanup of obsolete records: those on this node's disk that other replicas have since collected, or whose partition has moved away. They are removed page by page in the background, and a place is clear once a full scan finds nothing.
+//! Cleanup of obsolete records: those on this node's disk that other replicas have since collected, or whose partition
+//! has moved away. They are removed page by page in the background, and a place is clear once a full scan finds
+//! nothing.
 //!
 //! ```text
 //! left ──a page: remove what it shows──▶ the next page ──at the end: was there any?──yes: look again──no: clear

@@ -41,7 +41,8 @@ pub(crate) fn can_stamp_promptly(command: &Command, site: &Site) -> bool {
     !site.health.slow && is_able_to_stamp(command, site)
 }
 
-/// True if this node, one of these replicas, may stamp the command. A node with slow syncs stamps if no other replica is known to be better: a write is refused only if too few can take it.
+/// True if this node, one of these replicas, may stamp the command. A node with slow syncs stamps if no other replica
+/// is known to be better: a write is refused only if too few can take it.
 #[must_use]
 pub(crate) fn can_stamp(command: &Command, replicas: &[Replica], site: &Site) -> bool {
     is_able_to_stamp(command, site) && is_fast_enough(replicas, site)

@@ -1,4 +1,6 @@
-//! The table of operations that this node coordinates. An id names a slot and a generation, which starts at a random number at every boot, so that a late reply to an earlier boot's operation matches nothing (delays can outlast a reboot).
+//! The table of operations that this node coordinates. An id names a slot and a generation, which starts at a random
+//! number at every boot, so that a late reply to an earlier boot's operation matches nothing (delays can outlast a
+//! reboot).
 
 use crate::available::coordinator::Operation;
 use crate::base::id::OpId;

@@ -1,4 +1,5 @@
-//! Byte-level decoding of input from a disk, a peer or a client. Every read is bounds-checked, and every number has one canonical encoding, so encoded values can be compared and hashed byte by byte. Variable-length integers are LEB128.
+//! Byte-level decoding of input from a disk, a peer or a client. Every read is bounds-checked, and every number has one
+//! canonical encoding, so encoded values can be compared and hashed byte by byte. Variable-length integers are LEB128.
 
 use smallvec::SmallVec;
 

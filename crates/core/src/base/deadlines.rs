@@ -1,4 +1,5 @@
-//! Timer queue for operation deadlines, in slots of 16 ms. A finished operation leaves its entry behind: looking up an operation that is gone costs less than removing each entry would.
+//! Timer queue for operation deadlines, in slots of 16 ms. A finished operation leaves its entry behind: looking up an
+//! operation that is gone costs less than removing each entry would.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Feature flags: what a release supports beyond its protocol version, as bits. A cluster turns a bit on once all members have it, and from then on refuses nodes that lack it.
+//! Feature flags: what a release supports beyond its protocol version, as bits. A cluster turns a bit on once all
+//! members have it, and from then on refuses nodes that lack it.
 
 /// Redis databases 2 to 15 have buckets of their own (`cluster/databases.rs`).
 pub const DATABASES: u64 = 1;

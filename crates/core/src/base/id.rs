@@ -1,4 +1,5 @@
-//! Identifiers of nodes, partitions, buckets, operations and actors. Each is a newtype, so that none is mistaken for another.
+//! Identifiers of nodes, partitions, buckets, operations and actors. Each is a newtype, so that none is mistaken for
+//! another.
 
 use std::fmt;
 
@@ -61,14 +62,16 @@ pub struct OpId(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Token(pub u64);
 
-/// A commit of this node. Commits are numbered in the order of their requests, which is also the order in which they become durable.
+/// A commit of this node. Commits are numbered in the order of their requests, which is also the order in which they
+/// become durable.
 pub type CommitId = u64;
 
 /// Identifies one unbroken history of a node's state: 64 random bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorEpoch(pub u64);
 
-/// The actor of a dot: a node, its actor epoch, and the key epoch of the key's record within that actor epoch. So a key that was collected and written again never meets its own old dots (riak_kv #679).
+/// The actor of a dot: a node, its actor epoch, and the key epoch of the key's record within that actor epoch. So a key
+/// that was collected and written again never meets its own old dots (riak_kv #679).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorId {
     /// The node that stamps the write.

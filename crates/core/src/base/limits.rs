@@ -2,10 +2,12 @@
 
 /// Bytes of hints that a node keeps for unreachable replicas; beyond this it refuses to act as a fallback.
 pub const HINTS_BYTES_MAX: usize = 64 << 20;
-/// How long a hint waits for an unreachable replica, in milliseconds: three hours. After that it is dropped as soon as w other replicas hold the record, because anti-entropy then costs less than keeping it.
+/// How long a hint waits for an unreachable replica, in milliseconds: three hours. After that it is dropped as soon as
+/// w other replicas hold the record, because anti-entropy then costs less than keeping it.
 pub(crate) const HINT_AGE_MS_MAX: u64 = 3 * 60 * 60 * 1_000;
 
-/// Default for the bytes of other nodes' writes that may wait for the store: what a fast disk takes in eight syncs. The bounds of other unfinished work are derived from it.
+/// Default for the bytes of other nodes' writes that may wait for the store: what a fast disk takes in eight syncs. The
+/// bounds of other unfinished work are derived from it.
 pub const BACKLOG_BYTES_MAX: usize = 32 << 20;
 
 /// Longest partition key, in bytes: long enough for URLs, short enough for an index block.
@@ -30,14 +32,15 @@ pub const CAPACITY_MAX: u32 = 1_000_000;
 pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
 /// A client put that would leave more siblings than this is refused (riak_kv #1648).
 pub(crate) const SIBLINGS_MAX: u32 = 100;
-/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Replicas that stamp at the same time each
-/// allow so many, and what they merge must still fit into a frame.
+/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Replicas that stamp at
+/// the same time each allow so many, and what they merge must still fit into a frame.
 pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
 /// Context entries past which a key is reported and, on client puts only, pruned.
 pub const CONTEXT_ENTRIES_MAX: usize = 50;
 /// Entries that a pruned context may have beside those of live siblings, if these alone are near the limit.
 pub(crate) const CONTEXT_ENTRIES_SPARE: usize = 10;
-/// A context with more entries than this records when each last advanced. This is a fifth of the size at which pruning needs those times, and far above what a key has whose nodes seldom crash.
+/// A context with more entries than this records when each last advanced. This is a fifth of the size at which pruning
+/// needs those times, and far above what a key has whose nodes seldom crash.
 pub(crate) const CONTEXT_ENTRIES_TIMED_FROM: usize = 10;
 /// With more entries than this a context is worth the proof that folding takes.
 pub(crate) const CONTEXT_ENTRIES_FOLDED_FROM: usize = 10;
@@ -51,10 +54,12 @@ pub(crate) const REPLACED_REQUESTS_MAX: usize = 128;
 pub(crate) const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
 /// Deadline of a request that names none, in milliseconds.
 pub(crate) const TIMEOUT_MS_DEFAULT: u32 = 5_000;
-/// Deadline of a Redis command, in milliseconds. redis-py and go-redis give up after 5 s and send the command again, so they must hear
-/// before then that it may have run. It lies above [`JOB_MS_MAX`], so that a script that is stopped gets its own error.
+/// Deadline of a Redis command, in milliseconds. redis-py and go-redis give up after 5 s and send the command again, so
+/// they must hear before then that it may have run. It lies above [`JOB_MS_MAX`], so that a script that is stopped gets
+/// its own error.
 pub const TIMEOUT_MS_REDIS: u32 = 4_400;
-/// Longest deadline a request may ask for: one session-token rotation, so that no write outlives the token that it carries.
+/// Longest deadline a request may ask for: one session-token rotation, so that no write outlives the token that it
+/// carries.
 pub const TIMEOUT_MS_MAX: u32 = 60_000;
 /// Longest time to live, in seconds: ten years.
 pub const TTL_SECONDS_MAX: u64 = 315_360_000;
@@ -72,12 +77,13 @@ pub const BATCH_ITEMS_MAX: usize = 1_000;
 pub const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Most bytes of one imported record: it fits comfortably into one frame between nodes.
 pub const IMPORT_BYTES_MAX: usize = 24 << 20;
-/// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their replicas. What is
-/// larger runs step by step, and others have their turn between the steps.
+/// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their replicas.
+/// What is larger runs step by step, and others have their turn between the steps.
 pub const STEP_RECORDS_MAX: u32 = 512;
 /// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
 pub(crate) const FIELDS_BYTES_MAX: usize = 4 << 20;
-/// Most bytes of a replica's reply to a read that has reserved no memory budget: as many as a client's connection may always hold.
+/// Most bytes of a replica's reply to a read that has reserved no memory budget: as many as a client's connection may
+/// always hold.
 pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;
 /// Bytes of a typical record, for estimating the size of replies to reads of many.
 pub(crate) const RECORD_BYTES_EXPECTED: usize = 256;
@@ -91,7 +97,8 @@ pub const GATHER_BYTES_MAX: usize = 64 << 20;
 pub(crate) const CLOCK_SKEW_MS_MAX: u64 = 10_000;
 /// A clock reading further ahead than this is merged but does not advance the local clock, in milliseconds.
 pub const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
-/// How often one put may be stamped again above a winning timestamp that it had not seen. Beyond this, others write faster than it can overtake them.
+/// How often one put may be stamped again above a winning timestamp that it had not seen. Beyond this, others write
+/// faster than it can overtake them.
 pub(crate) const RESTAMPS_MAX: u16 = 8;
 /// Delay before retrying a replica whose ring is older or newer than the coordinator's, in milliseconds.
 pub(crate) const RING_WAIT_MS: u64 = 20;
@@ -99,9 +106,11 @@ pub(crate) const RING_WAIT_MS: u64 = 20;
 pub const OPERATIONS_MAX: usize = 65_536;
 /// The same, counting the parts of batches: as many as ids can tell apart. One part more is answered `busy`.
 pub(crate) const PARTS_MAX: usize = 1 << 24;
-/// Default for the client requests that a node runs at a time: enough to fill every sync of a fast disk, few enough that each is answered in time. Further ones wait for admission.
+/// Default for the client requests that a node runs at a time: enough to fill every sync of a fast disk, few enough
+/// that each is answered in time. Further ones wait for admission.
 pub const RUNNING_MAX_DEFAULT: usize = 4_096;
-/// Default for the longest wait for admission, in milliseconds: a tenth of the default deadline, so that a rejected client can still try another node.
+/// Default for the longest wait for admission, in milliseconds: a tenth of the default deadline, so that a rejected
+/// client can still try another node.
 pub const WAITING_MS_MAX_DEFAULT: u64 = 500;
 /// A queue that has not been empty for this long is a standing queue rather than a burst, in milliseconds.
 pub(crate) const STANDING_QUEUE_MS: u64 = 2_000;
@@ -118,12 +127,14 @@ pub(crate) const PEER_READS_MAX: f64 = 16_384.0;
 /// A peer that answers none of several reads for this long is stalled, in milliseconds: long for a network, short for a
 /// person.
 pub(crate) const PEER_STALL_MS: u64 = 250;
-/// A read that still has too few replies after this long also asks the replicas that it held back, in milliseconds. It equals the stall time, so that replicas which are merely busy don't make every read ask a stalled one.
+/// A read that still has too few replies after this long also asks the replicas that it held back, in milliseconds. It
+/// equals the stall time, so that replicas which are merely busy don't make every read ask a stalled one.
 pub const HOLD_BACK_MS_MAX: u64 = 250;
-/// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost or is
-/// late. With more the lowest is closed, and what was missing there is not run any more.
+/// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost
+/// or is late. With more the lowest is closed, and what was missing there is not run any more.
 pub(crate) const FORWARD_GAPS_MAX: usize = 1 << 14;
-/// How often a receiver rotates the session token that writes must carry, in milliseconds. A write older than two rotations can't resurrect what tombstone GC has collected since.
+/// How often a receiver rotates the session token that writes must carry, in milliseconds. A write older than two
+/// rotations can't resurrect what tombstone GC has collected since.
 pub(crate) const SESSION_ROTATION_MS: u64 = 60_000;
 /// Largest frame between nodes, in bytes: a batch of whole records fits.
 pub const FRAME_BYTES_MAX: usize = 32 << 20;
@@ -134,7 +145,8 @@ pub(crate) const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
 pub(crate) const PULL_RECORDS_MAX: u32 = 250;
 /// Payload bytes of such a page.
 pub const PULL_BYTES_MAX: usize = 1 << 20;
-/// Records and payload bytes of a page that is copied, counted or cleaned up while clients are served. It takes about as long as a request.
+/// Records and payload bytes of a page that is copied, counted or cleaned up while clients are served. It takes about
+/// as long as a request.
 pub(crate) const SHORT_PAGE: (u32, usize) = (64, 24 << 10);
 /// Pause between such pages when counting or cleaning up, in microseconds.
 pub(crate) const SHORT_GAP_US: u64 = 8_000;
@@ -152,32 +164,39 @@ pub const PARTITIONS_MAX: u32 = 16_384;
 pub const PARTITIONS_DEFAULT: u32 = 256;
 /// Highest replication factor.
 pub const REPLICAS_MAX: u8 = 9;
-/// Bytes of entries in one message of a Raft leader, unless a single entry has more: few enough that the next heartbeat is not late.
+/// Bytes of entries in one message of a Raft leader, unless a single entry has more: few enough that the next heartbeat
+/// is not late.
 pub const RAFT_APPEND_BYTES_MAX: u64 = 1 << 20;
 /// Bytes of entries in flight to one member of a Raft group: what a fast disk takes in a few syncs.
 pub(crate) const RAFT_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
-/// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. One entry may reach beyond.
+/// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. One entry may
+/// reach beyond.
 pub(crate) const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
 /// Most voters of a Raft group: nine replicas, and as many successors that join before these leave.
 pub(crate) const RAFT_VOTERS_MAX: usize = 18;
-/// Bytes of entries that the consistent buckets of a node keep in memory for lagging members. One that lags further needs a snapshot transfer. As much again may wait for the disk, and as much again as jobs.
+/// Bytes of entries that the consistent buckets of a node keep in memory for lagging members. One that lags further
+/// needs a snapshot transfer. As much again may wait for the disk, and as much again as jobs.
 pub(crate) const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
 /// If `memory_max` divided by this is less, that is the limit.
 pub(crate) const GROUP_MEMORY_PARTS: u64 = 4;
-/// The disk keeps that limit divided by this: a small share of a segment of the store, which rewrites these entries with each segment.
+/// The disk keeps that limit divided by this: a small share of a segment of the store, which rewrites these entries
+/// with each segment.
 pub(crate) const GROUP_LOG_DISK_PARTS: u64 = 16;
 /// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
 pub(crate) const CALLS_MAX: usize = 16_384;
 /// The same for calls that may wait for an element.
 pub(crate) const WAITERS_MAX: usize = 65_536;
-/// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the default deadline.
+/// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the
+/// default deadline.
 pub(crate) const JOB_MS_MAX: u64 = 4_000;
 /// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.
 pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
 /// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.
 pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 
-/// How long all replicas must have held a record before tombstone GC may collect it, in milliseconds. An operation that has read something older ends within its deadline, and by now what it sent carries a session token that is two rotations old. Some seconds are added for clock drift.
+/// How long all replicas must have held a record before tombstone GC may collect it, in milliseconds. An operation that
+/// has read something older ends within its deadline, and by now what it sent carries a session token that is two
+/// rotations old. Some seconds are added for clock drift.
 pub const GC_GRACE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;
 
 /// A follower answers stale reads only if it has what a leader called committed at most so long ago, in milliseconds.

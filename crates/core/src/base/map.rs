@@ -1,4 +1,6 @@
-//! Deterministic hash map, the only hash map of the core: with a fixed hasher, two runs of one seed visit entries in the same order. Keys come from bounded sets, such as the requests in flight, so a crafted collision costs a bounded scan.
+//! Deterministic hash map, the only hash map of the core: with a fixed hasher, two runs of one seed visit entries in
+//! the same order. Keys come from bounded sets, such as the requests in flight, so a crafted collision costs a bounded
+//! scan.
 #![expect(clippy::disallowed_types, reason = "the alias below has a fixed hasher")]
 
 use std::collections::{HashMap, VecDeque};
@@ -12,7 +14,8 @@ pub(crate) fn tighten<K: Eq + Hash, V>(map: &mut FastMap<K, V>) {
     map.shrink_to(2 * map.len());
 }
 
-/// The front of a queue. `clear` lets an empty queue begin again at the start of its memory, which is in the processor's cache.
+/// The front of a queue. `clear` lets an empty queue begin again at the start of its memory, which is in the
+/// processor's cache.
 pub fn pop_front<T>(queue: &mut VecDeque<T>) -> Option<T> {
     if queue.is_empty() {
         queue.clear();

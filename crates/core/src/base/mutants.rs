@@ -1,5 +1,6 @@
 //! Planted bugs for the simulator to catch: a checker counts only once it has been seen to fail. Without the feature
-//! `mutants`, which only the simulator turns on, and outside unit tests, `active` is `false` and the bugs are not compiled.
+//! `mutants`, which only the simulator turns on, and outside unit tests, `active` is `false` and the bugs are not
+//! compiled.
 
 /// One planted bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

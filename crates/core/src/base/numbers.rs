@@ -1,4 +1,5 @@
-//! Interval set for sequence numbers. They are drawn in order and so mostly lie together, and the set is stored as ranges.
+//! Interval set for sequence numbers. They are drawn in order and so mostly lie together, and the set is stored as
+//! ranges.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ impl Numbers {
         true
     }
 
-    /// Adds what is missing in the lowest gap of fewer than `width_max` numbers, or in the lowest of all if none is so narrow.
+    /// Adds what is missing in the lowest gap of fewer than `width_max` numbers, or in the lowest of all if none is so
+    /// narrow.
     pub(crate) fn close_lowest_gap(&mut self, width_max: u64) {
         let gaps = || self.ranges.iter().zip(self.ranges.iter().skip(1));
         let narrow = gaps().find(|(below, above)| above.0 - below.1 <= width_max);

@@ -1,4 +1,5 @@
-//! Binary serialization for the cluster's state and for consistent buckets. Numbers are LEB128, lists are length-prefixed, and the first byte is a version. Every read is bounds-checked.
+//! Binary serialization for the cluster's state and for consistent buckets. Numbers are LEB128, lists are
+//! length-prefixed, and the first byte is a version. Every read is bounds-checked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

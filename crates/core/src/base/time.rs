@@ -1,4 +1,6 @@
-//! Clocks. Time reaches the core as `Now`, and a timer is a deadline that is compared with it. `Time` is monotonic and private to one boot of one node; `Wall` is the wall clock; `Hlc`, a hybrid logical clock, orders writes across nodes.
+//! Clocks. Time reaches the core as `Now`, and a timer is a deadline that is compared with it. `Time` is monotonic and
+//! private to one boot of one node; `Wall` is the wall clock; `Hlc`, a hybrid logical clock, orders writes across
+//! nodes.
 
 use crate::base::limits::CLOCK_AHEAD_MS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -82,7 +84,9 @@ impl Hlc {
     }
 }
 
-/// This node's hybrid logical clock. No input moves it more than a minute ahead of the wall clock, whether from other nodes, from clients or from its own disk. Otherwise one broken clock, or one forged number, would infect the whole cluster for ever.
+/// This node's hybrid logical clock. No input moves it more than a minute ahead of the wall clock, whether from other
+/// nodes, from clients or from its own disk. Otherwise one broken clock, or one forged number, would infect the whole
+/// cluster for ever.
 #[derive(Clone, Debug, Default)]
 pub struct HlcClock {
     last: Hlc,
@@ -103,8 +107,8 @@ impl HlcClock {
         self.last
     }
 
-    /// A reading above the wall clock, every earlier reading and `floor`. A floor that is far ahead concerns one record: what
-    /// is stamped above it leaves the clock where it was.
+    /// A reading above the wall clock, every earlier reading and `floor`. A floor that is far ahead concerns one
+    /// record: what is stamped above it leaves the clock where it was.
     pub fn stamp(&mut self, wall: Wall, floor: Hlc) -> Hlc {
         let own = Hlc::at(wall).max(self.last.next());
         let reading = own.max(floor.possible().next());

@@ -1,8 +1,10 @@
-//! Bucket name history: which names a cluster's buckets have ever had, as far as one node has seen. A bucket that a configuration lists is created only under a name that is proven new, so one that was dropped stays dropped.
+//! Bucket name history: which names a cluster's buckets have ever had, as far as one node has seen. A bucket that a
+//! configuration lists is created only under a name that is proven new, so one that was dropped stays dropped.
 //!
-//! The cluster keeps no trace of a dropped bucket but its id, and gives ids in order. A node that has seen a name for every id
-//! knows all names. One that has missed an id can't tell, and leaves the list to the others. The command that creates a bucket is
-//! refused once anything else was decided, so neither a late node nor a repeated proposal can create one a second time.
+//! The cluster keeps no trace of a dropped bucket but its id, and gives ids in order. A node that has seen a name for
+//! every id knows all names. One that has missed an id can't tell, and leaves the list to the others. The command that
+//! creates a bucket is refused once anything else was decided, so neither a late node nor a repeated proposal can
+//! create one a second time.
 
 use std::collections::BTreeSet;
 

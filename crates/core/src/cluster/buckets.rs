@@ -32,7 +32,8 @@ pub enum Flaw {
     Quorum(&'static str, u8),
     /// Quorums that overlap on the desired number of replicas, but not on the current number.
     #[error(
-        "until fewer than {0} copies are left, reads with these 'r' and 'w' could miss writes; use quorum for both, and set the numbers once the cluster has settled"
+        "until fewer than {0} copies are left, reads with these 'r' and 'w' could miss writes; use quorum for both, \
+         and set the numbers once the cluster has settled"
     )]
     TooEarly(u8),
     /// A memory bucket has no disk to sync.
@@ -40,7 +41,8 @@ pub enum Flaw {
     SyncedMemory,
     /// A setting that only available buckets have.
     #[error(
-        "a consistent bucket keeps one value for a key and answers only what a majority has on disk; leave '{0}' out, or use an available bucket"
+        "a consistent bucket keeps one value for a key and answers only what a majority has on disk; leave '{0}' out, \
+         or use an available bucket"
     )]
     OnlyAvailable(&'static str),
     /// A setting under which the bucket's records were written.
@@ -197,7 +199,8 @@ impl Cluster {
         shared.map(|(id, _)| id)
     }
 
-    /// A plain replica count may wait for nodes to join. Named data centres must have their nodes: a misspelt name would cost replicas.
+    /// A plain replica count may wait for nodes to join. Named data centres must have their nodes: a misspelt name
+    /// would cost replicas.
     fn has_nodes_for(&self, wanted: &Wanted) -> bool {
         matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
     }

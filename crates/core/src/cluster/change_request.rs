@@ -1,4 +1,5 @@
-//! Change requests: an operator's changes to the membership, by node name. Each is first tried on a clone of the cluster state, which shows what it would move and what it could lose before anything is proposed.
+//! Change requests: an operator's changes to the membership, by node name. Each is first tried on a clone of the
+//! cluster state, which shows what it would move and what it could lose before anything is proposed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +16,8 @@ pub struct ChangeRequest {
     pub leave: Vec<String>,
     /// Lost nodes that go at once.
     pub remove: Vec<String>,
-    /// Nodes that leave or, if they are dead, are removed. A successor that is named gets the node's capacity. Otherwise the
-    /// successor is a node that is joining, or the next one that joins.
+    /// Nodes that leave or, if they are dead, are removed. A successor that is named gets the node's capacity.
+    /// Otherwise the successor is a node that is joining, or the next one that joins.
     pub replace: BTreeMap<String, Option<String>>,
     /// New capacities.
     pub capacity: BTreeMap<String, u32>,
@@ -29,7 +30,9 @@ pub struct ChangeRequest {
 /// What would come of a change request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Preview {
-    /// The command that carries it out. If the request asks for what is under way or done, the command changes nothing: a new request would restart the planner's plans and waits, and a script that repeats it would keep the change from ever ending.
+    /// The command that carries it out. If the request asks for what is under way or done, the command changes nothing:
+    /// a new request would restart the planner's plans and waits, and a script that repeats it would keep the change
+    /// from ever ending.
     pub command: Command,
     /// The cluster with the goals of the first plan, and with a made-up member for each successor that has yet to join.
     pub after: Cluster,
@@ -245,7 +248,8 @@ impl Cluster {
         }
     }
 
-    /// Made-up members for so many nodes that are awaited already, and for the successors of these. Each is like one that goes.
+    /// Made-up members for so many nodes that are awaited already, and for the successors of these. Each is like one
+    /// that goes.
     fn nodes_to_come(&self, pending: u32, vacant: &[NodeId]) -> Vec<Member> {
         let going = self.members.values().filter(|member| !member.may_hold());
         let earlier = going
@@ -261,7 +265,8 @@ impl Cluster {
         models.zip(1..).map(made_up).collect()
     }
 
-    /// What the buckets lose if these members are removed, together with removed ones whose replicas are not replaced yet. The `hollow` ones stay, but have yet to copy what the lost ones hold.
+    /// What the buckets lose if these members are removed, together with removed ones whose replicas are not replaced
+    /// yet. The `hollow` ones stay, but have yet to copy what the lost ones hold.
     #[must_use]
     pub fn losses(&self, removed: &[NodeId], hollow: &[NodeId]) -> Vec<Loss> {
         let is_lost = |node: &&NodeId| removed.contains(node) || self.was_removed(**node);

@@ -6,7 +6,8 @@ use crate::cluster::{Flaw, Member, Obstacle, PartId, Replicas};
 use crate::model::bucket::{Bucket, Databases};
 use crate::raft::MemberId;
 
-/// One entry of the metadata log. A proposer that does not learn the outcome may repeat a command, however late: ids are never reused, and where that is not enough, the command names the epoch on which it was decided (`expected`).
+/// One entry of the metadata log. A proposer that does not learn the outcome may repeat a command, however late: ids
+/// are never reused, and where that is not enough, the command names the epoch on which it was decided (`expected`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// A node becomes a member under this id, which must be the next one.
@@ -21,7 +22,8 @@ pub enum Command {
     },
     /// A member is gone for good, and so is its disk.
     Remove(NodeId),
-    /// A new bucket, which is assigned an id. `replicas`, one set per partition, are used if no other bucket has the same replication.
+    /// A new bucket, which is assigned an id. `replicas`, one set per partition, are used if no other bucket has the
+    /// same replication.
     Create {
         /// The epoch on which this was decided.
         expected: u64,
@@ -33,7 +35,8 @@ pub enum Command {
     },
     /// A bucket is deleted with all that is in it.
     Drop(BucketId),
-    /// A bucket gets other settings. If its replication changes it gets a placement of its own, whose replicas stay until a plan names others.
+    /// A bucket gets other settings. If its replication changes it gets a placement of its own, whose replicas stay
+    /// until a plan names others.
     Adjust {
         /// The epoch on which this was decided.
         expected: u64,
@@ -49,7 +52,8 @@ pub enum Command {
         /// The databases that change.
         databases: Databases,
     },
-    /// These partitions are to have these replicas. One that has taken a step since is left out if its goal no longer fits.
+    /// These partitions are to have these replicas. One that has taken a step since is left out if its goal no longer
+    /// fits.
     Plan {
         /// The epoch on which this was decided.
         expected: u64,
@@ -81,13 +85,14 @@ pub enum Command {
         /// Why not; `None` if every partition is where it should be.
         obstacle: Option<Obstacle>,
     },
-    /// Aborts the change: goals are dropped, capacities are as before, and nothing is planned until the next change request. A move that
-    /// can't be taken back ends by itself.
+    /// Aborts the change: goals are dropped, capacities are as before, and nothing is planned until the next change
+    /// request. A move that can't be taken back ends by itself.
     CallOff {
         /// The epoch on which this was decided.
         expected: u64,
     },
-    /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each is judged by itself.
+    /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each is judged by
+    /// itself.
     Steps(Vec<(PartId, u64, Step)>),
     /// Founds the group of a consistent bucket, or founds it anew.
     Found {
@@ -120,16 +125,19 @@ pub struct Copies {
 /// A step of a partition's move, which replaces one replica at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// `target` has copied nearly everything, and takes part in writes from now on. Without `source` there is one replica more, without `target` one less.
+    /// `target` has copied nearly everything, and takes part in writes from now on. Without `source` there is one
+    /// replica more, without `target` one less.
     Join {
         /// The replica that goes.
         source: Option<NodeId>,
         /// The replica that comes.
         target: Option<NodeId>,
     },
-    /// A replica that stays or comes has done its share of the stage, where another may end it. Requests don't notice it.
+    /// A replica that stays or comes has done its share of the stage, where another may end it. Requests don't notice
+    /// it.
     Ready(NodeId),
-    /// The replicas that stay or come have caught up: reads ask them alone. Without a change: the replicas take the order of the goal.
+    /// The replicas that stay or come have caught up: reads ask them alone. Without a change: the replicas take the
+    /// order of the goal.
     Switch,
     /// The replica that goes knows it: nothing asks it any more.
     Finish,

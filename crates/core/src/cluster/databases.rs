@@ -1,8 +1,9 @@
-//! The buckets of Redis databases 2 to 15: `db.2` to `db.15`. Until its first use such a bucket is *unused*: the cluster stores
-//! nothing of it, and lists, plans and moves don't see it. Yet it has its id and settings, so a client's command can name it, and
-//! wait while the bucket is created.
+//! The buckets of Redis databases 2 to 15: `db.2` to `db.15`. Until its first use such a bucket is *unused*: the
+//! cluster stores nothing of it, and lists, plans and moves don't see it. Yet it has its id and settings, so a client's
+//! command can name it, and wait while the bucket is created.
 //!
-//! Creating it gives the database a mapping, and mappings are never removed. So the reserved id serves one bucket at most.
+//! Creating it gives the database a mapping, and mappings are never removed. So the reserved id serves one bucket at
+//! most.
 
 use crate::base::features;
 use crate::base::id::BucketId;

@@ -1,4 +1,5 @@
-//! Group descriptors: the voters with which the Raft group of a consistent bucket was founded. From then on the group's own log names its voters.
+//! Group descriptors: the voters with which the Raft group of a consistent bucket was founded. From then on the group's
+//! own log names its voters.
 
 use crate::base::id::GroupId;
 use crate::base::limits::REPLICAS_MAX;

@@ -1,4 +1,5 @@
-//! Cluster membership: joining, describing and removing members. An id is never reused, so a removed member never returns.
+//! Cluster membership: joining, describing and removing members. An id is never reused, so a removed member never
+//! returns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::model::quorum::DcId;
 /// What becomes of a node that comes with an empty directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Arrival {
-    /// A member has its name and its address: it asks a second time, or has lost its disk and will rebuild its replicas.
+    /// A member has its name and its address: it asks a second time, or has lost its disk and will rebuild its
+    /// replicas.
     Known(NodeId),
     /// This command makes it a member.
     New(Command),
@@ -31,7 +33,8 @@ pub struct Member {
     pub dc: Arc<str>,
     /// Its rack's name.
     pub rack: Arc<str>,
-    /// Its share of the load, relative to the others. With 0 it is to hold nothing, so a leaving node hands over all that it has.
+    /// Its share of the load, relative to the others. With 0 it is to hold nothing, so a leaving node hands over all
+    /// that it has.
     pub capacity: u32,
     /// The feature flags of its release.
     pub features: u64,

@@ -1,4 +1,7 @@
-//! Cluster state: the members, the buckets, and which nodes hold which partition. It is the state machine of the cluster group: one pure function applies commands in the order of the metadata log, so every node reaches the same state, and a repeated command does nothing twice. The proposer has made sure that a step is safe to take; this module checks only that it is the next one.
+//! Cluster state: the members, the buckets, and which nodes hold which partition. It is the state machine of the
+//! cluster group: one pure function applies commands in the order of the metadata log, so every node reaches the same
+//! state, and a repeated command does nothing twice. The proposer has made sure that a step is safe to take; this
+//! module checks only that it is the next one.
 
 mod bucket_history;
 mod buckets;
@@ -145,7 +148,8 @@ impl Cluster {
         Ok(answer)
     }
 
-    /// Whether the desired state is still what it was at this epoch. So a decision counts once, however often it is proposed.
+    /// Whether the desired state is still what it was at this epoch. So a decision counts once, however often it is
+    /// proposed.
     pub fn expect(&self, expected: u64) -> Result<(), Refusal> {
         let is_current = (self.decided..=self.epoch).contains(&expected);
         if is_current { Ok(()) } else { Err(Refusal::Stale) }

@@ -22,7 +22,8 @@ impl Cluster {
         goal.map_or_else(Vec::new, |(part, goal)| self.pairs(place, &part.next_replicas(), goal))
     }
 
-    /// Pairs replicas that go with replicas that come. A lost node is replaced first. Each target replaces the nearest source, so that the replicas stay spread over racks while they change one by one.
+    /// Pairs replicas that go with replicas that come. A lost node is replaced first. Each target replaces the nearest
+    /// source, so that the replicas stay spread over racks while they change one by one.
     pub(super) fn pairs(&self, place: PartId, before: &Replicas, after: &Replicas) -> Vec<Move> {
         let only_in = |these: &Replicas, those: &Replicas| -> Vec<NodeId> {
             let only = these.iter().filter(|node| !those.contains(node));

@@ -24,7 +24,8 @@ pub struct Part {
     pub fallbacks: Replicas,
     /// The entry that changed this partition last. Requests name it, and replicas refuse an older one.
     pub epoch: u64,
-    /// The entry that last gave it another primary replica. An update goes on over later changes: no other node has run any since.
+    /// The entry that last gave it another primary replica. An update goes on over later changes: no other node has run
+    /// any since.
     pub first_since: u64,
     /// The desired replicas. Those that are not replicas yet are copying.
     pub goal: Option<Replicas>,
@@ -254,7 +255,8 @@ impl Part {
             .filter(|first| goes(*first) || self.lacks_only_order())
     }
 
-    /// Ends a goal that is reached. Changing the primary replica takes a `Switch`, so that the old primary can finish its updates.
+    /// Ends a goal that is reached. Changing the primary replica takes a `Switch`, so that the old primary can finish
+    /// its updates.
     fn settle(&mut self) {
         if self.wanted().first() == self.replicas.first() {
             self.take_order();
@@ -273,7 +275,8 @@ impl Part {
     pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
         self.fallbacks.retain(|fallback| *fallback != node);
-        // A leaving replica has taken part in every write so far. It must not give up its records for a target that is lost.
+        // A leaving replica has taken part in every write so far. It must not give up its records for a target that is
+        // lost.
         let relies_on_it = |change: Change| {
             change
                 .target

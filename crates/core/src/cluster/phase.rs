@@ -1,4 +1,5 @@
-//! Phases of a cluster change. They are part of the replicated state, so every node can report them, and a new leader resumes where the last one stopped.
+//! Phases of a cluster change. They are part of the replicated state, so every node can report them, and a new leader
+//! resumes where the last one stopped.
 //!
 //! ```text
 //!  any phase ──change request──▶ Requested ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
@@ -105,7 +106,8 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Members were lost. If the others are too few now, nobody leaves: there would be no plan that replaces the lost copies.
+    /// Members were lost. If the others are too few now, nobody leaves: there would be no plan that replaces the lost
+    /// copies.
     pub(super) fn keep_needed_leavers(&mut self) {
         if self
             .placements

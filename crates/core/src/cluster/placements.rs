@@ -1,4 +1,5 @@
-//! Placements: the assignment of partitions to nodes for one replication factor. Buckets with the same replication share one.
+//! Placements: the assignment of partitions to nodes for one replication factor. Buckets with the same replication
+//! share one.
 
 use crate::base::id::{NodeId, PartitionId};
 use crate::base::limits::REPLICAS_MAX;
@@ -37,7 +38,8 @@ impl Cluster {
         self.parts().all(Part::is_at_rest)
     }
 
-    /// True if all replicas of a partition were removed. What its targets have copied is all that is left, so its goal stands.
+    /// True if all replicas of a partition were removed. What its targets have copied is all that is left, so its goal
+    /// stands.
     #[must_use]
     pub(crate) fn is_orphan(&self, part: &Part) -> bool {
         part.replicas.iter().all(|replica| self.was_removed(*replica)) && !active(Mutant::LastCopyCalledOff)
@@ -117,7 +119,8 @@ impl Cluster {
         for (place, copies) in goals {
             self.check_copies(&copies)?;
             let part = self.part_mut(place)?;
-            // Steps go on while a plan is made. If each could invalidate the whole plan, a busy cluster would never get one.
+            // Steps go on while a plan is made. If each could invalidate the whole plan, a busy cluster would never get
+            // one.
             if part.epoch > expected && part.check(&copies).is_err() {
                 is_overtaken = true;
                 continue;

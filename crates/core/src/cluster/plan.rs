@@ -1,4 +1,5 @@
-//! Rebalancing plans: from the members, the buckets and the current replicas, computes a goal for each partition that is to move.
+//! Rebalancing plans: from the members, the buckets and the current replicas, computes a goal for each partition that
+//! is to move.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,14 +27,16 @@ pub struct Plan {
     pub goals: Vec<(PartId, Copies)>,
     /// The replicas that change, those of one partition in their order.
     pub moves: Vec<Move>,
-    /// Partitions that stay as they are, since a node that is to have them is unreachable or has yet to clean up, or since a target has their last copy. The next plan names them again.
+    /// Partitions that stay as they are, since a node that is to have them is unreachable or has yet to clean up, or
+    /// since a target has their last copy. The next plan names them again.
     pub waiting: Vec<PartId>,
 }
 
 /// Why there is no plan, or none for some buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// The nodes that stay are too few for a bucket: a leaver's replicas have nowhere to go, or its data centres are lost.
+    /// The nodes that stay are too few for a bucket: a leaver's replicas have nowhere to go, or its data centres are
+    /// lost.
     TooFewNodes {
         /// Replicas that the buckets ask for.
         wanted: u8,
@@ -167,7 +170,8 @@ impl Cluster {
         (0..before.len()).map(copies).collect()
     }
 
-    /// Checks that no replica on a living node would be lost. Where there are fewer nodes than replicas, each node has one.
+    /// Checks that no replica on a living node would be lost. Where there are fewer nodes than replicas, each node has
+    /// one.
     pub(super) fn check_room_for(&self, placement: &Placement) -> Result<(), Obstacle> {
         let is_there = |node: &&NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
         let living = |part: &Part| part.next_replicas().iter().filter(is_there).count();

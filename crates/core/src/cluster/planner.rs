@@ -1,9 +1,9 @@
-//! The planner turns change requests into plans, until every partition is where it should be. It runs at the leader of the cluster
-//! group, and keeps nothing but timers: the rest is in the log (`phase.rs`). Its commands name the epoch that it saw, so a
-//! lost, late or repeated one does no harm, and neither does a second planner.
+//! The planner turns change requests into plans, until every partition is where it should be. It runs at the leader of
+//! the cluster group, and keeps nothing but timers: the rest is in the log (`phase.rs`). Its commands name the epoch
+//! that it saw, so a lost, late or repeated one does no harm, and neither does a second planner.
 //!
-//! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves goals as they are.
-//! So plans don't chase one another.
+//! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves
+//! goals as they are. So plans don't chase one another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,8 @@ const SILENT_MS_MAX: u64 = 10_000;
 const TARGET_AWAY_MS_MAX: u64 = 300_000;
 /// A leaver stays a member so long after it could go, in milliseconds: it needs its links to answer its last clients.
 const FAREWELL_MS: u64 = 1_000;
-/// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second number.
+/// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second
+/// number.
 const AGAIN_MS: u64 = 1_000;
 const AGAIN_MS_MAX: u64 = 16_000;
 
@@ -158,7 +159,8 @@ impl Planner {
 }
 
 impl Cluster {
-    /// The leavers that the planner is about to remove: nothing moves, and neither a partition nor the group needs them.
+    /// The leavers that the planner is about to remove: nothing moves, and neither a partition nor the group needs
+    /// them.
     #[must_use]
     pub fn dismissible(&self, survey: &Survey) -> Vec<NodeId> {
         if !matches!(self.phase(), Phase::Planned | Phase::Blocked(_)) || self.is_moving(survey) {
@@ -171,7 +173,8 @@ impl Cluster {
 }
 
 impl Chore {
-    /// The command to propose, if there is one. A plan for a thousand nodes takes seconds: keep this off the node's thread.
+    /// The command to propose, if there is one. A plan for a thousand nodes takes seconds: keep this off the node's
+    /// thread.
     #[must_use]
     pub fn work(self) -> Option<Command> {
         match self {

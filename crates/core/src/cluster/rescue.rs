@@ -1,8 +1,9 @@
-//! Rescue, or recovery from quorum loss: a survivor founds the cluster group anew when a majority of its voters is lost for good.
+//! Rescue, or recovery from quorum loss: a survivor founds the cluster group anew when a majority of its voters is lost
+//! for good.
 //!
-//! The rescue starts from the newest ring in reach, and removes every member that is out of reach. So no member has acted on a
-//! ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log begins a new *era*:
-//! its entries have higher numbers than any that the old group could have written.
+//! The rescue starts from the newest ring in reach, and removes every member that is out of reach. So no member has
+//! acted on a ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log
+//! begins a new *era*: its entries have higher numbers than any that the old group could have written.
 
 use crate::base::id::NodeId;
 use crate::cluster::Cluster;
@@ -17,7 +18,8 @@ const IDS_SKIPPED: u32 = 1_000;
 pub enum NoRescue {
     /// The group works.
     #[error(
-        "the cluster group has a leader, or had one a few seconds ago: remove a lost node with `torc cluster remove`, or ask again in ten seconds"
+        "the cluster group has a leader, or had one a few seconds ago: remove a lost node with `torc cluster remove`, \
+         or ask again in ten seconds"
     )]
     HasLeader,
     /// This node can't vouch for the ring yet.

@@ -1,4 +1,5 @@
-//! Request routing, as far as this node knows: a record's partition, its replicas and its fallbacks. Whatever is planned from a lookup carries the partition's epoch, so that a replica can tell whether the ring has changed since.
+//! Request routing, as far as this node knows: a record's partition, its replicas and its fallbacks. Whatever is
+//! planned from a lookup carries the partition's epoch, so that a replica can tell whether the ring has changed since.
 
 use std::sync::Arc;
 
@@ -39,7 +40,8 @@ impl Routing {
         &self.ring
     }
 
-    /// Notes a newer cluster state. Until this node acts on it, it serves none of the partitions that change. False if nothing has changed.
+    /// Notes a newer cluster state. Until this node acts on it, it serves none of the partitions that change. False if
+    /// nothing has changed.
     pub(crate) fn hear(&mut self, cluster: &Cluster) -> bool {
         let is_newer = cluster.epoch() > self.coming.as_ref().unwrap_or(&self.ring).epoch().number;
         if is_newer {
@@ -60,7 +62,9 @@ impl Routing {
         Some(std::mem::replace(&mut self.ring, ring))
     }
 
-    /// True if what was planned under this epoch of a partition may be done now. A plan from before a change may count on replicas that have left, or on a former primary replica; and this node can't know what a change requires that has not reached it yet.
+    /// True if what was planned under this epoch of a partition may be done now. A plan from before a change may count
+    /// on replicas that have left, or on a former primary replica; and this node can't know what a change requires that
+    /// has not reached it yet.
     #[must_use]
     pub fn is_in_time(&self, planned: Epoch, place: Place) -> bool {
         self.is_of_now(planned, |ring| ring.epoch_of(place))
@@ -199,7 +203,8 @@ impl Routing {
         self.ring.epoch_of(place).unwrap_or_default()
     }
 
-    /// The same for what a read asks for. For a range it is the sum, which grows with each change of any of its partitions.
+    /// The same for what a read asks for. For a range it is the sum, which grows with each change of any of its
+    /// partitions.
     #[must_use]
     pub(crate) fn epoch_of(&self, want: &ReadWant) -> Epoch {
         self.epoch_of_in(&self.ring, want).unwrap_or_default()

@@ -1,4 +1,5 @@
-//! Snapshots of the metadata log: the whole cluster state as of one entry. A node starts its log from a snapshot when it founds or joins a cluster, and when it lacks too many entries.
+//! Snapshots of the metadata log: the whole cluster state as of one entry. A node starts its log from a snapshot when
+//! it founds or joins a cluster, and when it lacks too many entries.
 
 use bytes::Bytes;
 

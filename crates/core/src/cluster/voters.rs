@@ -1,4 +1,5 @@
-//! Choice of the cluster group's voters: few, so that a thousand nodes cost the group what five do, and spread as widely as the members are.
+//! Choice of the cluster group's voters: few, so that a thousand nodes cost the group what five do, and spread as
+//! widely as the members are.
 
 use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member};
@@ -14,8 +15,8 @@ pub fn voters_wanted(members: usize) -> usize {
 }
 
 impl Cluster {
-    /// Who is to vote, if these do now. A voter that is away for long is replaced if there is somebody else. A node that is only
-    /// down keeps its vote, but is the first to lose it when there are to be fewer.
+    /// Who is to vote, if these do now. A voter that is away for long is replaced if there is somebody else. A node
+    /// that is only down keeps its vote, but is the first to lose it when there are to be fewer.
     #[must_use]
     pub fn voters(
         &self,

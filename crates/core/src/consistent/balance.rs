@@ -1,6 +1,8 @@
-//! Leader balancing: gives each group a preferred leader, so that all nodes lead about equally many. Every node derives the same assignment from the ring.
+//! Leader balancing: gives each group a preferred leader, so that all nodes lead about equally many. Every node derives
+//! the same assignment from the ring.
 //!
-//! A node that leads more than its share transfers groups to their preferred leaders. Balancing never moves a group away from its preferred leader, so it converges whatever the nodes believe about one another.
+//! A node that leads more than its share transfers groups to their preferred leaders. Balancing never moves a group
+//! away from its preferred leader, so it converges whatever the nodes believe about one another.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,9 @@
-//! Backpressure: the memory budget that all Raft groups of a node share. Work that would exceed it waits upstream: entries at the leader, jobs at their callers.
+//! Backpressure: the memory budget that all Raft groups of a node share. Work that would exceed it waits upstream:
+//! entries at the leader, jobs at their callers.
 //!
-//! Every limit works the same way ([`MemoryBudget`]). Any group may grow until half of the limit is used. The other half is reserved for groups that hold very little, so a few busy or stuck groups don't stop the rest. One entry, job or page may overshoot a limit.
+//! Every limit works the same way ([`MemoryBudget`]). Any group may grow until half of the limit is used. The other
+//! half is reserved for groups that hold very little, so a few busy or stuck groups don't stop the rest. One entry, job
+//! or page may overshoot a limit.
 
 use torc_txn::limits::JobLimits;
 
@@ -16,7 +19,8 @@ const LITTLE_PARTS: u64 = 64;
 pub struct Budget {
     /// Entries that stay in memory for members that lag.
     pub log: u64,
-    /// Entries that are not applied yet. Pages of snapshot transfers get half as much, and the metadata of unloaded entries twice as much.
+    /// Entries that are not applied yet. Pages of snapshot transfers get half as much, and the metadata of unloaded
+    /// entries twice as much.
     pub backlog: u64,
     /// Queued jobs from other nodes. Blocked jobs, which wait for an element, get as much again.
     pub jobs: u64,
@@ -34,7 +38,8 @@ impl Budget {
         }
     }
 
-    /// How large a job may be at this node. A large job briefly takes several times its size in memory, which a small node lacks.
+    /// How large a job may be at this node. A large job briefly takes several times its size in memory, which a small
+    /// node lacks.
     #[must_use]
     pub fn job_limits(&self, cluster: &Cluster) -> JobLimits {
         if cluster.has_feature(features::LARGE_JOBS) && self.backlog >= GROUP_LOG_BYTES_MAX {
@@ -109,7 +114,8 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// For the entries of a follower. Undecided ones don't count here, or two leaders could each wait for the other's answer.
+    /// For the entries of a follower. Undecided ones don't count here, or two leaders could each wait for the other's
+    /// answer.
     pub(crate) fn for_entries(&self) -> MemoryBudget {
         MemoryBudget::new(self.budget.backlog, self.others.unstored)
     }
@@ -136,7 +142,8 @@ impl Share {
         left.max(self.budget.log / self.logs.max(1))
     }
 
-    /// True if unloaded entries take so much that the log must grow more slowly: with fewer entries, each for more commands.
+    /// True if unloaded entries take so much that the log must grow more slowly: with fewer entries, each for more
+    /// commands.
     pub(crate) fn is_long(&self, own: u64) -> bool {
         own > 0 && own + self.others.unloaded > self.budget.backlog / 2
     }

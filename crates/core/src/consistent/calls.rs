@@ -1,6 +1,9 @@
-//! Client sessions: forwards the calls of this node's clients to one bucket's leader, and retries them without running them twice.
+//! Client sessions: forwards the calls of this node's clients to one bucket's leader, and retries them without running
+//! them twice.
 //!
-//! A call takes a lane (a session with one call at a time) and a sequence number. It is resent with the same number if the leader changes or stays silent. The group stores the last answer of each lane, so a job runs once however often it is sent. A call that never left this node ends as not applied; any other unanswered call ends as unknown.
+//! A call takes a lane (a session with one call at a time) and a sequence number. It is resent with the same number if
+//! the leader changes or stays silent. The group stores the last answer of each lane, so a job runs once however often
+//! it is sent. A call that never left this node ends as not applied; any other unanswered call ends as unknown.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -25,7 +28,8 @@ const AGAIN_BYTES: usize = 4 << 20;
 const AGAIN_MS_MAX: u64 = 2_000;
 /// A node that is silent for this long therefore has no pending call.
 pub(crate) const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
-/// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a waiter whose node has forgotten it.
+/// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a
+/// waiter whose node has forgotten it.
 pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 
 /// A leader: its era, its term and its node. The greater one is the later one.
@@ -265,7 +269,8 @@ impl Calls {
         self.sent_to.take_if(|leader| leader.2 == node);
     }
 
-    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the replicas. Returns true if some call must be resent.
+    /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the
+    /// replicas. Returns true if some call must be resent.
     pub(crate) fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);
         let Answered { answered, n, .. } = reachable;
@@ -297,8 +302,8 @@ impl Calls {
 
     /// The client of a blocking request has stopped waiting. Returns the call, and the node where it may be blocked.
     ///
-    /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets the stored
-    /// answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
+    /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets
+    /// the stored answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
         let lane = *self.blocking.get(&request)?;
         let pending = self.lanes[lane as usize].as_mut()?;
@@ -362,7 +367,8 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
     finish(origin, Outcome::Failed(Failure::refused(cause)), site);
 }
 
-/// Client calls bypass the node's admission control: while they wait for a leader or an element, other requests need the capacity.
+/// Client calls bypass the node's admission control: while they wait for a leader or an element, other requests need
+/// the capacity.
 fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),

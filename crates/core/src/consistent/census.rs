@@ -1,4 +1,6 @@
-//! Leader discovery, bootstrap and rescue. From the statuses that a group's nodes report, decides who leads, who founds the group, and who founds it anew after a majority is lost. The cluster group commits each founding, so there is one at a time.
+//! Leader discovery, bootstrap and rescue. From the statuses that a group's nodes report, decides who leads, who founds
+//! the group, and who founds it anew after a majority is lost. The cluster group commits each founding, so there is one
+//! at a time.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Replica removal: deletes this node's replica of a consistent bucket, first the log and then the records. A marker head that no journal can open stays on disk until the last record is gone, so the removal resumes after a restart.
+//! Replica removal: deletes this node's replica of a consistent bucket, first the log and then the records. A marker
+//! head that no journal can open stays on disk until the last record is gone, so the removal resumes after a restart.
 
 use bytes::Bytes;
 

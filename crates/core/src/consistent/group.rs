@@ -1,4 +1,5 @@
-//! One consistent bucket at this node: its clients' calls, and the node's member of the Raft group if it has one. The ring decides whether the node becomes a member. It remains one until the leader dismisses it.
+//! One consistent bucket at this node: its clients' calls, and the node's member of the Raft group if it has one. The
+//! ring decides whether the node becomes a member. It remains one until the leader dismisses it.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,8 @@ use crate::site::local::Origin;
 const LOOK_MS: u64 = 50;
 /// How long a founding waits for all replicas, and after how long it is proposed again, in milliseconds.
 const FOUNDING_MS: u64 = 500;
-/// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it stale.
+/// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it
+/// stale.
 const CREATION_MS: u64 = LOOK_MS;
 /// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
 const HOPELESS_MS: u64 = 3_000;

@@ -1,4 +1,5 @@
-//! Event dispatch: finds the group that a store reply, a request or a timer belongs to, so that no event has to visit every group.
+//! Event dispatch: finds the group that a store reply, a request or a timer belongs to, so that no event has to visit
+//! every group.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Leadership transfer: decides when a leader hands its group over, and to whom. It does so when it is unfit or slow, or when its node leads more than its share of the groups (`balance.rs`).
+//! Leadership transfer: decides when a leader hands its group over, and to whom. It does so when it is unfit or slow,
+//! or when its node leads more than its share of the groups (`balance.rs`).
 
 use std::collections::BTreeMap;
 
@@ -9,11 +10,13 @@ use crate::model::storage::DiskSpace;
 use crate::raft::{MemberId, Timing};
 use crate::site::Site;
 
-/// Balancing picks only a member that has been fit for this many milliseconds, and so none that crashes soon after each start.
+/// Balancing picks only a member that has been fit for this many milliseconds, and so none that crashes soon after each
+/// start.
 const STEADY_MS: u64 = 10_000;
 /// A failed transfer blocks writes for a while, so it is not retried for this many milliseconds.
 const AGAIN_MS: u64 = 60_000;
-/// A disk that takes this many milliseconds for an entry is nearly slow itself. Such nodes would pass leadership back and forth.
+/// A disk that takes this many milliseconds for an entry is nearly slow itself. Such nodes would pass leadership back
+/// and forth.
 const NEARLY_SLOW_MS: u64 = 250;
 
 #[derive(Debug, Default)]

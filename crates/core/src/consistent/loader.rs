@@ -1,4 +1,5 @@
-//! Log catch-up from disk: reads back entries that a lagging follower needs and whose data the leader has dropped from memory.
+//! Log catch-up from disk: reads back entries that a lagging follower needs and whose data the leader has dropped from
+//! memory.
 
 use crate::base::id::Token;
 use crate::base::time::Time;

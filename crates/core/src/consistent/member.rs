@@ -1,4 +1,6 @@
-//! This node's member of a bucket's Raft group: its journal, its snapshot transfers and, while it leads, its service. The leader also drives membership changes: it makes the partition's replicas the voters, and sends the log to the nodes that are to become replicas.
+//! This node's member of a bucket's Raft group: its journal, its snapshot transfers and, while it leads, its service.
+//! The leader also drives membership changes: it makes the partition's replicas the voters, and sends the log to the
+//! nodes that are to become replicas.
 
 use std::collections::BTreeMap;
 

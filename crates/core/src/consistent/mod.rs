@@ -1,10 +1,11 @@
-//! Consistent buckets: one Raft group per bucket. The leader runs commands on the state machine and replicates the records that result, so followers apply records, not commands.
+//! Consistent buckets: one Raft group per bucket. The leader runs commands on the state machine and replicates the
+//! records that result, so followers apply records, not commands.
 //!
 //! ```text
 //! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ overlay ──────▶ each member:  journal ──▶ records
 //! ```
 //!
-//! Work is batched during a turn of the node's event loop. It is sent at the next `Input::Tick`, which is then due at once.
+//! Work is batched during a turn of the node's event loop, and sent at the next `Input::Tick`, which is due at once.
 
 mod balance;
 mod budget;
@@ -128,7 +129,8 @@ fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
         .filter(|log| log.group != crate::base::id::CLUSTER_GROUP && !log.head.is_empty())
 }
 
-/// False if the log of a consistent bucket is not in this release's format. The node must not start then: it would drop its replica, and so would every other node with the same problem.
+/// False if the log of a consistent bucket is not in this release's format. The node must not start then: it would drop
+/// its replica, and so would every other node with the same problem.
 #[must_use]
 pub fn can_read(logs: &[GroupLog]) -> bool {
     let is_known = |log: &GroupLog| log.head == clearing::CLEARING || journal::can_read(log);
@@ -229,8 +231,8 @@ impl Groups {
         self.served = None;
     }
 
-    /// Bytes that the groups hold in memory: logs, uncommitted records, pages of snapshot transfers, and jobs that wait at leaders.
-    /// The calls of this node's own clients are not counted, nor what the store has been given.
+    /// Bytes that the groups hold in memory: logs, uncommitted records, pages of snapshot transfers, and jobs that wait
+    /// at leaders. The calls of this node's own clients are not counted, nor what the store has been given.
     #[must_use]
     pub fn held_bytes(&self) -> u64 {
         self.held.bytes()
@@ -379,7 +381,9 @@ impl Groups {
         self.with_each(site, |group, site| group.look_at = site.now.time);
     }
 
-    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn after those has forgotten nothing and is kept: otherwise a peer with outdated knowledge could invalidate the member ids of a majority.
+    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn after those
+    /// has forgotten nothing and is kept: otherwise a peer with outdated knowledge could invalidate the member ids of a
+    /// majority.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {
@@ -393,8 +397,8 @@ impl Groups {
         });
     }
 
-    /// The groups of which this node may have records from one name of the store to another, each with its part of that range
-    /// and with whether another node has them too.
+    /// The groups of which this node may have records from one name of the store to another, each with its part of that
+    /// range and with whether another node has them too.
     fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(GroupId, (Bytes, Bytes), bool)> {
         let touched = |(id, group): (&GroupId, &BucketGroup)| {
             let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
@@ -411,7 +415,8 @@ impl Groups {
         self.touched(first, last).iter().all(|touched| touched.2)
     }
 
-    /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that records this.
+    /// Marks those records as damaged, so that a snapshot transfer replaces them. The token names the last write that
+    /// records this.
     pub(crate) fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
         for (id, range, _) in self.touched(first, last) {

@@ -1,6 +1,8 @@
-//! The leader's job queue: decides which job runs next, and parks blocking jobs (such as BLPOP) that wait for an element.
+//! The leader's job queue: decides which job runs next, and parks blocking jobs (such as BLPOP) that wait for an
+//! element.
 //!
-//! A job that adds elements raises a signal. The jobs that wait for that signal run before any other, the longest wait first.
+//! A job that adds elements raises a signal. The jobs that wait for that signal run before any other, the longest wait
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,7 +20,8 @@ use crate::site::Site;
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
 const OVERHEAD_BYTES: usize = 256;
 
-/// A waiter above this size is large: it has more than about a dozen keys. Large ones leave half of the memory budget to the others.
+/// A waiter above this size is large: it has more than about a dozen keys. Large ones leave half of the memory budget
+/// to the others.
 const USUAL_WAITER_BYTES_MAX: usize = 4 << 10;
 
 /// Time for a woken client to retry with enough reply budget for a long element, in milliseconds.
@@ -61,7 +64,8 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Enqueues a call. A full queue drops it, and the caller will resend it. The jobs of this node's clients are in its memory anyway.
+    /// Enqueues a call. A full queue drops it, and the caller will resend it. The jobs of this node's clients are in
+    /// its memory anyway.
     pub(crate) fn push(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
         let (now, is_own) = (site.now.time, from == site.id);
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&ask.call) {
@@ -194,7 +198,8 @@ impl Queue {
         self.waiters.insert(task.rank, (task, signals));
     }
 
-    /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not all retry for it.
+    /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not
+    /// all retry for it.
     pub(crate) fn on_no_room(&mut self, task: &Task, now: Time) {
         if let Some((signal, _)) = self.signals.pop_front_if(|_| task.is_woken && task.job.may_write()) {
             self.postponed.push_back((now.plus_ms(FETCH_MS), signal));

@@ -1,4 +1,5 @@
-//! Record encoding: the layout of a consistent bucket's records in the store and in Raft log entries. The store's key order is the order of the names.
+//! Record encoding: the layout of a consistent bucket's records in the store and in Raft log entries. The store's key
+//! order is the order of the names.
 //!
 //! ```text
 //! in the store: | bucket u32 BE | the name's first 8 bytes | 'r' 00 01 | the rest of the name |
@@ -115,8 +116,8 @@ pub(crate) fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<Scan
     Some(page)
 }
 
-/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable. Mostly
-/// the leader reads records, so those of all others are cold.
+/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable.
+/// Mostly the leader reads records, so those of all others are cold.
 pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_cold: bool, site: &mut Site) -> Token {
     let record = |data| {
         Arc::new(Record::Lww(LwwRecord {

@@ -1,6 +1,10 @@
-//! The leader's request path: runs calls on the state machine, proposes their writes and releases their answers. A service lives for one term.
+//! The leader's request path: runs calls on the state machine, proposes their writes and releases their answers. A
+//! service lives for one term.
 //!
-//! Jobs run one at a time on the latest records, committed or not. The writes of one turn's jobs become one entry, and their answers are sent when it is committed. If they wrote nothing, the answers wait until all earlier entries are committed and a majority has acknowledged a new heartbeat, as in ReadIndex. Either way a majority followed this leader after the jobs had run.
+//! Jobs run one at a time on the latest records, committed or not. The writes of one turn's jobs become one entry, and
+//! their answers are sent when it is committed. If they wrote nothing, the answers wait until all earlier entries are
+//! committed and a majority has acknowledged a new heartbeat, as in ReadIndex. Either way a majority followed this
+//! leader after the jobs had run.
 
 use std::collections::{BTreeSet, VecDeque};
 

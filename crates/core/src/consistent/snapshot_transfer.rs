@@ -1,6 +1,10 @@
-//! Snapshot transfer: a member pulls the records that it lacks from other members, page by page, and serves their pulls.
+//! Snapshot transfer: a member pulls the records that it lacks from other members, page by page, and serves their
+//! pulls.
 //!
-//! The member pauses applying entries, and requests a page that reflects at least those that it has applied. The page replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges entries, since its log is intact.
+//! The member pauses applying entries, and requests a page that reflects at least those that it has applied. The page
+//! replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it
+//! has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges
+//! entries, since its log is intact.
 
 use std::collections::BTreeMap;
 

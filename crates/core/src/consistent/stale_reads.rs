@@ -1,6 +1,9 @@
-//! Stale reads: a follower runs read-only jobs on its own records, with bounded staleness and without contacting the leader.
+//! Stale reads: a follower runs read-only jobs on its own records, with bounded staleness and without contacting the
+//! leader.
 //!
-//! No entry is applied while a job runs, so it sees the bucket as of one committed entry. A key stays visible until its deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
+//! No entry is applied while a job runs, so it sees the bucket as of one committed entry. A key stays visible until its
+//! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
+//! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
 
 use torc_txn::{BucketIndex, CallId, Database, Done, Ending, Error, Given, Languages, Moment, Step};
 

@@ -235,7 +235,8 @@ impl Watch {
         }
     }
 
-    /// Another node has declared it dead. If that node's news of it was older than this node's, the death is believed only once the member is late here too. A member that this node hears directly is not dead.
+    /// Another node has declared it dead. If that node's news of it was older than this node's, the death is believed
+    /// only once the member is late here too. A member that this node hears directly is not dead.
     pub(crate) fn on_called_dead(&mut self, witnesses: Witnesses, is_latest: bool, now: Time) {
         let is_late = is_latest || self.phi_at(now) >= LATE_PHI || !self.was_heard;
         if is_late && self.liveness != Liveness::Dead && self.direct_at.ms_until(now) >= DIRECT_MS_MIN {

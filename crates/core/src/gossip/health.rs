@@ -1,4 +1,6 @@
-//! Local health awareness (Dadgar et al., "Lifeguard", 2018): how far this node trusts its own suspicions. A node that is scheduled late, or that reaches nobody, is more likely at fault than all the others, so it waits longer before it suspects them.
+//! Local health awareness (Dadgar et al., "Lifeguard", 2018): how far this node trusts its own suspicions. A node that
+//! is scheduled late, or that reaches nobody, is more likely at fault than all the others, so it waits longer before it
+//! suspects them.
 
 /// The worst score.
 const SCORE_MAX: u32 = 4;

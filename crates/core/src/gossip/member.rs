@@ -1,4 +1,5 @@
-//! A member's gossiped state, and the order of its versions: the incarnation decides, then a death, then the heartbeat. A death is final for its incarnation; only the member itself starts another, by refuting the death or by restarting.
+//! A member's gossiped state, and the order of its versions: the incarnation decides, then a death, then the heartbeat.
+//! A death is final for its incarnation; only the member itself starts another, by refuting the death or by restarting.
 
 use crate::base::id::NodeId;
 
@@ -64,7 +65,8 @@ pub struct Usage {
     pub is_ready: bool,
 }
 
-/// The two different members that failed to reach a member before it was declared dead. It takes two, so that one broken link is no death.
+/// The two different members that failed to reach a member before it was declared dead. It takes two, so that one
+/// broken link is no death.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Witnesses {
     /// The one that declared it dead.

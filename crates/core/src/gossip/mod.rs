@@ -1,4 +1,7 @@
-//! Failure detection by gossip. Every period a node raises its own heartbeat, exchanges member states with a few random peers, and judges each member by how long its heartbeat has not risen. Suspects are probed directly and through other nodes; one that two nodes fail to reach is declared dead, and gossip spreads that. It steers routing only: nothing irreversible follows from it, and it never decides who owns what.
+//! Failure detection by gossip. Every period a node raises its own heartbeat, exchanges member states with a few random
+//! peers, and judges each member by how long its heartbeat has not risen. Suspects are probed directly and through
+//! other nodes; one that two nodes fail to reach is declared dead, and gossip spreads that. It steers routing only:
+//! nothing irreversible follows from it, and it never decides who owns what.
 
 pub mod failure_detector;
 pub(crate) mod health;
@@ -31,7 +34,8 @@ use crate::gossip::table::{DIGEST_MEMBERS_MAX, EntryChange, Table};
 
 /// How often a node raises its heartbeat, in milliseconds.
 pub(crate) const PERIOD_MS: u64 = 1_000;
-/// The least fanout of digests in a period, and the number of members for which it grows by one. A digest covers 64 members, so without that growth a larger cluster's knowledge of each member would be ever staler.
+/// The least fanout of digests in a period, and the number of members for which it grows by one. A digest covers 64
+/// members, so without that growth a larger cluster's knowledge of each member would be ever staler.
 const FANOUT_MIN: usize = 3;
 const MEMBERS_A_FANOUT: usize = 400;
 /// Members that are told at once of what can't wait for a period; the others hear of it by gossip.
@@ -65,8 +69,8 @@ pub enum Output {
         /// It answers.
         is_reachable: bool,
     },
-    /// There is nobody to ask about a silent member: its connection must be made anew, so that a broken one is not taken
-    /// for a broken node.
+    /// There is nobody to ask about a silent member: its connection must be made anew, so that a broken one is not
+    /// taken for a broken node.
     Reconnect { node: NodeId },
 }
 
@@ -175,7 +179,8 @@ impl Gossip {
         self.health.patience()
     }
 
-    /// Must be called first in each step: detects that this node was paused, so that the pause does not count as the others' silence.
+    /// Must be called first in each step: detects that this node was paused, so that the pause does not count as the
+    /// others' silence.
     pub fn enter(&mut self, now: Time) {
         let has_begun = self.table.state(self.table.own()).heartbeat > 0;
         if has_begun && now > self.next_at.plus_ms(LATE_MS_MAX) && !active(Mutant::PauseIsSilence) {
@@ -396,7 +401,9 @@ impl Gossip {
     }
 }
 
-/// The intervals to expect, from the probability that a period brings no news of a given member. In each period a node exchanges digests with a few members that it draws and with about as many that draw it, and a digest covers 64 members.
+/// The intervals to expect, from the probability that a period brings no news of a given member. In each period a node
+/// exchanges digests with a few members that it draws and with about as many that draw it, and a digest covers 64
+/// members.
 fn expected(members: usize) -> Phi {
     let missed = missed_share(members);
     let deviation = PERIOD_MS as f64 * missed.sqrt() / (1.0 - missed);

@@ -1,4 +1,5 @@
-//! Phi accrual failure detector (Hayashibara et al., "The φ Accrual Failure Detector", 2004): how unlikely a live member's silence is, given the intervals seen so far. φ = 8 means one in 10⁸.
+//! Phi accrual failure detector (Hayashibara et al., "The φ Accrual Failure Detector", 2004): how unlikely a live
+//! member's silence is, given the intervals seen so far. φ = 8 means one in 10⁸.
 //!
 //! The intervals of gossip are nearer to an exponential than to a normal distribution, whose thin tail would suspect a
 //! member of a lossy network every few minutes. So silence is taken to have an exponential tail with the mean and the
@@ -7,8 +8,8 @@
 /// A sample counts for this share: what is remembered is about the last 16 intervals. What is expected before the first
 /// counts as much: a few short intervals in a row must not make the detector of a large cluster hasty.
 const WEIGHT: f64 = 1.0 / 16.0;
-/// A sample above the mean by more than this many deviations counts as that many: one long pause makes the detector more
-/// patient, not blind.
+/// A sample above the mean by more than this many deviations counts as that many: one long pause makes the detector
+/// more patient, not blind.
 const OUTLIER_DEVIATIONS: f64 = 5.0;
 /// Deviations below this share of the mean are not believed.
 const DEVIATION_SHARE_MIN: f64 = 0.2;

@@ -1,4 +1,5 @@
-//! Outstanding liveness probes, each with its nonce and deadline. A node probes for itself, or on behalf of another that asked for an indirect probe.
+//! Outstanding liveness probes, each with its nonce and deadline. A node probes for itself, or on behalf of another
+//! that asked for an indirect probe.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;

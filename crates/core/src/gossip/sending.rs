@@ -1,4 +1,5 @@
-//! Peer selection for gossip: digests go to random members, direct probes to those that are late, and indirect probes to suspects.
+//! Peer selection for gossip: digests go to random members, direct probes to those that are late, and indirect probes
+//! to suspects.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
@@ -13,7 +14,8 @@ const PROBES_A_PERIOD: usize = 32;
 /// Suspects that others are asked about in a period, and how many others.
 const SUSPECTS_ASKED_ABOUT: usize = 8;
 const HELPERS: usize = 3;
-/// A member that was not heard directly for so long is probed, at most so many in a period: others may hear it although this node can't. Idle nodes send something every five seconds.
+/// A member that was not heard directly for so long is probed, at most so many in a period: others may hear it although
+/// this node can't. Idle nodes send something every five seconds.
 const DIRECT_SILENCE_MS_MAX: u64 = 8_000;
 const DIRECT_PROBES: usize = 4;
 /// In how many of a hundred periods a dead member is told of its death, so that it can refute it.

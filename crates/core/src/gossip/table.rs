@@ -1,4 +1,6 @@
-//! The gossip table: the latest known state of every member, this node included. Entries merge by version, so any order and any repetition of messages converges on the same table. The members are those of the ring; nobody joins by gossip.
+//! The gossip table: the latest known state of every member, this node included. Entries merge by version, so any order
+//! and any repetition of messages converges on the same table. The members are those of the ring; nobody joins by
+//! gossip.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -125,7 +127,8 @@ impl Table {
         }
     }
 
-    /// Merges a member's state from another node; `None` if it is nothing new. A node is the authority on itself: if others think it dead, or know an incarnation that it does not, it starts a new incarnation.
+    /// Merges a member's state from another node; `None` if it is nothing new. A node is the authority on itself: if
+    /// others think it dead, or know an incarnation that it does not, it starts a new incarnation.
     pub(crate) fn merge(&mut self, said: &MemberState) -> Option<EntryChange> {
         let index = self.index_of(said.node)?;
         if index == self.own {
@@ -175,7 +178,8 @@ impl Table {
             return;
         }
         let own = self.entries[self.own].state.version();
-        // An earlier boot had the same number, before the directory was restored from an older copy. Next to its heartbeat, that of this boot would seem not to rise.
+        // An earlier boot had the same number, before the directory was restored from an older copy. Next to its
+        // heartbeat, that of this boot would seem not to rise.
         let has_spoken_before = said.incarnation == own.incarnation && said.heartbeat > own.heartbeat;
         let is_called_dead = said.is_dead && said.incarnation == own.incarnation;
         if is_called_dead || has_spoken_before || said.incarnation > own.incarnation {
@@ -368,7 +372,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_order_and_repetition_ends_in_the_same_table(mut sayings in prop::collection::vec(any_said(), 0..20), seed in any::<u64>()) {
+        fn any_order_and_repetition_ends_in_the_same_table(
+            mut sayings in prop::collection::vec(any_said(), 0..20),
+            seed in any::<u64>(),
+        ) {
             let mut one = table(0, 4);
             sayings.iter().for_each(|state| { one.merge(state); });
             let mut random = Random::new(seed);

@@ -1,4 +1,5 @@
-//! Proposal batching: the leader collects the move steps that nodes propose at about the same time, and writes them as one entry. Each entry costs every node two syncs and a new ring, and clients wait behind that work.
+//! Proposal batching: the leader collects the move steps that nodes propose at about the same time, and writes them as
+//! one entry. Each entry costs every node two syncs and a new ring, and clients wait behind that work.
 
 use crate::base::time::Time;
 use crate::cluster::{Command, PartId, Step};

@@ -1,4 +1,6 @@
-//! This node's part in the cluster group. A few members vote (`raft`); every node pulls committed entries from its peers, at once when a message names a newer ring, and once a second from a random peer. So changes reach a thousand nodes quickly, and cost the leader little.
+//! This node's part in the cluster group. A few members vote (`raft`); every node pulls committed entries from its
+//! peers, at once when a message names a newer ring, and once a second from a random peer. So changes reach a thousand
+//! nodes quickly, and cost the leader little.
 
 use std::fmt;
 
@@ -20,7 +22,8 @@ use crate::site::Site;
 
 /// How often a node asks another one what was decided, in milliseconds.
 const ASK_MS: u64 = 1_000;
-/// A node that knows of a newer ring repeats its request after so long, in milliseconds: client requests wait for the reply.
+/// A node that knows of a newer ring repeats its request after so long, in milliseconds: client requests wait for the
+/// reply.
 const ASK_AGAIN_MS: u64 = 20;
 /// A node tells so many peers at once that it has a new ring. Each of them does the same.
 const TOLD_MAX: usize = 16;
@@ -43,8 +46,8 @@ pub struct Group {
     asked: (u64, Time),
     /// When this node last heard of a leader.
     led_at: Time,
-    /// False if this node started as the only voter, until a peer says that it knows no later entry. It does not lead before:
-    /// on a restored disk it would decide an entry a second time.
+    /// False if this node started as the only voter, until a peer says that it knows no later entry. It does not lead
+    /// before: on a restored disk it would decide an entry a second time.
     is_confirmed: bool,
 }
 

@@ -1,4 +1,6 @@
-//! The metadata log on this node, and the cluster state that it has led to. An entry is applied once this disk holds both the entry and the fact that it is committed. So nobody acts on a change, or learns of it here, that this node could forget.
+//! The metadata log on this node, and the cluster state that it has led to. An entry is applied once this disk holds
+//! both the entry and the fact that it is committed. So nobody acts on a change, or learns of it here, that this node
+//! could forget.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,7 +17,8 @@ use crate::protocol::metadata::ClusterMessage;
 use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, MemberId, Raft, Save, Start, Stored, Timing};
 use crate::site::Site;
 
-/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the snapshot.
+/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets
+/// the snapshot.
 const KEPT: u64 = 1_000;
 
 #[derive(Debug)]

@@ -153,7 +153,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// A catalog of these buckets. Two with one id or one name: the later replaces the earlier, so `config` refuses them first.
+    /// A catalog of these buckets. Two with one id or one name: the later replaces the earlier, so `config` refuses
+    /// them first.
     #[must_use]
     pub fn new(buckets: impl IntoIterator<Item = Bucket>) -> Self {
         let mut catalog = Self::default().with_databases(&[(0, "redis".into()), (1, "strong".into())].into());

@@ -99,7 +99,8 @@ pub enum Ttl {
     AfterMs(u64),
     /// At this moment.
     At(Wall),
-    /// A relative time to live, resolved when the receiving node got it. The moment holds wherever the command runs, and a later retry counts as the same request although its moment differs.
+    /// A relative time to live, resolved when the receiving node got it. The moment holds wherever the command runs,
+    /// and a later retry counts as the same request although its moment differs.
     Counted {
         /// What was asked for, in milliseconds.
         after_ms: u64,
@@ -116,7 +117,8 @@ impl Ttl {
         Self::Counted { after_ms, at }
     }
 
-    /// The same with its moment fixed: `Never`, `At` or `Counted`. What is fixed stays as it is, wherever it is run next.
+    /// The same with its moment fixed: `Never`, `At` or `Counted`. What is fixed stays as it is, wherever it is run
+    /// next.
     #[must_use]
     pub fn fixed(self, bucket_seconds: Option<u64>, now: Wall) -> Self {
         match self {
@@ -156,8 +158,8 @@ pub enum PutContext {
     Seen(crate::model::causality::ClientContext),
     /// None: in a siblings bucket the new version becomes a sibling of the others.
     Blind,
-    /// Exactly what a quorum read at the replica finds (Redis SET and DEL in a siblings bucket). The answer's context names the
-    /// put alone: its client was not shown what it replaced.
+    /// Exactly what a quorum read at the replica finds (Redis SET and DEL in a siblings bucket). The answer's context
+    /// names the put alone: its client was not shown what it replaced.
     ReadFirst,
 }
 
@@ -217,11 +219,11 @@ pub struct List {
 pub enum KeysWant {
     /// Every (key, sort key) with something to show, at most this many.
     Records(u32),
-    /// Every partition key with something to show, once, with its kind; at most this many, but equal placement hashes are
-    /// never split between two pages, since a hash is SCAN's cursor.
+    /// Every partition key with something to show, once, with its kind; at most this many, but equal placement hashes
+    /// are never split between two pages, since a hash is SCAN's cursor.
     Keys(u32),
-    /// Every record with something to show, whole, about this many. The head of a Redis hash comes before those of its fields
-    /// that the page has.
+    /// Every record with something to show, whole, about this many. The head of a Redis hash comes before those of its
+    /// fields that the page has.
     Whole(u32),
 }
 

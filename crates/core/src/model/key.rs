@@ -1,4 +1,5 @@
-//! Record keys ("names"), in the one encoding used in memory, on the wire and on disk. The bytes sort in the order in which listings, Merkle exchange and scrub walk the data:
+//! Record keys ("names"), in the one encoding used in memory, on the wire and on disk. The bytes sort in the order in
+//! which listings, Merkle exchange and scrub walk the data:
 //!
 //! ```text
 //! | bucket u32 BE | placement hash u64 BE | partition key, escaped | 00 01 | sort key |
@@ -142,8 +143,8 @@ impl RecordKey {
         Self(bytes)
     }
 
-    /// True for a partition's own record in its bucket, which holds what concerns all of it (`cleared_at` of FLUSHDB). Its
-    /// partition key is empty, which no client's can be.
+    /// True for a partition's own record in its bucket, which holds what concerns all of it (`cleared_at` of FLUSHDB).
+    /// Its partition key is empty, which no client's can be.
     #[must_use]
     pub fn is_partition_head(&self) -> bool {
         self.0[FIXED_BYTES..] == END
@@ -161,8 +162,8 @@ impl RecordKey {
         Bytes::copy_from_slice(&first_name(bucket, hash))
     }
 
-    /// The lowest placement hash that a record of the bucket may have from `name` on, which may be any bytes; `None` if they
-    /// are behind all of the bucket's.
+    /// The lowest placement hash that a record of the bucket may have from `name` on, which may be any bytes; `None` if
+    /// they are behind all of the bucket's.
     #[must_use]
     pub fn hash_from(bucket: BucketId, name: &[u8]) -> Option<u64> {
         let mut first = [0; FIXED_BYTES];
@@ -257,8 +258,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_name_gives_back_its_parts(pk in proptest::collection::vec(prop_oneof![Just(0_u8), Just(1), Just(255), any::<u8>()], 1..40),
-                                       sort in proptest::collection::vec(any::<u8>(), 0..20)) {
+        fn a_name_gives_back_its_parts(
+            pk in proptest::collection::vec(prop_oneof![Just(0_u8), Just(1), Just(255), any::<u8>()], 1..40),
+            sort in proptest::collection::vec(any::<u8>(), 0..20),
+        ) {
             let name = RecordKey::from_bytes(key(&pk, &sort).as_bytes()).expect("legal");
             let plain = name.partition_key().into_owned();
             prop_assert_eq!(&plain, &pk);
@@ -268,8 +271,12 @@ mod tests {
         }
 
         #[test]
-        fn names_sort_by_partition_key_then_sort_key(a in proptest::collection::vec(0_u8..3, 1..5), b in proptest::collection::vec(0_u8..3, 1..5),
-                                                     s in proptest::collection::vec(any::<u8>(), 0..3), t in proptest::collection::vec(any::<u8>(), 0..3)) {
+        fn names_sort_by_partition_key_then_sort_key(
+            a in proptest::collection::vec(0_u8..3, 1..5),
+            b in proptest::collection::vec(0_u8..3, 1..5),
+            s in proptest::collection::vec(any::<u8>(), 0..3),
+            t in proptest::collection::vec(any::<u8>(), 0..3),
+        ) {
             prop_assert_eq!(key(&a, &s).cmp(&key(&b, &t)), (&a, &s).cmp(&(&b, &t)));
         }
 

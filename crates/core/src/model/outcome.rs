@@ -151,8 +151,8 @@ pub struct KeysPage {
     pub items: Vec<KeyItem>,
     /// `KeysStart::At` of the next page; `None` only at the end.
     pub next: Option<Bytes>,
-    /// The same place as a cursor of SCAN, `KeysStart::AboveHash`; 0 at the end. `None`: the page ends where no such cursor can
-    /// stand, as among the fields of one hash.
+    /// The same place as a cursor of SCAN, `KeysStart::AboveHash`; 0 at the end. `None`: the page ends where no such
+    /// cursor can stand, as among the fields of one hash.
     pub next_hash: Option<u64>,
     /// The weakest quorum of the page's reads.
     pub answered: Answered,

@@ -1,4 +1,5 @@
-//! Quorums: how many answers an operation needs, and who has given one. A tally counts distinct nodes, never messages, so a duplicate acknowledgement counts once.
+//! Quorums: how many answers an operation needs, and who has given one. A tally counts distinct nodes, never messages,
+//! so a duplicate acknowledgement counts once.
 
 use std::ops::Deref;
 
@@ -81,7 +82,8 @@ impl QuorumSize {
         )
     }
 
-    /// [`Self::need`] for replicas that have changed since the request was checked: all of them if it asks for more. With no replicas it is never met.
+    /// [`Self::need`] for replicas that have changed since the request was checked: all of them if it asks for more.
+    /// With no replicas it is never met.
     #[must_use]
     pub(crate) fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
         let need = self.need(replicas, local).ok().filter(|_| !replicas.is_empty());
@@ -150,7 +152,9 @@ pub struct Replica {
     pub dc: DcId,
 }
 
-/// Takes a fallback out of `line` (best first) for each replica that is `away`, and pairs them. Where answers count by data centre, a fallback in another one counts nowhere, so replicas first get one from their own, and the rest get whichever are left.
+/// Takes a fallback out of `line` (best first) for each replica that is `away`, and pairs them. Where answers count by
+/// data centre, a fallback in another one counts nowhere, so replicas first get one from their own, and the rest get
+/// whichever are left.
 pub(crate) fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> SmallVec<[(Replica, Replica); 3]> {
     let mut pairs = SmallVec::new();
     let mut without: SmallVec<[Replica; 3]> = SmallVec::new();
@@ -236,7 +240,8 @@ impl Tally {
         }
     }
 
-    /// A tally of a write: what `size` asks of the replicas that serve reads and, during a change, of the other side too.
+    /// A tally of a write: what `size` asks of the replicas that serve reads and, during a change, of the other side
+    /// too.
     #[must_use]
     pub(crate) fn of_write(replicas: &Replicas, size: QuorumSize, local: DcId) -> Self {
         Self::of_sides(replicas, |side| size.need_or_all(side, local))
@@ -275,7 +280,8 @@ impl Tally {
         is_on_other_side || replicas.iter().any(|replica| replica.0.node == node)
     }
 
-    /// Adds a fallback, whose answer counts like a replica's. Where answers count by data centre, it counts only for a replica in its own: `dc` is the replica's.
+    /// Adds a fallback, whose answer counts like a replica's. Where answers count by data centre, it counts only for a
+    /// replica in its own: `dc` is the replica's.
     pub(crate) fn add_fallback(&mut self, node: Replica, dc: DcId) {
         if self.replicas.iter().all(|replica| replica.0.node != node.node) {
             let counts_in = if node.dc == dc { dc } else { DcId::NOWHERE };
@@ -443,7 +449,8 @@ impl Replicas {
         Self { epoch, nodes, others }
     }
 
-    /// During a change: the replicas as they were, or as they will be. A write needs as many of them as of those that serve reads; the two sets differ by one node.
+    /// During a change: the replicas as they were, or as they will be. A write needs as many of them as of those that
+    /// serve reads; the two sets differ by one node.
     #[must_use]
     pub fn others(&self) -> &[Replica] {
         &self.others

@@ -1,6 +1,9 @@
-//! Seals: message authentication codes on contexts and cursors, so that clients can return only what they were given (SipHash-2-4: Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012). The key is derived from the cluster's secret. A seal also covers the record's name, so a token for one key is not valid for another.
+//! Seals: message authentication codes on contexts and cursors, so that clients can return only what they were given
+//! (SipHash-2-4: Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012). The key is derived from the
+//! cluster's secret. A seal also covers the record's name, so a token for one key is not valid for another.
 //!
-//! Without a secret anybody can forge a seal. Seals then still detect corruption, and the contents are checked against bounds.
+//! Without a secret anybody can forge a seal. Seals then still detect corruption, and the contents are checked against
+//! bounds.
 
 use std::fmt;
 use std::hash::Hasher;
@@ -20,7 +23,8 @@ pub struct Seals {
 }
 
 impl Seals {
-    /// Seals with `secret`, and also accepts `other`, so that the secret can be rotated while the cluster serves. An empty string means no secret.
+    /// Seals with `secret`, and also accepts `other`, so that the secret can be rotated while the cluster serves. An
+    /// empty string means no secret.
     #[must_use]
     pub fn new(secret: &str, other: &str) -> Self {
         Self {
@@ -48,8 +52,8 @@ impl Seals {
         self.fingerprint() == fingerprint || self.other.is_some_and(|other| other.finish() == fingerprint)
     }
 
-    /// For contexts of a partition key and its sort keys. The bucket is named, not numbered: an export goes elsewhere with its
-    /// contexts.
+    /// For contexts of a partition key and its sort keys. The bucket is named, not numbered: an export goes elsewhere
+    /// with its contexts.
     #[must_use]
     pub fn of_key(&self, bucket: &str, key: &[u8]) -> Seal {
         Seal(*self).over(b"key").over(bucket.as_bytes()).over(key)
@@ -154,7 +158,8 @@ mod tests {
     #[test]
     fn a_secret_is_changed_while_both_are_taken() {
         let (old, new) = ("the first of two secrets", "the second of two secrets");
-        // The new secret is accepted everywhere before any node uses it, and the old one until no client holds its tokens.
+        // The new secret is accepted everywhere before any node uses it, and the old one until no client holds its
+        // tokens.
         let steps = [(old, ""), (old, new), (new, old), (new, "")].map(|(secret, other)| Seals::new(secret, other));
         for pair in steps.windows(2) {
             for (from, to) in [(pair[0], pair[1]), (pair[1], pair[0])] {

@@ -53,8 +53,8 @@ pub enum StoreOp {
         /// It is one of many, and nobody waits for it alone: it may take long, and must not hold up anything else.
         is_background: bool,
     },
-    /// Write all or nothing. `Synced`: answered once durable. `Buffered`: answered once applied. Commits are applied and
-    /// become durable in the order in which they were asked for.
+    /// Write all or nothing. `Synced`: answered once durable. `Buffered`: answered once applied. Commits are applied
+    /// and become durable in the order in which they were asked for.
     Commit {
         /// What to write.
         writes: Vec<Write>,
@@ -82,8 +82,9 @@ pub enum StoreOp {
         /// About how many bytes to read.
         bytes_max: u64,
     },
-    /// Drop a damaged file. Records between these names stay if they can be read, up to a bound; the others are removed. Asked for
-    /// only when the copies of all buckets that may have records there are durably marked as being rebuilt.
+    /// Drop a damaged file. Records between these names stay if they can be read, up to a bound; the others are
+    /// removed. Asked for only when the copies of all buckets that may have records there are durably marked as being
+    /// rebuilt.
     Discard(Corruption),
 }
 
@@ -111,7 +112,8 @@ pub struct LogChange {
     pub snapshot: Option<Bytes>,
     /// Entries up to this one are dropped.
     pub start: u64,
-    /// Entries after this one are replaced by `entries`. At least `start`; beyond the end of the log only if equal to `start`.
+    /// Entries after this one are replaced by `entries`. At least `start`; beyond the end of the log only if equal to
+    /// `start`.
     pub after: u64,
     /// In order.
     pub entries: Vec<Bytes>,
@@ -201,7 +203,8 @@ pub enum Meta {
     Collected(PartitionId, BucketId, Generation),
 }
 
-/// How complete a node's replica of a partition of a bucket is. Without a recorded state, nothing there may be relied on.
+/// How complete a node's replica of a partition of a bucket is. Without a recorded state, nothing there may be relied
+/// on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplicaState {
     /// It holds everything that it has ever acknowledged.
@@ -214,14 +217,16 @@ pub enum ReplicaState {
     Clearing,
 }
 
-/// The progress of tombstone GC in a partition of a bucket at one replica. All replicas pin a generation before any of them collects under it, so a node that has pinned less than another has collected runs on an older disk.
+/// The progress of tombstone GC in a partition of a bucket at one replica. All replicas pin a generation before any of
+/// them collects under it, so a node that has pinned less than another has collected runs on an older disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Generation {
     /// The last one that this replica has promised.
     pub pinned: u64,
     /// The last one under which it has collected something.
     pub collected: u64,
-    /// The place's ring epoch at that time: a node that joined later has promised nothing. At a fallback, the epoch since which it has hints for the place.
+    /// The place's ring epoch at that time: a node that joined later has promised nothing. At a fallback, the epoch
+    /// since which it has hints for the place.
     pub epoch: Epoch,
 }
 
@@ -283,7 +288,8 @@ pub enum StoreReply {
     Failed(StoreError),
 }
 
-/// A part of a scan. It may be short, or empty, before the range ends: a store passes only so many tombstones for one page.
+/// A part of a scan. It may be short, or empty, before the range ends: a store passes only so many tombstones for one
+/// page.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ScanPage {
     /// In key order.
@@ -372,10 +378,12 @@ pub struct CleanMarker {
 /// What the shell found on disk when it started the node.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct BootState {
-    /// This boot's number: one more than the last one kept on disk, 1 on a new directory. Durable before the node starts.
+    /// This boot's number: one more than the last one kept on disk, 1 on a new directory. Durable before the node
+    /// starts.
     pub incarnation: u64,
-    /// Nonces of the last boots of this directory, at most `LINEAGE_MAX`, this boot's own at the end: random, and durable
-    /// before the node starts. A number tells nothing of a disk that was replaced by an older copy and booted as often.
+    /// Nonces of the last boots of this directory, at most `LINEAGE_MAX`, this boot's own at the end: random, and
+    /// durable before the node starts. A number tells nothing of a disk that was replaced by an older copy and booted
+    /// as often.
     pub lineage: Vec<u64>,
     /// Present only after a clean stop, and deleted durably before the node starts.
     pub marker: Option<CleanMarker>,

@@ -1,4 +1,5 @@
-//! Admission control of client requests: they start, queue, or are shed. Messages between nodes bypass it, so gossip, boot handshakes and acknowledgements never wait behind client work.
+//! Admission control of client requests: they start, queue, or are shed. Messages between nodes bypass it, so gossip,
+//! boot handshakes and acknowledgements never wait behind client work.
 
 use super::Node;
 use crate::base::id::RequestId;
@@ -27,7 +28,8 @@ impl Node {
         self.site.memory_budget.set_bytes_max(bytes_max);
     }
 
-    /// Says whether clients hold all the memory that they may. Then no read with long answers begins, even if it is the only one.
+    /// Says whether clients hold all the memory that they may. Then no read with long answers begins, even if it is the
+    /// only one.
     pub fn set_memory_spent(&mut self, is_spent: bool) {
         self.site.memory_budget.is_spent = is_spent;
     }

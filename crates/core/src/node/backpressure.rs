@@ -1,4 +1,5 @@
-//! Backpressure between nodes: a node whose disk is behind lets other replicas coordinate, and bounds the bytes of commands that it accepts from them.
+//! Backpressure between nodes: a node whose disk is behind lets other replicas coordinate, and bounds the bytes of
+//! commands that it accepts from them.
 
 use super::Node;
 use crate::base::id::{NodeId, OpId};
@@ -11,18 +12,21 @@ const BEHIND_MS: u64 = 500;
 const SLOW_MS: u64 = 2_000;
 
 impl Node {
-    /// Changes how many bytes of other nodes' writes may wait for the store. The bounds of other unfinished work follow from it.
+    /// Changes how many bytes of other nodes' writes may wait for the store. The bounds of other unfinished work follow
+    /// from it.
     pub fn set_backlog_bytes_max(&mut self, bytes_max: usize) {
         self.site.backlog.bytes_max = bytes_max;
     }
 
-    /// About how much memory unfinished work and hints of available buckets take, beside the requests of this node's clients.
+    /// About how much memory unfinished work and hints of available buckets take, beside the requests of this node's
+    /// clients.
     #[must_use]
     pub fn backlog_bytes(&self) -> usize {
         self.site.backlog.memory_bytes() + self.hints.bytes() as usize
     }
 
-    /// A disk is slow if its syncs are, or if it can't keep up with its writes. The node announces that at once, without waiting for the next gossip period.
+    /// A disk is slow if its syncs are, or if it can't keep up with its writes. The node announces that at once,
+    /// without waiting for the next gossip period.
     pub(super) fn judge_disk(&mut self) {
         let now = self.site.now.time;
         if self.local_replica.longest_wait_ms(now) >= BEHIND_MS {

@@ -1,4 +1,5 @@
-//! Client routing: tells presence whether this node is ready and which group it leads, which decides where clients are sent.
+//! Client routing: tells presence whether this node is ready and which group it leads, which decides where clients are
+//! sent.
 
 use std::sync::Arc;
 
@@ -113,7 +114,8 @@ impl Node {
         self.clients = Some(clients);
     }
 
-    /// The bucket whose leader is the best primary: that of the first database that is consistent, and in use if any is.
+    /// The bucket whose leader is the best primary: that of the first database that is consistent, and in use if any
+    /// is.
     fn followed_group(&self) -> Option<BucketId> {
         let catalog = &self.site.catalog;
         let buckets = catalog.databases().values().filter_map(|name| catalog.named(name));
@@ -146,7 +148,8 @@ impl Node {
         part.map_or(&[], |part| &part.replicas)
     }
 
-    /// The statuses of this node and its reachable peers. A peer of release 0.2 reports none, and would refuse ROLE and CLUSTER.
+    /// The statuses of this node and its reachable peers. A peer of release 0.2 reports none, and would refuse ROLE and
+    /// CLUSTER.
     fn statuses(&self, presence: &Presence) -> Vec<(NodeId, Status)> {
         let of_peer = |node| Some((node, presence.status_of(node)?));
         let peers = self.site.peers.up().filter_map(of_peer);
@@ -156,7 +159,8 @@ impl Node {
         all.map(|(node, status)| (node, status.clone())).collect()
     }
 
-    /// The ready nodes, the best first: the leader, then the group's other replicas, which may lead next. Nodes that leave come last.
+    /// The ready nodes, the best first: the leader, then the group's other replicas, which may lead next. Nodes that
+    /// leave come last.
     fn rank(&self, statuses: &[(NodeId, Status)], group: Option<BucketId>) -> Vec<NodeId> {
         let cluster = self.ring().cluster();
         let replicas = group.map_or(&[][..], |bucket| self.replicas_of_group(bucket));

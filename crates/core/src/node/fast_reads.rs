@@ -1,4 +1,6 @@
-//! Single-replica fast path for reads: answered synchronously from records that the store has at hand, without an operation or a message. Anything else (other replicas, a commit in flight, a record to fetch, an invalid command) takes the normal path, which gives the same answer.
+//! Single-replica fast path for reads: answered synchronously from records that the store has at hand, without an
+//! operation or a message. Anything else (other replicas, a commit in flight, a record to fetch, an invalid command)
+//! takes the normal path, which gives the same answer.
 
 use std::sync::Arc;
 
@@ -23,8 +25,8 @@ use crate::node::Node;
 use crate::site::Site;
 
 impl Node {
-    /// Answers a read that takes no step: this node alone holds what it asks for, and `storage` has it at hand. `None`: make
-    /// it an `Input::Request`, whose outcome is the same.
+    /// Answers a read that takes no step: this node alone holds what it asks for, and `storage` has it at hand. `None`:
+    /// make it an `Input::Request`, whose outcome is the same.
     pub fn answer_now(&mut self, now: Now, command: &Command, storage: &mut impl AtHand) -> Option<Outcome> {
         // A clock that jumped is judged by a step, before anything expires by it.
         if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
@@ -48,7 +50,8 @@ impl Node {
         Some(outcome)
     }
 
-    /// The value of a string without a copy of it, as [`Self::answer_now`] would find it: `Some(None)` if there is none.
+    /// The value of a string without a copy of it, as [`Self::answer_now`] would find it: `Some(None)` if there is
+    /// none.
     pub fn string_now<'a>(
         &mut self,
         now: Now,
@@ -66,7 +69,8 @@ impl Node {
         Some(value)
     }
 
-    /// Tells `storage` which keys the next commands will probably name. It finds many records together faster than one by one.
+    /// Tells `storage` which keys the next commands will probably name. It finds many records together faster than one
+    /// by one.
     pub fn look_ahead<'a>(&self, bucket: BucketId, keys: impl Iterator<Item = &'a [u8]>, storage: &impl AtHand) {
         let Some(bucket) = self.site.catalog.bucket(bucket) else {
             return;

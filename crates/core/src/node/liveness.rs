@@ -1,4 +1,5 @@
-//! Failure detection: feeds gossip with connections and time, and passes its verdicts to the peer table, the operations and the operator.
+//! Failure detection: feeds gossip with connections and time, and passes its verdicts to the peer table, the operations
+//! and the operator.
 
 use super::Node;
 use crate::base::id::NodeId;
@@ -25,7 +26,8 @@ impl Node {
         self.look_at_clients_now();
         self.site.circuits.on_connection(node, self.site.now.time);
         self.gossip.on_connection(node, up, self.site.now.time);
-        // Before this node's greeting: a peer that answers it has then heard that this node is alive, and has said who else is.
+        // Before this node's greeting: a peer that answers it has then heard that this node is alive, and has said who
+        // else is.
         self.gossip_to_world();
         if up {
             self.boots.greet(node, &mut self.site);
@@ -66,7 +68,8 @@ impl Node {
         }
     }
 
-    /// Steers peers away from this node by reporting slow syncs. A probe follows, whose answer arrives after everything that a peer sent before it knew.
+    /// Steers peers away from this node by reporting slow syncs. A probe follows, whose answer arrives after everything
+    /// that a peer sent before it knew.
     pub(super) fn on_leave(&mut self) {
         self.is_leaving = true;
         self.consistent.on_leave(&mut self.site);

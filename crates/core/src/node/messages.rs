@@ -228,7 +228,8 @@ impl Node {
     }
 
     fn on_forward(&mut self, from: NodeId, forward: message::Forward) {
-        // A duplicate of a command that was run or refused. Not even a refusal may be sent: the sender would try elsewhere.
+        // A duplicate of a command that was run or refused. Not even a refusal may be sent: the sender would try
+        // elsewhere.
         if !self.site.peers.note_forward(from, forward.number) {
             return;
         }

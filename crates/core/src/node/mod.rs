@@ -1,4 +1,5 @@
-//! The node: the top-level state machine that connects all protocols. Each input goes to the operation, replica or protocol that it concerns, and whatever these ask of one another is done before the step ends.
+//! The node: the top-level state machine that connects all protocols. Each input goes to the operation, replica or
+//! protocol that it concerns, and whatever these ask of one another is done before the step ends.
 
 mod admission;
 mod backpressure;
@@ -299,8 +300,8 @@ impl Node {
         }
     }
 
-    /// The replicas to try for a command that stamps, if this node is not the one to run it. Commands that fail their checks
-    /// run here, to say so.
+    /// The replicas to try for a command that stamps, if this node is not the one to run it. Commands that fail their
+    /// checks run here, to say so.
     fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Replica>> {
         let site = &self.site;
         if let Command::Put(put) = command {

@@ -239,7 +239,8 @@ impl Node {
     fn can_follow_through(&self, step: Step, part: &Part) -> bool {
         let is_away = |node: &NodeId| self.site.peers.is_known(*node) && !self.site.peers.is_up(*node);
         let Step::Join { source, target } = step else {
-            // Nor do reads turn to a target that has been away since it was ready. It proposes that itself, once its copy is complete.
+            // Nor do reads turn to a target that has been away since it was ready. It proposes that itself, once its
+            // copy is complete.
             let is_back =
                 |node| self.moves.greeted_in.get(&node) >= Some(&part.epoch) && !active(Mutant::OldReadyCounts);
             let target = part.change.and_then(|change| change.target);

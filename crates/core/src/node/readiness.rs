@@ -26,7 +26,8 @@ impl Node {
             let waits_for = self.quarantine.waits_for();
             let names: Vec<&str> = waits_for.iter().map(|&node| self.name_of(node)).collect();
             return Err(format!(
-                "this node's disk is older than what the others know of it: it puts aside what was deleted since (yet to say what that is: {})",
+                "this node's disk is older than what the others know of it: it puts aside what was deleted since (yet \
+                 to say what that is: {})",
                 names.join(", ")
             ));
         }
@@ -63,7 +64,8 @@ impl Node {
                 "{up} of {members} nodes of this data centre are connected, which is less than a majority"
             ));
         }
-        // A rolling restart stops the next node once this one is ready, and relies on the remaining nodes using one another.
+        // A rolling restart stops the next node once this one is ready, and relies on the remaining nodes using one
+        // another.
         let is_missed = |peer: NodeId| {
             self.liveness(peer) == Liveness::Alive && !self.is_reachable(peer) && !self.site.peers.has_met_before(peer)
         };

@@ -1,4 +1,5 @@
-//! Replica recovery: connects scrub, rebuild and the local replica. A replica that can't be relied on is marked, pulled from the others, and counts for reads again once it is complete.
+//! Replica recovery: connects scrub, rebuild and the local replica. A replica that can't be relied on is marked, pulled
+//! from the others, and counts for reads again once it is complete.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -43,7 +44,8 @@ impl Node {
         } = pull;
         let partitions = self.site.routing.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
-        // A replica that does not know of a change yet may still acknowledge writes, or collect what the asking node copies.
+        // A replica that does not know of a change yet may still acknowledge writes, or collect what the asking node
+        // copies.
         let is_in_time = place.is_some_and(|place| self.site.routing.is_in_time(epoch, place));
         if !is_in_time && !active(Mutant::ComparedEarly) {
             self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
@@ -145,7 +147,8 @@ impl Node {
         self.site.damage.on_repaired(key, repaired, self.site.now.time);
     }
 
-    /// A store file is corrupt. The replicas that may have records in it stop counting, and once that is durable the store discards the file. Older versions may then show, so this actor epoch stamps no more.
+    /// A store file is corrupt. The replicas that may have records in it stop counting, and once that is durable the
+    /// store discards the file. Older versions may then show, so this actor epoch stamps no more.
     pub(super) fn give_up(&mut self, corrupt: Corruption) {
         let (places, can_rebuild) = scrub::touched(&corrupt, &self.site);
         let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);

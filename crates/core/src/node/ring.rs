@@ -1,4 +1,5 @@
-//! Ring changes at one node, in two phases. Once a new ring is on its disk, the node stops serving what has changed. Once every write that it accepted before is durable, it acts on the new ring.
+//! Ring changes at one node, in two phases. Once a new ring is on its disk, the node stops serving what has changed.
+//! Once every write that it accepted before is durable, it acts on the new ring.
 
 use std::sync::Arc;
 
@@ -11,8 +12,8 @@ use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::protocol::effect::Effect;
 use crate::site::event::Event;
 
-/// How long a node that has started waits for its peers to confirm its ring, in milliseconds. Connections are there within a second,
-/// and a node that is alone must still take writes.
+/// How long a node that has started waits for its peers to confirm its ring, in milliseconds. Connections are there
+/// within a second, and a node that is alone must still take writes.
 pub(super) const DOUBT_MS: u64 = 2_000;
 
 impl Node {
@@ -80,8 +81,9 @@ impl Node {
         self.gossip.set_members(peers.into_iter(), now);
     }
 
-    /// True for a command that one node could answer alone, while this node's ring may be an old one: that of a restored disk, or one that a
-    /// peer with such a disk has given it. A replica that has left long ago would miss writes, and clear new ones out.
+    /// True for a command that one node could answer alone, while this node's ring may be an old one: that of a
+    /// restored disk, or one that a peer with such a disk has given it. A replica that has left long ago would miss
+    /// writes, and clear new ones out.
     pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
         if self.doubts_ring_until.is_none() || active(Mutant::WritesOnOldRing) {
             return false;
@@ -100,8 +102,8 @@ impl Node {
         need.is_ok_and(|need| need.count() == 1)
     }
 
-    /// The doubt ends once all peers have accepted this disk or the time is up, unless a peer has named a newer ring. One peer is not
-    /// enough: a restored node and a wiped one would confirm each other.
+    /// The doubt ends once all peers have accepted this disk or the time is up, unless a peer has named a newer ring.
+    /// One peer is not enough: a restored node and a wiped one would confirm each other.
     pub(super) fn confirm_ring(&mut self) {
         let Some(until) = self.doubts_ring_until else { return };
         let (peers, members) = (&self.site.peers, self.site.routing.members());

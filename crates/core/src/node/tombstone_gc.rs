@@ -69,7 +69,8 @@ impl Node {
         self.cleanup.on_stored(token, reply, &mut held, &mut self.site)
     }
 
-    /// This node's disk is not the one it had, and may hold records that all others have collected since. The node must find out before it reports that it has settled.
+    /// This node's disk is not the one it had, and may hold records that all others have collected since. The node must
+    /// find out before it reports that it has settled.
     pub(super) fn begin_settling(&mut self) {
         // In a new directory there is nothing older: it settles at once, and learns what others may ask it for.
         let is_new = !self.boots.has_a_past();

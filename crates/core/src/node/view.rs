@@ -41,7 +41,8 @@ impl Node {
         self.site.trees.checkpoint()
     }
 
-    /// What a clean shutdown writes, once every commit is durable and no request is in flight; `None` if the store failed.
+    /// What a clean shutdown writes, once every commit is durable and no request is in flight; `None` if the store
+    /// failed.
     #[must_use]
     pub fn clean_marker(&self) -> Option<CleanMarker> {
         let marker = self
@@ -143,7 +144,8 @@ impl Node {
         self.tombstone_gc.progress()
     }
 
-    /// Changes how long all replicas must have held a dead record before it is collected, in milliseconds. For tests: less than the longest message delay resurrects deleted data.
+    /// Changes how long all replicas must have held a dead record before it is collected, in milliseconds. For tests:
+    /// less than the longest message delay resurrects deleted data.
     pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
         self.site.gc_grace_ms = age_ms;
     }
@@ -211,7 +213,8 @@ impl Node {
         self.consistent.views(&self.site)
     }
 
-    /// How a consistent bucket could go on that has lost its majority, by what its nodes said after `Input::LookAtGroups`.
+    /// How a consistent bucket could go on that has lost its majority, by what its nodes said after
+    /// `Input::LookAtGroups`.
     ///
     /// # Errors
     /// Why it is not rescued.

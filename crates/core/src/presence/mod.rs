@@ -1,6 +1,9 @@
-//! Presence: soft state about the clients of other nodes. Each node has a table, in which its driver lists subscriptions and connections, and a status that says where clients find it. Every reachable peer replicates both.
+//! Presence: soft state about the clients of other nodes. Each node has a table, in which its driver lists
+//! subscriptions and connections, and a status that says where clients find it. Every reachable peer replicates both.
 //!
-//! Changes are numbered. A peer that has missed one, or has just become reachable, copies the table page by page. Later changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as having no clients.
+//! Changes are numbered. A peer that has missed one, or has just become reachable, copies the table page by page. Later
+//! changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as
+//! having no clients.
 
 mod primary;
 
@@ -24,7 +27,8 @@ use crate::protocol::presence::Change;
 const CHANGE_BYTES: usize = 64;
 /// In milliseconds.
 const HEARTBEAT_MS: u64 = 5_000;
-/// A page is asked for again after so long, in milliseconds. Each pause doubles, up to a heartbeat's: an older release never answers.
+/// A page is asked for again after so long, in milliseconds. Each pause doubles, up to a heartbeat's: an older release
+/// never answers.
 const ASK_AGAIN_MS: u64 = 250;
 
 /// This node's table, and how far it has followed those of its peers.

@@ -1,11 +1,13 @@
-//! Choice of the primary: the one node that Sentinel and Cluster clients are sent to. Any node takes any command, so two nodes that name different primaries for a moment do no harm. Each ranks the ready nodes by the same rule, so all converge on the same one.
+//! Choice of the primary: the one node that Sentinel and Cluster clients are sent to. Any node takes any command, so
+//! two nodes that name different primaries for a moment do no harm. Each ranks the ready nodes by the same rule, so all
+//! converge on the same one.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 
-/// A primary that is still ready gives way only to a node that has ranked first for so long, in milliseconds. Each switch makes
-/// clients connect anew.
+/// A primary that is still ready gives way only to a node that has ranked first for so long, in milliseconds. Each
+/// switch makes clients connect anew.
 const STEADY_MS: u64 = 1_000;
 
 /// The node that is named, and the one that may replace it.
@@ -14,7 +16,8 @@ pub(crate) struct Primary {
     named: Option<NodeId>,
     /// It has ranked first since then.
     successor: Option<(NodeId, Time)>,
-    /// When the first one was named. A node that has just started has not heard all peers yet, and keeps to no early choice.
+    /// When the first one was named. A node that has just started has not heard all peers yet, and keeps to no early
+    /// choice.
     first_at: Option<Time>,
 }
 

@@ -1,4 +1,5 @@
-//! Anti-entropy messages, with which two replicas compare Merkle trees to find the records that differ. The initiator holds the session's state; the responder is stateless.
+//! Anti-entropy messages, with which two replicas compare Merkle trees to find the records that differ. The initiator
+//! holds the session's state; the responder is stateless.
 
 use std::sync::Arc;
 

@@ -50,7 +50,8 @@ pub struct Header {
     pub held: u64,
     /// From a leader: every member has the log up to here.
     pub shared: u64,
-    /// The sender is fit to lead: its disk is fast and has free space, it reaches all live voters, and it is not about to stop.
+    /// The sender is fit to lead: its disk is fast and has free space, it reaches all live voters, and it is not about
+    /// to stop.
     pub is_fit: bool,
     /// The sender lacks the disk space or the memory budget for more entries.
     pub is_full: bool,

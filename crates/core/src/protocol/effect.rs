@@ -51,8 +51,8 @@ pub enum Input {
     },
     /// A snapshot of the cluster has come from a node that this one does not know as a member.
     Snapshot(Box<cluster::Snapshot>),
-    /// An operator wants the cluster group founded anew without these members. Nothing happens unless they are the ones that
-    /// `Node::rescue_plan` names.
+    /// An operator wants the cluster group founded anew without these members. Nothing happens unless they are the ones
+    /// that `Node::rescue_plan` names.
     Rescue(Vec<NodeId>),
     /// The store's health has changed.
     StoreHealth(StoreHealth),
@@ -98,7 +98,8 @@ pub enum Effect {
     Reply { request: RequestId, outcome: Outcome },
     /// This node acts on a new ring from now on.
     Ring(Arc<Ring>),
-    /// The connection to this peer may be broken although it looks healthy: reconnect. `Input::Peer` says when that is done.
+    /// The connection to this peer may be broken although it looks healthy: reconnect. `Input::Peer` says when that is
+    /// done.
     Reconnect { node: NodeId },
     /// A message for the subscribers at this node.
     Published { channel: Bytes, message: Bytes },
@@ -171,7 +172,8 @@ pub enum Notice {
         to: Liveness,
         reason: Reason,
     },
-    /// A peer answers none of this node's probes, whatever others hear of it, and is asked for nothing; or does so again.
+    /// A peer answers none of this node's probes, whatever others hear of it, and is asked for nothing; or does so
+    /// again.
     Reachable {
         node: NodeId,
         /// It answers.

@@ -105,7 +105,8 @@ impl Message {
         }
     }
 
-    /// Whether a message asks for something that a node may be given only once its disk has been recognised. A forward is refused elsewhere, after it has been noted; replies belong to what was asked of the node before.
+    /// Whether a message asks for something that a node may be given only once its disk has been recognised. A forward
+    /// is refused elsewhere, after it has been noted; replies belong to what was asked of the node before.
     #[must_use]
     pub(crate) fn is_for_introduced(&self) -> bool {
         match self {
@@ -201,7 +202,8 @@ pub struct Read {
     pub op: OpId,
     /// Of the partition when the read was planned; of a range the sum. A replica refuses another than its own.
     pub epoch: Epoch,
-    /// Which of the operation's reads this is, echoed in the reply: a late answer to one page must not pass for the next.
+    /// Which of the operation's reads this is, echoed in the reply: a late answer to one page must not pass for the
+    /// next.
     pub attempt: u16,
     pub want: ReadWant,
 }
@@ -233,7 +235,8 @@ pub struct ReadAnswer {
     pub highest: Hlc,
     /// This replica is rebuilding: what it holds is merged, but it counts for no r.
     pub rebuilding: bool,
-    /// The records are left out: they have so many bytes, or of a range the first one has, which is more than was asked for.
+    /// The records are left out: they have so many bytes, or of a range the first one has, which is more than was asked
+    /// for.
     pub withheld_bytes: usize,
 }
 
@@ -272,12 +275,13 @@ impl ReadAnswer {
 pub struct WriteRecords {
     /// Echoed in the reply; `None` for repairs, which nobody waits for.
     pub op: Option<OpId>,
-    /// Which of the operation's writes this is, echoed in the reply: an acknowledgement of an earlier one must not count for it.
+    /// Which of the operation's writes this is, echoed in the reply: an acknowledgement of an earlier one must not
+    /// count for it.
     pub attempt: u16,
     /// Of the partition when the write was planned: a replica refuses another than its own. Repairs have none.
     pub epoch: Epoch,
-    /// The session token of each receiver, as the sender knew it when the operation started: the message is encoded once
-    /// for all of them.
+    /// The session token of each receiver, as the sender knew it when the operation started: the message is encoded
+    /// once for all of them.
     pub sessions: SmallVec<[(NodeId, u64); 3]>,
     /// The replica that could not be reached: the receiver keeps the records as hints for it.
     pub fallback_for: Option<NodeId>,
@@ -300,8 +304,8 @@ pub struct WriteReply {
 /// What became of a write at one replica.
 #[derive(Clone, PartialEq, Debug)]
 pub enum WriteResult {
-    /// Durable (or applied, in a buffered bucket). In `lww` buckets: the greatest timestamp that now stands there above one of
-    /// the records sent.
+    /// Durable (or applied, in a buffered bucket). In `lww` buckets: the greatest timestamp that now stands there above
+    /// one of the records sent.
     Done {
         /// `None` if what was sent won.
         winner: Option<Timestamp>,
@@ -347,8 +351,8 @@ pub struct ForwardReply {
 pub struct Refused {
     /// The operation that asked, if it waits.
     pub op: Option<OpId>,
-    /// Which of its reads or writes, so that a late refusal of a read is not taken for one of the write that followed; 0 where
-    /// there is one alone.
+    /// Which of its reads or writes, so that a late refusal of a read is not taken for one of the write that followed;
+    /// 0 where there is one alone.
     pub attempt: u16,
     pub reason: Refusal,
 }
@@ -356,7 +360,8 @@ pub struct Refused {
 /// Why a message was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// The receiver knows another ring, or another change of the partition than that with which the message was planned.
+    /// The receiver knows another ring, or another change of the partition than that with which the message was
+    /// planned.
     WrongEpoch,
     /// The receiver is no replica of the key.
     NotReplica,
@@ -441,7 +446,8 @@ pub struct PullReply {
     pub records: Vec<(RecordKey, Arc<Record>)>,
     /// Where to go on; `None` at the end.
     pub next: Option<Bytes>,
-    /// What the peer holds may not be all that it has acknowledged: its own replica is being rebuilt, or a record in the range of the page is damaged. The records are good, but the exchange proves nothing.
+    /// What the peer holds may not be all that it has acknowledged: its own replica is being rebuilt, or a record in
+    /// the range of the page is damaged. The records are good, but the exchange proves nothing.
     pub partial: bool,
     /// The page is not to be relied on: the peer's store could not read it.
     pub failed: bool,

@@ -1,4 +1,5 @@
-//! Messages that spread the metadata log to all nodes and forward proposals, apart from the Raft RPCs between its voters.
+//! Messages that spread the metadata log to all nodes and forward proposals, apart from the Raft RPCs between its
+//! voters.
 
 use bytes::Bytes;
 

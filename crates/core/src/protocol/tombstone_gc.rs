@@ -1,4 +1,5 @@
-//! Tombstone GC messages, exchanged before records are collected. The primary replica of a partition asks; the others keep no state between requests, except for what they have pinned.
+//! Tombstone GC messages, exchanged before records are collected. The primary replica of a partition asks; the others
+//! keep no state between requests, except for what they have pinned.
 
 use crate::base::id::{ActorEpoch, BucketId, OpId, PartitionId};
 use crate::model::causality::ActorEpochs;
@@ -13,7 +14,8 @@ pub enum GcMessage {
         op: OpId,
         partition: PartitionId,
         bucket: BucketId,
-        /// Above 0: the receiver is to pin them under this generation, and make the generation durable before it replies.
+        /// Above 0: the receiver is to pin them under this generation, and make the generation durable before it
+        /// replies.
         generation: u64,
         /// Names and hashes.
         entries: Vec<(RecordKey, u128)>,

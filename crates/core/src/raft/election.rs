@@ -1,4 +1,7 @@
-//! Leader election, with pre-vote. A member that has not heard a leader for a while first asks whether it would get votes, so one that was merely cut off, or removed, disrupts no term when it returns. A member votes once per term, only for a log at least as up to date as its own, and replies once the vote is durable. A candidate requests votes once its own vote is durable.
+//! Leader election, with pre-vote. A member that has not heard a leader for a while first asks whether it would get
+//! votes, so one that was merely cut off, or removed, disrupts no term when it returns. A member votes once per term,
+//! only for a log at least as up to date as its own, and replies once the vote is durable. A candidate requests votes
+//! once its own vote is durable.
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -30,7 +33,8 @@ impl Raft {
         }
     }
 
-    /// Becomes a candidate in a new term. Nothing is sent before the term and vote are durable: otherwise, after a restart, this member could vote for another in the same term.
+    /// Becomes a candidate in a new term. Nothing is sent before the term and vote are durable: otherwise, after a
+    /// restart, this member could vote for another in the same term.
     pub(super) fn stand(&mut self, now: Time, election: Election) {
         self.ballot = Ballot {
             term: self.ballot.term + 1,

@@ -1,4 +1,5 @@
-//! Log replication, the follower's side. It truncates only entries that conflict with the leader's, never committed ones, and acknowledges entries once they are durable.
+//! Log replication, the follower's side. It truncates only entries that conflict with the leader's, never committed
+//! ones, and acknowledges entries once they are durable.
 
 use std::iter::once;
 
@@ -21,7 +22,8 @@ pub(crate) struct Following {
 }
 
 impl Append {
-    /// Turns this into a heartbeat that probes for the end of its entries. A member with no capacity for them refuses that, and gets them again.
+    /// Turns this into a heartbeat that probes for the end of its entries. A member with no capacity for them refuses
+    /// that, and gets them again.
     pub(crate) fn drop_entries(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {
@@ -119,7 +121,8 @@ impl Raft {
         }
     }
 
-    /// Appends entries that another member knows to be committed, starting after `previous`. This is for members to which no leader replicates.
+    /// Appends entries that another member knows to be committed, starting after `previous`. This is for members to
+    /// which no leader replicates.
     pub fn learn(&mut self, previous: u64, entries: Vec<Entry>, out: &mut Vec<Effect>) {
         let term = entries.last().map_or(0, |last| last.term);
         let is_sound = entries.iter().map(|entry| entry.term).is_sorted();
@@ -145,7 +148,10 @@ impl Raft {
         }
     }
 
-    /// Begins a snapshot transfer from a member that has all records. `start` is what the first page reflects, or what this member had applied if that is less and only some of its records are transferred. Until `on_copied` the log is kept from there on, and keeps growing. A log that ends before `start` restarts there, which the result reports.
+    /// Begins a snapshot transfer from a member that has all records. `start` is what the first page reflects, or what
+    /// this member had applied if that is less and only some of its records are transferred. Until `on_copied` the log
+    /// is kept from there on, and keeps growing. A log that ends before `start` restarts there, which the result
+    /// reports.
     pub fn copy(&mut self, start: Start, out: &mut Vec<Effect>) -> bool {
         if start
             .at
@@ -177,21 +183,22 @@ impl Raft {
         self.held = index;
     }
 
-    /// Drops entries that are durably in the records, up to this one at most, and says where the log begins now: the node may
-    /// drop them from its disk.
+    /// Drops entries that are durably in the records, up to this one at most, and says where the log begins now: the
+    /// node may drop them from its disk.
     pub fn trim(&mut self, upto: u64) -> &Start {
         self.log.trim(upto.min(self.trimmable()));
         self.log.start()
     }
 
-    /// Drops the data of entries that are durably in the records, up to this one. The node reads them back if a member needs them
-    /// ([`Raft::to_load`]). Its disk has those after `on_disk_after`: earlier ones are trimmed instead.
+    /// Drops the data of entries that are durably in the records, up to this one. The node reads them back if a member
+    /// needs them ([`Raft::to_load`]). Its disk has those after `on_disk_after`: earlier ones are trimmed instead.
     pub(crate) fn unload(&mut self, upto: u64, on_disk_after: u64) {
         self.log.unload(upto.min(self.commit));
         self.log.trim(self.log.unloaded().min(on_disk_after));
     }
 
-    /// Entries after this one must stay. During a member's snapshot transfer, a lost disk could take the only other copy of the records with it.
+    /// Entries after this one must stay. During a member's snapshot transfer, a lost disk could take the only other
+    /// copy of the records with it.
     #[must_use]
     pub(crate) fn trimmable(&self) -> u64 {
         let is_voter = self.log.voters().contains(&self.member_id);

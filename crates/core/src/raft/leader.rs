@@ -1,4 +1,6 @@
-//! Log replication, the leader's side. It pipelines appends, backtracks where a follower refuses, and commits an entry once it is of the current term and durable on a majority; its own disk counts only when its save is done. Heartbeats confirm that it still leads, which is all that a read waits for (ReadIndex).
+//! Log replication, the leader's side. It pipelines appends, backtracks where a follower refuses, and commits an entry
+//! once it is of the current term and durable on a majority; its own disk counts only when its save is done. Heartbeats
+//! confirm that it still leads, which is all that a read waits for (ReadIndex).
 
 use bytes::Bytes;
 
@@ -45,7 +47,8 @@ pub(crate) struct Peer {
     pub matched: u64,
     /// The next index to send. All before it is in flight, or was.
     next: u64,
-    /// Bytes of the log up to where it has answered. What was sent after that is in flight, even if it was trimmed since.
+    /// Bytes of the log up to where it has answered. What was sent after that is in flight, even if it was trimmed
+    /// since.
     answered_bytes: u64,
     /// It refused an append: it gets no entries until its log is known to match before `next`.
     pub is_probed: bool,
@@ -105,8 +108,8 @@ impl Raft {
         });
         self.deadline = next_heartbeat(now);
         self.meet();
-        // The term's first entry commits what earlier ones have left. It names the voters once more: that tells them to members that
-        // began with an empty log, and lets no change begin before it is committed.
+        // The term's first entry commits what earlier ones have left. It names the voters once more: that tells them to
+        // members that began with an empty log, and lets no change begin before it is committed.
         let voters = self.log.voters().to_vec();
         self.write(Content::Voters(voters), out);
     }
@@ -153,8 +156,8 @@ impl Raft {
         self.log.last().index
     }
 
-    /// Adds an entry to the log and answers its index. It is committed if `Effect::Committed` reaches it while this member
-    /// leads; otherwise nobody knows yet.
+    /// Adds an entry to the log and answers its index. It is committed if `Effect::Committed` reaches it while this
+    /// member leads; otherwise nobody knows yet.
     pub fn propose(&mut self, data: Bytes, out: &mut Vec<Effect>) -> Result<u64, Refusal> {
         self.leadership()?;
         if !self.may_propose() {
@@ -199,7 +202,8 @@ impl Raft {
         let is_late = now >= self.deadline.plus_ms(HEARTBEAT_MS);
         let patience_ms = if is_late { ABANDONED_MS } else { PATIENCE_MS };
         if !is_new && !leadership.hears(self.log.voters(), patience_ms, now) {
-            // Clients are better served by an error, and by whichever leader the others elect. If those still hear this member, its pre-vote tells them to wait no longer.
+            // Clients are better served by an error, and by whichever leader the others elect. If those still hear this
+            // member, its pre-vote tells them to wait no longer.
             self.give_up();
             self.try_to_lead(now, out);
             return;
@@ -229,8 +233,9 @@ impl Raft {
         RAFT_APPEND_BYTES_MAX.min(self.window_bytes)
     }
 
-    /// The unloaded entries after one and up to another that a member is to get next. The node reads the first of them from its
-    /// disk. After a restart their sizes are unknown, so the window can't bound them: one batch is under way at a time.
+    /// The unloaded entries after one and up to another that a member is to get next. The node reads the first of them
+    /// from its disk. After a restart their sizes are unknown, so the window can't bound them: one batch is under way
+    /// at a time.
     #[must_use]
     pub(crate) fn to_load(&self) -> Option<(u64, u64)> {
         let unloaded = self.log.start().at.index..self.log.unloaded();
@@ -294,7 +299,8 @@ impl Raft {
         }
     }
 
-    /// After which entry nothing may be trimmed. As long as no entry of this term is committed, nobody knows what is needed.
+    /// After which entry nothing may be trimmed. As long as no entry of this term is committed, nobody knows what is
+    /// needed.
     pub(super) fn keep_after(&self) -> u64 {
         match &self.role {
             Role::Leading(leadership) if leadership.first <= self.commit => {
@@ -388,7 +394,8 @@ impl Raft {
         self.feed(out);
     }
 
-    /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for the next heartbeat.
+    /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for
+    /// the next heartbeat.
     fn announce(&mut self) {
         let Role::Leading(leadership) = &mut self.role else {
             return;

@@ -1,4 +1,5 @@
-//! The Raft log of one member: its untrimmed entries, the voters that they name, and how much is durable. An entry counts as durable once the save that holds this very entry is done, whatever had its index before.
+//! The Raft log of one member: its untrimmed entries, the voters that they name, and how much is durable. An entry
+//! counts as durable once the save that holds this very entry is done, whatever had its index before.
 
 use std::collections::VecDeque;
 
@@ -108,8 +109,8 @@ impl Log {
         self.position(position.index) == Some(position)
     }
 
-    /// The last position that another log can have in common with this one, if it has nothing after `bound`; at least the
-    /// start.
+    /// The last position that another log can have in common with this one, if it has nothing after `bound`; at least
+    /// the start.
     pub(crate) fn common(&self, bound: Position) -> Position {
         let older = self.entries.partition_point(|kept| kept.entry.term <= bound.term);
         let index = bound.index.min(self.start.at.index + older as u64);

@@ -1,4 +1,7 @@
-//! Membership changes and leadership transfer. Voters change one at a time, so any majority before a change overlaps any majority after it. A change begins only when the last entry that names voters is committed, and each term's first entry is such an entry: otherwise two leaders could each know a change that the other does not (Ongaro 2015). A leader never removes itself. It transfers leadership, and its successor removes it.
+//! Membership changes and leadership transfer. Voters change one at a time, so any majority before a change overlaps
+//! any majority after it. A change begins only when the last entry that names voters is committed, and each term's
+//! first entry is such an entry: otherwise two leaders could each know a change that the other does not (Ongaro 2015).
+//! A leader never removes itself. It transfers leadership, and its successor removes it.
 
 use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -46,10 +49,12 @@ impl Raft {
                 .collect()
         };
         let smaller = voters.iter().filter(leaves).map(without);
-        // Nobody leaves before all others are there, with their records: it may have the only ones beside this member's.
+        // Nobody leaves before all others are there, with their records: it may have the only ones beside this
+        // member's.
         let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(leadership, *member_id);
         let may_leave = wanted.iter().all(is_there);
-        // A member id whose node now answers under another id has no records, and makes every majority harder to reach. It is removed before its successor is added, unless writes would then need fewer disks than are wanted.
+        // A member id whose node now answers under another id has no records, and makes every majority harder to reach.
+        // It is removed before its successor is added, unless writes would then need fewer disks than are wanted.
         let is_heard = |member_id: &MemberId| leadership.hears(&[*member_id], PATIENCE_MS, now);
         let is_dead =
             |old: &&MemberId| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
@@ -79,7 +84,8 @@ impl Raft {
         }
     }
 
-    /// Whether a member has its records, and keeps up with the log. Under steady writes a slower one never has the last entry.
+    /// Whether a member has its records, and keeps up with the log. Under steady writes a slower one never has the last
+    /// entry.
     fn is_caught_up(&self, leadership: &Leadership, member_id: MemberId) -> bool {
         let matched = leadership
             .peer(member_id)
@@ -87,7 +93,8 @@ impl Raft {
         matched >= self.commit.min(leadership.levels[0]) && self.has_records(leadership, member_id)
     }
 
-    /// Transfers leadership as soon as `to` has the whole log. If it has not taken over after a while, this member goes on leading.
+    /// Transfers leadership as soon as `to` has the whole log. If it has not taken over after a while, this member goes
+    /// on leading.
     pub fn hand_over(&mut self, now: Time, to: MemberId, out: &mut Vec<Effect>) {
         if to != self.member_id
             && self.log.voters().contains(&to)
@@ -116,7 +123,8 @@ impl Raft {
         self.goal.voters.is_empty() || self.goal.voters.contains(&member_id)
     }
 
-    /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written meanwhile.
+    /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written
+    /// meanwhile.
     pub fn successors(&self, now: Time) -> impl Iterator<Item = MemberId> {
         let can_lead = move |member_id: &MemberId| {
             let Role::Leading(leadership) = &self.role else {

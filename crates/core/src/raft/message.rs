@@ -1,10 +1,12 @@
-//! Raft's RPCs, and the effects that a member requests from its node. A peer's message is not trusted: it is checked against what this member knows, and at worst it is ignored.
+//! Raft's RPCs, and the effects that a member requests from its node. A peer's message is not trusted: it is checked
+//! against what this member knows, and at worst it is ignored.
 
 use bytes::Bytes;
 
 use crate::base::id::NodeId;
 
-/// A member of a group: a node, and a number that it drew when it created its replica. A node that has lost its disk, or its log, draws another one: it is a new member, not one that has forgotten what it promised.
+/// A member of a group: a node, and a number that it drew when it created its replica. A node that has lost its disk,
+/// or its log, draws another one: it is a new member, not one that has forgotten what it promised.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct MemberId {
     pub node: NodeId,
@@ -12,7 +14,8 @@ pub struct MemberId {
     pub number: u64,
 }
 
-/// An entry's term and index. Logs that share a position have the same entries up to there. The log with the greater position is the more up to date.
+/// An entry's term and index. Logs that share a position have the same entries up to there. The log with the greater
+/// position is the more up to date.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Position {
     /// The term in which the entry was written.
@@ -142,13 +145,16 @@ pub enum Effect {
     Save(Save),
     /// Send this now. A message that depends on a save is emitted only once that save is done.
     Send(Message),
-    /// All entries up to here are committed (`Raft::entry`). They may be stored, but not durably before the entries are.
+    /// All entries up to here are committed (`Raft::entry`). They may be stored, but not durably before the entries
+    /// are.
     Committed(u64),
-    /// A majority followed this member when it heard this heartbeat: reads that wait for it or for earlier ones are confirmed.
+    /// A majority followed this member when it heard this heartbeat: reads that wait for it or for earlier ones are
+    /// confirmed.
     Confirmed(u64),
     /// Somebody else leads, or nobody. Reads that waited are not confirmed, and entries may be cut off.
     Leader(Option<MemberId>),
-    /// The leader's log no longer connects to this member's: it needs a snapshot transfer (`Raft::copy`). Repeated until that has begun.
+    /// The leader's log no longer connects to this member's: it needs a snapshot transfer (`Raft::copy`). Repeated
+    /// until that has begun.
     Behind,
     /// The node of another member has this member id now. The old one will never answer. Repeated until it is replaced.
     Replaced(MemberId),

@@ -1,4 +1,7 @@
-//! Raft (Ongaro, Ousterhout 2014) for one group, with pre-vote, ReadIndex, learners and leadership transfer. A member is a state machine without IO: messages, finished saves and time go in, effects come out. Whatever it promises is durable before it is sent. Safety never depends on a clock: time decides only when an election starts and when a leader steps down.
+//! Raft (Ongaro, Ousterhout 2014) for one group, with pre-vote, ReadIndex, learners and leadership transfer. A member
+//! is a state machine without IO: messages, finished saves and time go in, effects come out. Whatever it promises is
+//! durable before it is sent. Safety never depends on a clock: time decides only when an election starts and when a
+//! leader steps down.
 
 mod codec;
 mod election;
@@ -28,17 +31,21 @@ pub(crate) use crate::raft::message::{Ack, Ballot, Election, Rpc, Save};
 pub use crate::raft::message::{Append, Content, Effect, Entry, MemberId, Message, Position, Start};
 pub(crate) use crate::raft::timing::Timing;
 
-/// The heartbeat interval, in milliseconds. All groups of a node send their heartbeats at the same moments, so that these can travel together.
+/// The heartbeat interval, in milliseconds. All groups of a node send their heartbeats at the same moments, so that
+/// these can travel together.
 pub(crate) const HEARTBEAT_MS: u64 = 250;
-/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A leader that has not heard a majority for as long steps down.
+/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A
+/// leader that has not heard a majority for as long steps down.
 pub const PATIENCE_MS: u64 = 1_500;
-/// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom start at once.
+/// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom
+/// start at once.
 const SILENCE_MS: u64 = PATIENCE_MS;
 /// The same if the connection to the leader broke: it has most likely died.
 const BROKEN_MS: u64 = 100;
 /// A leader that is new, or was paused itself, waits this long for a majority, in milliseconds.
 const ABANDONED_MS: u64 = 3_000;
-/// A term or an index that is further ahead than this is corrupt: after the highest one nobody could ever lead or write.
+/// A term or an index that is further ahead than this is corrupt: after the highest one nobody could ever lead or
+/// write.
 const LEAP_MAX: u64 = 1 << 48;
 
 /// What a member finds on its disk.
@@ -243,7 +250,8 @@ impl Raft {
         self.finish(out);
     }
 
-    /// Takes the place of [`Self::on_time`] once the disk has failed. The member stops leading, and does not try to lead.
+    /// Takes the place of [`Self::on_time`] once the disk has failed. The member stops leading, and does not try to
+    /// lead.
     pub(crate) fn stand_aside(&mut self, now: Time) {
         if now >= self.deadline {
             self.give_up();

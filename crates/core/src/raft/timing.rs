@@ -1,11 +1,15 @@
-//! Slow-disk detection: how long the voters take to make an entry durable, as their leader sees it. Disks are compared with one another and with no fixed limit: if all are slow, nobody would be a better leader. None of this affects what is committed.
+//! Slow-disk detection: how long the voters take to make an entry durable, as their leader sees it. Disks are compared
+//! with one another and with no fixed limit: if all are slow, nobody would be a better leader. None of this affects
+//! what is committed.
 
 use crate::base::time::Time;
 use crate::raft::{MemberId, Raft, Role};
 
-/// A leader is slow if its saves take at least so many milliseconds, and so many times as long as those of another voter.
+/// A leader is slow if its saves take at least so many milliseconds, and so many times as long as those of another
+/// voter.
 const SLOW_LEADER: (u64, u64) = (80, 4);
-/// The same for a voter beside its leader. The limits are lower, so that no leader hands over to one that would hand back.
+/// The same for a voter beside its leader. The limits are lower, so that no leader hands over to one that would hand
+/// back.
 const SLOW_VOTER: (u64, u64) = (40, 2);
 /// A leader that is slow for a shorter time has had a hiccup, in milliseconds.
 const SLOW_FOR_MS: u64 = 2_000;

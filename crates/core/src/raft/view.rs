@@ -99,7 +99,8 @@ impl Raft {
         )
     }
 
-    /// A majority has the log up to here, not counting members that lack records. So no snapshot transfer needs these entries to be kept.
+    /// A majority has the log up to here, not counting members that lack records. So no snapshot transfer needs these
+    /// entries to be kept.
     #[must_use]
     pub fn held(&self) -> u64 {
         let Role::Leading(leadership) = &self.role else {

@@ -1,4 +1,5 @@
-//! The boot handshake: after a start, a node and its peers establish whether its actor epoch may resume, and whether its disk is the one it had or was wiped or restored from a backup.
+//! The boot handshake: after a start, a node and its peers establish whether its actor epoch may resume, and whether
+//! its disk is the one it had or was wiped or restored from a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use crate::site::Site;
 
 /// How long a cleanly stopped node waits for confirmations before it is ready, in milliseconds.
 const CONFIRM_MS_MAX: u64 = 2_000;
-/// How long a new boot waits for live peers to accept it before it is ready, in milliseconds. Connections come up within a second; one that can't be made must not keep the node from serving for ever.
+/// How long a new boot waits for live peers to accept it before it is ready, in milliseconds. Connections come up
+/// within a second; one that can't be made must not keep the node from serving for ever.
 const WELCOME_MS_MAX: u64 = 10_000;
 
 /// This node's boot, and what it remembers of its peers'.
@@ -32,7 +34,8 @@ pub(crate) struct Boots {
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
     confirmed: BTreeSet<NodeId>,
-    /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has joined since.
+    /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has
+    /// joined since.
     witnesses: BTreeSet<NodeId>,
     /// Places for which the disk held hints or an unfinished copy, each with the epoch since which it did.
     kept_since: Vec<(PartitionId, BucketId, u64)>,
@@ -109,7 +112,8 @@ impl Boots {
         self.say(peer, site);
     }
 
-    /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are done.
+    /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are
+    /// done.
     pub(crate) fn go_on(&self, site: &mut Site) {
         let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
         let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
@@ -141,7 +145,8 @@ impl Boots {
         // This boot is already judged. A late duplicate of its greeting lacks the promises that it has given since.
         let is_judged = known.nonce == boot.nonce && site.peers.is_introduced(from);
         let is_behind = !is_judged && is_behind(from, boot, site);
-        // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up meanwhile.
+        // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up
+        // meanwhile.
         if is_behind && site.peers.ring_number_of(from) > site.routing.ring_epoch().number {
             return;
         }
@@ -156,7 +161,8 @@ impl Boots {
                 rebuilding: unsure_of,
             }),
         };
-        // A late greeting of an earlier boot says nothing about the current one. A restarted peer comes over a new connection, and is unverified until it has greeted.
+        // A late greeting of an earlier boot says nothing about the current one. A restarted peer comes over a new
+        // connection, and is unverified until it has greeted.
         if boot.incarnation >= known.incarnation {
             site.peers.set_introduced(from, memory == known && !reply.regressed);
         }
@@ -224,7 +230,9 @@ impl Boots {
             && self.witnesses.contains(&from)
         {
             self.confirmed.insert(from);
-            // One peer may have been down while a later boot of this node resumed the same actor epoch, and that boot's disk was then replaced by an older copy. A majority of the peers confirmed such a boot, so any majority includes one that knows.
+            // One peer may have been down while a later boot of this node resumed the same actor epoch, and that boot's
+            // disk was then replaced by an older copy. A majority of the peers confirmed such a boot, so any majority
+            // includes one that knows.
             if 2 * self.confirmed.len() > self.witnesses.len() {
                 self.marker = None;
                 site.stamper.resume(&marker);
@@ -264,7 +272,8 @@ impl Boots {
         }
     }
 
-    /// The node has begun to rebuild all its replicas, and has asked its disk to record that. Once this incarnation is durable, and with it the earlier writes, peers may forget the boots that this disk does not know.
+    /// The node has begun to rebuild all its replicas, and has asked its disk to record that. Once this incarnation is
+    /// durable, and with it the earlier writes, peers may forget the boots that this disk does not know.
     pub(crate) fn settle(&mut self, site: &mut Site) {
         self.settled = false;
         self.learning = false;
@@ -272,7 +281,9 @@ impl Boots {
     }
 }
 
-/// What to remember of a peer after this greeting. A disk that knows all boots heard of is the same or a newer one, and its current boot subsumes them. Otherwise each is kept until the peer's disk itself records that it has forgotten them.
+/// What to remember of a peer after this greeting. A disk that knows all boots heard of is the same or a newer one, and
+/// its current boot subsumes them. Otherwise each is kept until the peer's disk itself records that it has forgotten
+/// them.
 fn remember(known: PeerMemory, boot: &Boot) -> PeerMemory {
     // A late greeting of an earlier boot, or a disk replaced by an older copy, which will settle with a higher number.
     if boot.incarnation < known.incarnation {
@@ -294,8 +305,8 @@ fn remember(known: PeerMemory, boot: &Boot) -> PeerMemory {
     }
 }
 
-/// The highest number of the peer's earlier boots. While its disk lacks some of them, later ones that it knows don't count: the
-/// peer learns from the number what it may have forgotten, even if it restarts before it has settled.
+/// The highest number of the peer's earlier boots. While its disk lacks some of them, later ones that it knows don't
+/// count: the peer learns from the number what it may have forgotten, even if it restarts before it has settled.
 fn highest_before(known: &PeerMemory, boot: &Boot) -> u64 {
     let follows_last = boot.incarnation > known.incarnation && boot.lineage.contains(&known.nonce);
     if known.nonce == boot.nonce || (follows_last && is_foreign(known, boot)) {
@@ -316,13 +327,15 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
         .collect()
 }
 
-/// True if a node has promised the GC generation under which a place was collected. Either it is a replica (a new one inherits the promises with the data), or it may be a fallback and already could be then.
+/// True if a node has promised the GC generation under which a place was collected. Either it is a replica (a new one
+/// inherits the promises with the data), or it may be a fallback and already could be then.
 fn has_promised(node: NodeId, place: Place, collected: Generation, site: &Site) -> bool {
     let is_as_then = site.routing.epoch_at(place) == collected.epoch;
     site.routing.is_replica(node, place) || (is_as_then && site.routing.fallbacks(place).contains(&node))
 }
 
-/// True if the peer's disk does not know of a promise that it gave, and under which records were collected here. That may be the only way to tell the disk from a copy made since its last boot.
+/// True if the peer's disk does not know of a promise that it gave, and under which records were collected here. That
+/// may be the only way to tell the disk from a copy made since its last boot.
 fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
     let by_place = |list: &[(PartitionId, BucketId, u64)]| -> BTreeMap<Place, u64> {
         list.iter().map(|&(p, b, number)| ((p, b), number)).collect()
@@ -387,7 +400,8 @@ mod tests {
 
     #[test]
     fn a_restart_does_not_make_a_forgotten_boot_more_recent() {
-        // This peer missed that the disk was replaced. If it named boot 5, the node would give up that boot's valid member id.
+        // This peer missed that the disk was replaced. If it named boot 5, the node would give up that boot's valid
+        // member id.
         let known = after(&[(boot(1, &[11], false), false), (boot(5, &[21, 25], false), true)]);
         assert_eq!(highest_before(&known, &boot(6, &[21, 25, 26], false)), 1);
         assert_eq!(highest_before(&known, &boot(6, &[21, 36], false)), 5);

@@ -1,4 +1,5 @@
-//! Partition moves (rebalancing), as one node sees them. The ring gives the node a role in each move; once it has done that role's work, it proposes the next step. After a crash it resumes from what the ring says.
+//! Partition moves (rebalancing), as one node sees them. The ring gives the node a role in each move; once it has done
+//! that role's work, it proposes the next step. After a crash it resumes from what the ring says.
 //!
 //! ```text
 //! target:  copies ──Join──▶ takes writes, catches up ──Switch──▶ replica
@@ -16,7 +17,9 @@ use crate::site::Site;
 
 /// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
 const LOOK_AFTER_MS: u64 = 100;
-/// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew only costs the batching.
+/// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall
+/// clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew
+/// only costs the batching.
 pub(crate) const PROPOSAL_INTERVAL_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
@@ -108,8 +111,8 @@ impl Moves {
         !self.saving.contains_key(&place)
     }
 
-    /// True if these steps are to be proposed now. One proposal is under way at a time: every node works on every entry, so
-    /// repeats would make a slow group slower.
+    /// True if these steps are to be proposed now. One proposal is under way at a time: every node works on every
+    /// entry, so repeats would make a slow group slower.
     pub(crate) fn proposes(&mut self, steps: &[(cluster::PartId, u64, Step)], now: Time) -> bool {
         if self
             .proposed

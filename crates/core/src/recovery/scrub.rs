@@ -1,4 +1,6 @@
-//! The scrub: continually verifies everything on disk, bypassing caches, under a rate limit. A corrupt record is repaired from the other replicas. For a corrupt file, every replica that may have records in it is durably marked as rebuilding before the store discards the file.
+//! The scrub: continually verifies everything on disk, bypassing caches, under a rate limit. A corrupt record is
+//! repaired from the other replicas. For a corrupt file, every replica that may have records in it is durably marked as
+//! rebuilding before the store discards the file.
 //!
 //! ```text
 //! waiting ──a day since the last pass began, or asked for──▶ passing ──part by part──▶ waiting
@@ -270,7 +272,8 @@ impl Scrub {
     }
 }
 
-/// The places of this node that may have records between two names on disk, and whether other nodes have copies of all of them.
+/// The places of this node that may have records between two names on disk, and whether other nodes have copies of all
+/// of them.
 #[must_use]
 pub(crate) fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
     let partitions = site.routing.partitions();

@@ -1,4 +1,6 @@
-//! Actor epochs: the identity under which this node stamps dots, none of which may be stamped twice. An epoch survives a restart only after a clean stop, and if a majority of the peers confirm that nothing happened since. A failed commit or disk corruption ends it. Contexts never do, since they come from clients.
+//! Actor epochs: the identity under which this node stamps dots, none of which may be stamped twice. An epoch survives
+//! a restart only after a clean stop, and if a majority of the peers confirm that nothing happened since. A failed
+//! commit or disk corruption ends it. Contexts never do, since they come from clients.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::CONTEXT_ENTRIES_MAX;
@@ -11,7 +13,8 @@ use crate::model::storage::CleanMarker;
 /// Most ranges of collected key epochs that are remembered. Beyond this a new actor epoch begins, with none collected.
 const COLLECTED_RANGES_MAX: usize = 100_000;
 
-/// An actor stops stamping at this counter. No node stamps a key this often, so a context that says so was forged, and must not make the counter overflow.
+/// An actor stops stamping at this counter. No node stamps a key this often, so a context that says so was forged, and
+/// must not make the counter overflow.
 const COUNTER_MAX: u64 = 1 << 62;
 
 /// Derives from a random actor epoch a successor that is as good as random.
@@ -22,7 +25,8 @@ const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 pub(crate) enum Lineage {
     /// This node is a replica: its record names all that it ever stamped for the key.
     Record,
-    /// This node is a fallback, and this is the last dot that it remembers stamping for the key. Its hints may have been delivered, deleted, and come back in part through other nodes' hints, so only this dot can be trusted.
+    /// This node is a fallback, and this is the last dot that it remembers stamping for the key. Its hints may have
+    /// been delivered, deleted, and come back in part through other nodes' hints, so only this dot can be trusted.
     Kept(Option<Dot>),
 }
 
@@ -37,7 +41,8 @@ pub struct Stamper {
     has_stamped: bool,
     /// Key epochs of this actor epoch whose record was collected or whose entry was pruned: none of them stamps again.
     collected: Numbers,
-    /// Key epochs that stamped as a fallback. Their dots may be only partly known here, so this node does not continue them if it becomes a replica.
+    /// Key epochs that stamped as a fallback. Their dots may be only partly known here, so this node does not continue
+    /// them if it becomes a replica.
     as_fallback: Numbers,
     /// It has stamped a record of a memory bucket, which no restart preserves.
     stamps_in_memory: bool,
@@ -79,7 +84,8 @@ impl Stamper {
         self.may_resume = true;
     }
 
-    /// Ends the current actor epoch. A node that has stamped since it started never returns to an earlier epoch, whatever peers confirm later: it may have reported those as ended.
+    /// Ends the current actor epoch. A node that has stamped since it started never returns to an earlier epoch,
+    /// whatever peers confirm later: it may have reported those as ended.
     pub fn begin(&mut self, actor_epoch: ActorEpoch) {
         *self = Self {
             may_resume: self.may_resume,
@@ -103,7 +109,8 @@ impl Stamper {
     /// What a clean stop writes.
     #[must_use]
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
-        // Neither the collected key epochs nor records in memory survive a stop, and a client's context may bring back part of what those actors stamped. So the next boot gets an actor epoch that has lost nothing.
+        // Neither the collected key epochs nor records in memory survive a stop, and a client's context may bring back
+        // part of what those actors stamped. So the next boot gets an actor epoch that has lost nothing.
         let is_whole = self.collected.is_empty() && self.as_fallback.is_empty() && !self.stamps_in_memory;
         let actor_epoch = if is_whole {
             self.actor_epoch
@@ -118,12 +125,16 @@ impl Stamper {
         }
     }
 
-    /// The next dot for a key, given all that this replica has `seen` of it. An actor continues only on a record that has an entry for it; otherwise the new dot could cover an older one of ours that was handed off (riak_kv #679). A collected or pruned actor never continues: a client's context may bring back part of its dots, and the counter after that part is already used.
+    /// The next dot for a key, given all that this replica has `seen` of it. An actor continues only on a record that
+    /// has an entry for it; otherwise the new dot could cover an older one of ours that was handed off (riak_kv #679).
+    /// A collected or pruned actor never continues: a client's context may bring back part of its dots, and the counter
+    /// after that part is already used.
     pub(crate) fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
         self.has_stamped = true;
         let mine = |actor: &ActorId| {
             let is_of_this_actor_epoch = actor.node == self.node && actor.actor_epoch == self.actor_epoch;
-            // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has replaced them.
+            // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has
+            // replaced them.
             let is_sound = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
             is_of_this_actor_epoch && !self.collected.contains(actor.key_epoch) && is_sound()
         };
@@ -152,7 +163,8 @@ impl Stamper {
         }
     }
 
-    /// An actor that the context does not name yet. An entry for a key epoch not yet issued is forged, and would make that actor's writes count as already replaced.
+    /// An actor that the context does not name yet. An entry for a key epoch not yet issued is forged, and would make
+    /// that actor's writes count as already replaced.
     fn new_actor(&mut self, seen: &Context) -> ActorId {
         loop {
             self.key_epoch += 1;
@@ -276,7 +288,8 @@ mod tests {
         assert_ne!(third.actor, first.actor, "or it would be the second again");
     }
 
-    /// The node stamps as a fallback, hands the hint off, then receives the partition from a replica that knows only part of those dots.
+    /// The node stamps as a fallback, hands the hint off, then receives the partition from a replica that knows only
+    /// part of those dots.
     #[test]
     fn a_fallback_that_becomes_a_replica_does_not_continue_its_key_epochs() {
         let mut stamper = stamper();
@@ -320,7 +333,9 @@ mod tests {
         assert!(!used.resume(&marker));
     }
 
-    /// The record is collected after two writes; then a client that read between them puts with its old context at another replica. If the actor continued from there, its second dot would name two writes, and a context that saw one would cover the other.
+    /// The record is collected after two writes; then a client that read between them puts with its old context at
+    /// another replica. If the actor continued from there, its second dot would name two writes, and a context that saw
+    /// one would cover the other.
     #[test]
     fn an_actor_whose_record_was_collected_never_stamps_again() {
         let mut stamper = stamper();
@@ -333,7 +348,8 @@ mod tests {
         assert_ne!(stamper.next_dot(&after_first, Lineage::Record).actor, first.actor);
     }
 
-    /// A stop loses the record, and a client then puts with an old context of it: the actor must not continue from there.
+    /// A stop loses the record, and a client then puts with an old context of it: the actor must not continue from
+    /// there.
     #[test]
     fn an_actor_epoch_that_stamped_in_memory_does_not_go_on_after_a_stop() {
         let mut stamper = stamper();

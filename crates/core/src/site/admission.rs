@@ -1,4 +1,6 @@
-//! Admission control: a bounded number of client requests run at a time, and the rest wait in FIFO order. The queue is bounded by time, since one bounded only by length answers everybody late. The request that has waited longest is shed first, and its client is told when to retry.
+//! Admission control: a bounded number of client requests run at a time, and the rest wait in FIFO order. The queue is
+//! bounded by time, since one bounded only by length answers everybody late. The request that has waited longest is
+//! shed first, and its client is told when to retry.
 //!
 //! ```text
 //! request ──slot──▶ running ──answered──▶ the next one that waits

@@ -1,4 +1,5 @@
-//! Rate limits of background work: hinted handoff, anti-entropy, scrub, tombstone GC and transfers. An operator can pause each, change its rate or ask for a run now (`Input::Control`). Settings last until the process ends.
+//! Rate limits of background work: hinted handoff, anti-entropy, scrub, tombstone GC and transfers. An operator can
+//! pause each, change its rate or ask for a run now (`Input::Control`). Settings last until the process ends.
 
 use crate::base::time::Time;
 use crate::protocol::work::{PaceChange, Work};
@@ -74,7 +75,9 @@ impl Traffic {
     }
 }
 
-/// Tracks the runs that operators request of one kind of work, which proceeds in full passes. A run starts at once, even while the work is paused. It ends when a pass that began after the request has missed nothing, or when the work is paused again.
+/// Tracks the runs that operators request of one kind of work, which proceeds in full passes. A run starts at once,
+/// even while the work is paused. It ends when a pass that began after the request has missed nothing, or when the work
+/// is paused again.
 ///
 /// ```text
 /// asked for ──begin_pass──▶ pass ──end_pass, nothing was missed──▶ over

@@ -1,4 +1,6 @@
-//! Backlog accounting for backpressure: the bytes held by unfinished work, above all by writes that wait for the disk. Each kind of work has its own account, so that peers can't crowd out clients. An account that is not full accepts one more item of any size; otherwise a large record could never be written.
+//! Backlog accounting for backpressure: the bytes held by unfinished work, above all by writes that wait for the disk.
+//! Each kind of work has its own account, so that peers can't crowd out clients. An account that is not full accepts
+//! one more item of any size; otherwise a large record could never be written.
 
 use std::cell::Cell;
 use std::rc::Rc;

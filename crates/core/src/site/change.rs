@@ -1,4 +1,5 @@
-//! Record changes: what a coordinator asks a replica to do to one record, and the result. `available::apply` performs them.
+//! Record changes: what a coordinator asks a replica to do to one record, and the result. `available::apply` performs
+//! them.
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::model::outcome::Failure;
 pub enum Change {
     /// Merge another replica's record.
     Merge(Arc<Record>),
-    /// Merge what another replica has stamped for a client's put: a context that is too long is pruned here as it was there.
-    /// Otherwise the next comparison would bring back what the put had dropped.
+    /// Merge what another replica has stamped for a client's put: a context that is too long is pruned here as it was
+    /// there. Otherwise the next comparison would bring back what the put had dropped.
     TakePut(Arc<Record>),
     /// Stamp a new version.
     Put(Box<PutToStamp>),
@@ -92,7 +93,8 @@ pub enum PutKind {
         floor: Hlc,
         /// Clear the fields of the key too (it is a head).
         is_head: bool,
-        /// When a lookup found the request unanswered. The put is ordered at that time, however long the disk takes: its client may have retried elsewhere meanwhile, and then deleted the value.
+        /// When a lookup found the request unanswered. The put is ordered at that time, however long the disk takes:
+        /// its client may have retried elsewhere meanwhile, and then deleted the value.
         looked_up: Option<Hlc>,
     },
     /// `cleared_at` of a partition head.
@@ -123,7 +125,8 @@ pub enum Changed {
     Removed,
     /// Nothing was done.
     Refused(Failure),
-    /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up again.
+    /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up
+    /// again.
     Passed(Hlc),
     /// Nothing was done: the local record is unreadable or the clock is unsound. Another replica can stamp it.
     NotHere,

@@ -1,6 +1,8 @@
-//! Per-peer circuit breakers and adaptive concurrency limits for reads. A peer that is slow but not dead holds up everything that waits for it, so reads avoid it while enough others answer.
+//! Per-peer circuit breakers and adaptive concurrency limits for reads. A peer that is slow but not dead holds up
+//! everything that waits for it, so reads avoid it while enough others answer.
 //!
-//! A peer that answers none of several reads is stalled, and its circuit opens. It is asked nothing more until those reads are answered or count as lost. Then one read at a time probes it, until one is answered promptly.
+//! A peer that answers none of several reads is stalled, and its circuit opens. It is asked nothing more until those
+//! reads are answered or count as lost. Then one read at a time probes it, until one is answered promptly.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -132,7 +134,8 @@ impl Circuit {
     fn on_answer(&mut self, took_us: u64, now: Time) {
         self.answered_at = now;
         self.note_latency(took_us, now);
-        // The estimate settles where one answer in twenty is slower, and pushes it up as far as the other nineteen push it down.
+        // The estimate settles where one answer in twenty is slower, and pushes it up as far as the other nineteen push
+        // it down.
         let took = took_us.max(1) as f64;
         self.p95_us = Some(match self.p95_us {
             None => took,
@@ -176,7 +179,8 @@ impl Circuits {
         }
     }
 
-    /// True if a read should prefer other replicas, provided they are enough. False for this node and for unknown nodes.
+    /// True if a read should prefer other replicas, provided they are enough. False for this node and for unknown
+    /// nodes.
     pub(crate) fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
         self.circuits
             .get_mut(&node)

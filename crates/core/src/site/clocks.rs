@@ -1,4 +1,5 @@
-//! Clock skew detection. A node's wall clock is unsound while it is far from its peers' clocks, and then it neither stamps writes nor expires keys.
+//! Clock skew detection. A node's wall clock is unsound while it is far from its peers' clocks, and then it neither
+//! stamps writes nor expires keys.
 
 use super::Site;
 use crate::base::time::{Hlc, Now, Wall};

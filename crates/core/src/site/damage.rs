@@ -1,4 +1,6 @@
-//! Corrupt local records, as found by reads, writes and scrubs. Each is repaired from all other replicas together (`coordinator/repair_damage.rs`), with retries until that succeeds. Until then it is unknown, not absent: it may have held an acknowledged write.
+//! Corrupt local records, as found by reads, writes and scrubs. Each is repaired from all other replicas together
+//! (`coordinator/repair_damage.rs`), with retries until that succeeds. Until then it is unknown, not absent: it may
+//! have held an acknowledged write.
 //!
 //! ```text
 //! noted ──▶ waiting ──due──▶ being repaired ──it can be read──▶ forgotten

@@ -15,7 +15,8 @@ pub enum Event {
     Wrote(NodeId, u16, WriteResult),
     /// The local replica made the changes asked for; they are not durable yet.
     Changed(Vec<(RecordKey, Changed)>),
-    /// A node did nothing with what it was asked: which node, which of the operation's reads or writes (0: not told), why.
+    /// A node did nothing with what it was asked: which node, which of the operation's reads or writes (0: not told),
+    /// why.
     Refused(NodeId, u16, Refusal),
     /// A replica ran a forwarded command.
     Forwarded(NodeId, Outcome),
@@ -23,7 +24,8 @@ pub enum Event {
     PeerDown(NodeId),
     /// The key's lock is held now.
     LockGranted,
-    /// The outcome of an update that the lock's holder coalesced with its own. `None`: nothing was done, the local record is unreadable.
+    /// The outcome of an update that the lock's holder coalesced with its own. `None`: nothing was done, the local
+    /// record is unreadable.
     Coalesced(Option<Outcome>),
     /// A part of a batch is done.
     Child(usize, Outcome),

@@ -1,4 +1,7 @@
-//! Graceful handover of the primary replica, which runs a partition's updates (`APPEND`, `HSET`). An update in flight when the primary changes ends `unknown`, so the primary proposes that step itself, after holding back new updates and draining the others. No guarantee rests on this: if the primary takes too long, another replica proposes the step.
+//! Graceful handover of the primary replica, which runs a partition's updates (`APPEND`, `HSET`). An update in flight
+//! when the primary changes ends `unknown`, so the primary proposes that step itself, after holding back new updates
+//! and draining the others. No guarantee rests on this: if the primary takes too long, another replica proposes the
+//! step.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +43,8 @@ impl Handovers {
         Some(self.since.get(&(place, epoch))?.plus_ms(self.patience_ms)).filter(|until| now < *until)
     }
 
-    /// True while the step waits for updates in flight. They get half of the time, and the cluster group the other half.
+    /// True while the step waits for updates in flight. They get half of the time, and the cluster group the other
+    /// half.
     #[must_use]
     pub fn is_draining(&self, place: PartId, epoch: u64, now: Time) -> bool {
         self.waits_until(place, epoch, now.plus_ms(self.patience_ms / 2))

@@ -37,7 +37,8 @@ impl Queue {
     }
 }
 
-/// The holder and the waiters of each key. An operation keeps its position until it ends, even while coalesced, so the lock never passes to one that is gone.
+/// The holder and the waiters of each key. An operation keeps its position until it ends, even while coalesced, so the
+/// lock never passes to one that is gone.
 #[derive(Debug, Default)]
 pub struct KeyLocks {
     queues: FastMap<Bytes, Queue>,

@@ -1,4 +1,6 @@
-//! The memory budget for read replies. Short replies need no reservation. Before replicas send long ones, memory is reserved for all of them, or many clients reading large values could exhaust it. Reads that find none wait, oldest command first, so that the first of many batches complete instead of each getting a part.
+//! The memory budget for read replies. Short replies need no reservation. Before replicas send long ones, memory is
+//! reserved for all of them, or many clients reading large values could exhaust it. Reads that find none wait, oldest
+//! command first, so that the first of many batches complete instead of each getting a part.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -91,7 +93,8 @@ impl MemoryBudget {
         }
     }
 
-    /// An unused budget admits any size, or a very long value could never be read. The exception is when unread answers have exhausted it: read after read would add to them.
+    /// An unused budget admits any size, or a very long value could never be read. The exception is when unread answers
+    /// have exhausted it: read after read would add to them.
     fn has(&self, bytes: usize) -> bool {
         let taken = self.taken.get();
         (taken == 0 && !self.is_spent) || taken.saturating_add(bytes) <= self.bytes_max

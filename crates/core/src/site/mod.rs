@@ -1,4 +1,5 @@
-//! The shared context of a node's protocols: its clocks, ring, buckets and peers, the effects that it asks for, and the replies queued for local operations. It makes no decisions.
+//! The shared context of a node's protocols: its clocks, ring, buckets and peers, the effects that it asks for, and the
+//! replies queued for local operations. It makes no decisions.
 
 pub(crate) mod actor;
 pub mod admission;
@@ -142,7 +143,8 @@ pub struct Site {
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
-    /// This node runs on an older disk and does not know yet what was collected since: it stamps nothing and takes no hints.
+    /// This node runs on an older disk and does not know yet what was collected since: it stamps nothing and takes no
+    /// hints.
     pub is_unsettled: bool,
     clock_sound: bool,
     clock_error_ms: i64,
@@ -313,7 +315,8 @@ impl Site {
         }
     }
 
-    /// The fallbacks for a key, in order: the reachable nodes among the first 2N of its preference list that are not replicas.
+    /// The fallbacks for a key, in order: the reachable nodes among the first 2N of its preference list that are not
+    /// replicas.
     #[must_use]
     pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Replica; 3]> {
         let fallbacks = self.routing.fallbacks(self.routing.place_of(key));
@@ -407,7 +410,9 @@ impl Site {
         self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
     }
 
-    /// Persists the epoch before the first hint of a place is stored, or a copy begins. A replica that collects under this epoch or a later one has this node's promise, or its confirmation that it has cleaned up. So a disk that still has that data is an old one.
+    /// Persists the epoch before the first hint of a place is stored, or a copy begins. A replica that collects under
+    /// this epoch or a later one has this node's promise, or its confirmation that it has cleaned up. So a disk that
+    /// still has that data is an old one.
     pub(crate) fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
         if own.epoch != epoch {

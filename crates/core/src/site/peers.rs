@@ -114,8 +114,8 @@ impl Peers {
         self.peers.contains_key(&node)
     }
 
-    /// True if the peer can be asked now: there is a connection, both have introduced themselves, it is neither suspect nor
-    /// dead, and answers this node.
+    /// True if the peer can be asked now: there is a connection, both have introduced themselves, it is neither suspect
+    /// nor dead, and answers this node.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(Peer::is_up)
@@ -275,16 +275,16 @@ impl Peers {
         is_first
     }
 
-    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. Of two in the middle the
-    /// earlier clock counts: nothing expires too soon by it.
+    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. Of two in
+    /// the middle the earlier clock counts: nothing expires too soon by it.
     #[must_use]
     pub fn clock_skew_ms(&self, now: Now) -> i64 {
         let skews = self.skews(now);
         skews[skews.len() / 2]
     }
 
-    /// What to take off our wall clock before a time to live is counted from it: 0 if it is near enough to the median. Of two in the
-    /// middle the later clock counts here, so that a value lives too long rather than too short.
+    /// What to take off our wall clock before a time to live is counted from it: 0 if it is near enough to the median.
+    /// Of two in the middle the later clock counts here, so that a value lives too long rather than too short.
     #[must_use]
     pub(crate) fn clock_error_ms(&self, now: Now) -> i64 {
         let skews = self.skews(now);
@@ -301,8 +301,8 @@ impl Peers {
         skews
     }
 
-    /// True while the clocks of silent peers decide a dispute: some peer disagrees with ours, and none that is still heard agrees. A single
-    /// peer decides nothing: it may be the one that is wrong, and never return.
+    /// True while the clocks of silent peers decide a dispute: some peer disagrees with ours, and none that is still
+    /// heard agrees. A single peer decides nothing: it may be the one that is wrong, and never return.
     fn needs_old_clocks(&self, now: Now) -> bool {
         let agrees = |offset| is_near(ahead_of(offset, now));
         let has_ally = self.peers.values().any(|peer| peer.offset.is_some_and(agrees));

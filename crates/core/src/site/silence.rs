@@ -1,4 +1,6 @@
-//! Fast failure detection for a peer that owes an answer. Connections stay up when a process stalls, and gossip takes seconds to be sure. So an operation that waits for one peer pings it now and then; a ping is answered at once, however busy the peer is.
+//! Fast failure detection for a peer that owes an answer. Connections stay up when a process stalls, and gossip takes
+//! seconds to be sure. So an operation that waits for one peer pings it now and then; a ping is answered at once,
+//! however busy the peer is.
 
 use crate::base::id::{NodeId, OpId};
 use crate::base::time::Time;
@@ -8,11 +10,13 @@ use crate::site::Site;
 
 /// The interval between checks, in milliseconds.
 const LOOK_MS: u64 = 100;
-/// A peer that is silent for this long is given up, in milliseconds: long for a network, and short enough that a client goes on within half a second.
+/// A peer that is silent for this long is given up, in milliseconds: long for a network, and short enough that a client
+/// goes on within half a second.
 const SILENCE_MS_MAX: u64 = 300;
 /// Or for this many times its lowest recent latency, if that is longer: it may be far away.
 const SILENCE_FACTOR: u64 = 4;
-/// At least this many checks in a row must find nothing: if this node itself stalled, pending messages are read after the first.
+/// At least this many checks in a row must find nothing: if this node itself stalled, pending messages are read after
+/// the first.
 const QUIET_LOOKS_MIN: u8 = 2;
 
 /// The wait for an answer of one peer.

@@ -295,7 +295,8 @@ fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_l
     }
 }
 
-/// A replica's version timestamps run ahead of the wall clock once it has written above a timestamp from a fast clock, so they don't give the age of a request.
+/// A replica's version timestamps run ahead of the wall clock once it has written above a timestamp from a fast clock,
+/// so they don't give the age of a request.
 #[test]
 fn a_request_that_two_replicas_stamped_stands_once_though_a_fast_clock_wrote_at_one_of_them() {
     let mut cluster = Cluster::new(2);

@@ -106,7 +106,8 @@ fn a_node_on_an_old_disk_names_those_who_have_yet_to_say_what_was_deleted() {
     assert_eq!(cluster.nodes[&d].readiness(), Ok(()));
 }
 
-/// If it were ready as soon as it sees a majority, stopping one of those next would leave two nodes that don't use one another.
+/// If it were ready as soon as it sees a majority, stopping one of those next would leave two nodes that don't use one
+/// another.
 #[test]
 fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     let mut cluster = Cluster::new(3);
@@ -130,7 +131,8 @@ fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
 }
 
-/// What a rebuild fetches is merged with what is on the disk. If that can't be read, the record must not be skipped and the replica called complete.
+/// What a rebuild fetches is merged with what is on the disk. If that can't be read, the record must not be skipped and
+/// the replica called complete.
 #[test]
 fn a_rebuild_that_cannot_read_its_own_disk_begins_again() {
     let mut cluster = Cluster::new(3);

@@ -161,7 +161,8 @@ fn refusal(outcome: Outcome) -> Cause {
     }
 }
 
-/// Without a limit the 32nd put would make a record that no frame can hold, and its partition could neither move nor be rebuilt.
+/// Without a limit the 32nd put would make a record that no frame can hold, and its partition could neither move nor be
+/// rebuilt.
 #[test]
 fn puts_of_large_values_leave_a_record_that_can_be_sent() {
     let mut cluster = Cluster::new(3);
@@ -173,7 +174,8 @@ fn puts_of_large_values_leave_a_record_that_can_be_sent() {
     cluster.put(node, DEFAULT, "k", &value, found.context);
 }
 
-/// Two such puts must not make a context whose token is too long to be sent back, and that each honest put then adds to.
+/// Two such puts must not make a context whose token is too long to be sent back, and that each honest put then adds
+/// to.
 #[test]
 fn forged_contexts_leave_a_token_that_nodes_take() {
     let mut cluster = Cluster::new(3);
@@ -195,7 +197,8 @@ fn forged_contexts_leave_a_token_that_nodes_take() {
     }
 }
 
-/// Counting siblings and entries is not enough: each of these records, once stored, would hurt its readers or its replicas.
+/// Counting siblings and entries is not enough: each of these records, once stored, would hurt its readers or its
+/// replicas.
 #[test]
 fn an_import_is_held_to_all_limits_of_a_put() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,5 @@
-//! Wall clock jumps: no lasting decision depends on a clock that has jumped, not even in an operation that began before.
+//! Wall clock jumps: no lasting decision depends on a clock that has jumped, not even in an operation that began
+//! before.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId, RequestId};
@@ -59,7 +60,8 @@ fn context_of(outcome: Outcome) -> ClientContext {
     }
 }
 
-/// Sets the clocks right, and writes the key at `replica`. No timestamp of the future must be left, in the record or in that node's clock.
+/// Sets the clocks right, and writes the key at `replica`. No timestamp of the future must be left, in the record or in
+/// that node's clock.
 fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, replica: NodeId) {
     cluster.clocks_off.clear();
     let outcome = cluster.ask(replica, put(REDIS, "k", "next", None, Options::default()));
@@ -70,7 +72,8 @@ fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, replica: NodeId) {
     assert_eq!(ahead_ms, 0, "the next write is stamped in the future");
 }
 
-/// If the replica dated the request an hour back, another replica would take its id for expired, and stamp the repeat again.
+/// If the replica dated the request an hour back, another replica would take its id for expired, and stamp the repeat
+/// again.
 #[test]
 fn a_repeat_undoes_no_delete_after_a_clock_jumped_back() {
     for waits_for in [WaitsFor::Disk, WaitsFor::Peers] {
@@ -134,7 +137,8 @@ fn put_for_ten_minutes() -> Command {
     Command::Put(put)
 }
 
-/// If the node let another one stamp but counted the TTL from its own clock, the value would have expired when it is acknowledged.
+/// If the node let another one stamp but counted the TTL from its own clock, the value would have expired when it is
+/// acknowledged.
 #[test]
 fn a_time_to_live_is_counted_from_the_peers_time_at_a_node_whose_clock_is_off() {
     for by_ms in [-HOUR_MS, HOUR_MS] {
@@ -195,7 +199,8 @@ fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
     }
 }
 
-/// If the sound node forgot its dead peer's clock it would lose the tie, while the slow one remembers being outvoted. Then nobody would stamp.
+/// If the sound node forgot its dead peer's clock it would lose the tie, while the slow one remembers being outvoted.
+/// Then nobody would stamp.
 #[test]
 fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     let mut cluster = Cluster::new(3);
@@ -211,7 +216,8 @@ fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     context_of(cluster.ask(slow, put_for_ten_minutes()));
 }
 
-/// The walk finds the value expired. Once the clock is set right the value is visible again, and must not be removed minutes later.
+/// The walk finds the value expired. Once the clock is set right the value is visible again, and must not be removed
+/// minutes later.
 #[test]
 fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() {
     let mut cluster = Cluster::new(1);
@@ -225,7 +231,8 @@ fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() 
     assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);
 }
 
-/// By the fast clock the imported value has expired. It would not be stamped again above the delete, and the import would report success.
+/// By the fast clock the imported value has expired. It would not be stamped again above the delete, and the import
+/// would report success.
 #[test]
 fn a_node_whose_clock_is_off_imports_nothing() {
     let mut cluster = Cluster::new(3);

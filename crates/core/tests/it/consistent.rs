@@ -339,7 +339,8 @@ fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
     assert!(cluster.is_answered(waiters[1]), "the first did not come back");
 }
 
-/// Both logs are level. If the higher id won, the rescue could clear a replica that lacks one record, and keep one that has hardly any.
+/// Both logs are level. If the higher id won, the rescue could clear a replica that lacks one record, and keep one that
+/// has hardly any.
 #[test]
 fn a_rescue_prefers_a_damaged_replica_to_one_that_is_still_being_filled() {
     let (mut cluster, [good, behind]) = Cluster::with_one_good_replica();
@@ -350,7 +351,8 @@ fn a_rescue_prefers_a_damaged_replica_to_one_that_is_still_being_filled() {
     assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
 }
 
-/// A majority is up, and one replica has all its records. But that one can never get the log, so nothing is served and the rescue must not be refused.
+/// A majority is up, and one replica has all its records. But that one can never get the log, so nothing is served and
+/// the rescue must not be refused.
 #[test]
 fn a_rescue_prefers_a_damaged_replica_to_an_intact_one_that_is_far_behind() {
     let (mut cluster, [good, behind]) = Cluster::with_one_good_replica();

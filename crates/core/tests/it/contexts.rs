@@ -71,7 +71,8 @@ fn entries_of_actor_epochs_that_are_over_are_folded_at_all_replicas_together() {
     assert_eq!(found.siblings.len(), 1);
 }
 
-/// It still holds the entries that the others have folded. Anti-entropy gives them all of these back, but no value that anybody had replaced. The next walk folds them everywhere.
+/// It still holds the entries that the others have folded. Anti-entropy gives them all of these back, but no value that
+/// anybody had replaced. The next walk folds them everywhere.
 #[test]
 fn a_replica_that_misses_the_last_message_gives_the_entries_back_until_the_next_walk() {
     let (mut cluster, ..) = after_actor_epochs(12);
@@ -95,7 +96,8 @@ fn a_short_context_is_not_folded() {
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 4));
 }
 
-/// The put drops them at the replica that stamps and at those that take it: at one alone, the others would give them back.
+/// The put drops them at the replica that stamps and at those that take it: at one alone, the others would give them
+/// back.
 #[test]
 fn a_context_above_its_bound_is_pruned_by_a_put_at_all_replicas_and_told_of() {
     let (mut cluster, node, context) = after_actor_epochs(6);
@@ -133,7 +135,8 @@ fn a_context_above_its_bound_is_pruned_by_a_put_at_all_replicas_and_told_of() {
     );
 }
 
-/// The entry that a put replaces is usually the stalest. If the same put pruned it, the other replicas would keep the old sibling beside the new one.
+/// The entry that a put replaces is usually the stalest. If the same put pruned it, the other replicas would keep the
+/// old sibling beside the new one.
 #[test]
 fn a_put_that_prunes_replaces_what_it_replaces_everywhere() {
     let (mut cluster, node, context) = after_actor_epochs(6);

@@ -1,4 +1,5 @@
-//! Corrupt records and files: detected by whichever operation meets them, repaired from the other replicas, and never treated as absent.
+//! Corrupt records and files: detected by whichever operation meets them, repaired from the other replicas, and never
+//! treated as absent.
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
@@ -65,7 +66,8 @@ fn a_scrub_finds_a_damaged_record_and_repairs_it_from_the_other_replicas() {
     );
 }
 
-/// A read at all replicas fails when one replica's record is damaged. Unless it also repairs the record, it fails for ever.
+/// A read at all replicas fails when one replica's record is damaged. Unless it also repairs the record, it fails for
+/// ever.
 #[test]
 fn a_read_that_needs_the_damaged_replica_fails_once_and_is_answered_soon_after() {
     let mut cluster = Cluster::new(3);
@@ -196,7 +198,8 @@ fn corrupt_everything(cluster: &mut Cluster, node: NodeId) {
     cluster.control(node, Work::Scrub, RUN);
 }
 
-/// The replica is complete when the read comes, and is given up while the record is being loaded. The read must not take it for absent.
+/// The replica is complete when the read comes, and is given up while the record is being loaded. The read must not
+/// take it for absent.
 #[test]
 fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
     let mut cluster = Cluster::new(3);
@@ -271,7 +274,8 @@ fn a_single_node_gives_nothing_up() {
     );
 }
 
-/// A peer whose table is damaged fails every page of another node's rebuild. Unless that starts a scrub, both wait for ever.
+/// A peer whose table is damaged fails every page of another node's rebuild. Unless that starts a scrub, both wait for
+/// ever.
 #[test]
 fn a_page_that_cannot_be_read_begins_a_scrub() {
     let mut cluster = Cluster::new(3);
@@ -325,7 +329,8 @@ fn a_put_at_a_replica_whose_copy_is_damaged_is_stamped_by_another_replica() {
     }
 }
 
-/// A forwarded put carries its absolute expiry, not the TTL that was asked for. A true repeat must not be told that its request id was used for something else.
+/// A forwarded put carries its absolute expiry, not the TTL that was asked for. A true repeat must not be told that its
+/// request id was used for something else.
 #[test]
 fn a_put_that_was_handed_over_is_known_again_by_its_request_id() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,5 @@
-//! Local quorums, in two data centres of three nodes: the quorum is that of the data centre that was asked, whichever node stamps.
+//! Local quorums, in two data centres of three nodes: the quorum is that of the data centre that was asked, whichever
+//! node stamps.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, NodeId};
@@ -54,7 +55,8 @@ fn failure(outcome: Outcome) -> (Cause, Certainty) {
     }
 }
 
-/// A node that is no replica must not forward the put to a primary replica that forms a local quorum in its own data centre.
+/// A node that is no replica must not forward the put to a primary replica that forms a local quorum in its own data
+/// centre.
 #[test]
 fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
     for at in 0..12 {
@@ -226,7 +228,8 @@ fn a_fallback_counts_for_a_replica_of_its_own_data_centre() {
     }
 }
 
-/// The first replica in line must not take a leftover fallback that could count for a later replica of the same data centre.
+/// The first replica in line must not take a leftover fallback that could count for a later replica of the same data
+/// centre.
 #[test]
 fn a_replica_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
     for at in 0..12 {

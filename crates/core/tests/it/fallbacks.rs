@@ -145,8 +145,8 @@ fn a_request_that_one_fallback_answered_is_answered_the_same_by_the_other_and_by
     assert_eq!(values(&cluster.get(replicas[0], DEFAULT, "k")), ["v"]);
 }
 
-/// What was stamped before is delivered and forgotten here; the actor goes on all the same, or every outage would leave an entry
-/// in the context for good.
+/// What was stamped before is delivered and forgotten here; the actor goes on all the same, or every outage would leave
+/// an entry in the context for good.
 #[test]
 fn a_fallback_goes_on_with_its_actor_after_it_has_handed_over() {
     let mut cluster = Cluster::new(5);

@@ -19,7 +19,8 @@ fn fill(cluster: &mut Cluster) {
     }
 }
 
-/// The other replicas must judge by what was asked for, not by the resulting record. Otherwise a tombstone beside a value would be refused, and exist only at the replica that stamped it.
+/// The other replicas must judge by what was asked for, not by the resulting record. Otherwise a tombstone beside a
+/// value would be refused, and exist only at the replica that stamped it.
 #[test]
 fn a_delete_that_leaves_a_value_passes_on_full_disks() {
     let mut cluster = Cluster::new(3);

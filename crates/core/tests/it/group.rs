@@ -127,7 +127,8 @@ fn who_has_lost_its_disk_votes_again_as_another_member_id() {
     }
 }
 
-/// Where the group is a voter short already, the new member id comes before the old one goes. Nobody answers for the old one, this node least of all.
+/// Where the group is a voter short already, the new member id comes before the old one goes. Nobody answers for the
+/// old one, this node least of all.
 #[test]
 fn who_has_two_member_ids_sends_nothing_to_itself() {
     let mut cluster = founded(5);
@@ -195,7 +196,8 @@ fn a_node_without_a_vote_does_not_rescue_a_group_that_works() {
     );
 }
 
-/// If it led at once, it would write an entry of its own where the others have another one, and never learn of that one.
+/// If it led at once, it would write an entry of its own where the others have another one, and never learn of that
+/// one.
 #[test]
 fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
     let mut cluster = founded(3);
@@ -229,7 +231,8 @@ fn a_node_that_cannot_write_the_log_of_the_group_is_not_ready() {
     );
 }
 
-/// As leader it could apply nothing, so its planner would plan on an old cluster for ever, and no lost replica would be replaced.
+/// As leader it could apply nothing, so its planner would plan on an old cluster for ever, and no lost replica would be
+/// replaced.
 #[test]
 fn a_leader_whose_store_has_failed_lets_another_lead() {
     let mut cluster = founded(3);
@@ -242,7 +245,8 @@ fn a_leader_whose_store_has_failed_lets_another_lead() {
     assert!(leading.len() == 1 && leading != [leader], "{leading:?}");
 }
 
-/// Five voters are to become three. If the leader removed a sound node first, because the one with the failed store still answers, only two of the remaining four could write, and nothing would be decided any more.
+/// Five voters are to become three. If the leader removed a sound node first, because the one with the failed store
+/// still answers, only two of the remaining four could write, and nothing would be decided any more.
 #[test]
 fn a_voter_whose_store_has_failed_counts_for_no_majority() {
     let mut cluster = founded(5);

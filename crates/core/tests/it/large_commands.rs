@@ -203,7 +203,8 @@ fn a_walk_gets_past_a_large_hash_that_was_cleared() {
     }
 }
 
-/// If a page ended only where a cursor of SCAN can stand, which is not inside a hash, millions of uncollected fields would make SCAN, KEYS and DBSIZE run into their deadline.
+/// If a page ended only where a cursor of SCAN can stand, which is not inside a hash, millions of uncollected fields
+/// would make SCAN, KEYS and DBSIZE run into their deadline.
 #[test]
 fn a_walk_gets_past_a_hash_of_many_deleted_fields_page_by_page() {
     for partitions in [1, 16] {

@@ -1,4 +1,5 @@
-//! Reordered writes: a write that reaches a replica after another one that had seen it came first, and must not win in the end.
+//! Reordered writes: a write that reaches a replica after another one that had seen it came first, and must not win in
+//! the end.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
@@ -17,7 +18,8 @@ const ALL: Options = Options {
     timeout_ms: None,
 };
 
-/// Runs a write that all replicas hold except the last, which gets it only after a delete at `deleted_at` has arrived there.
+/// Runs a write that all replicas hold except the last, which gets it only after a delete at `deleted_at` has arrived
+/// there.
 fn overtaken(command: Command, deleted_at: impl Fn(&[NodeId]) -> NodeId) -> (Cluster, Outcome) {
     let mut cluster = Cluster::new(3);
     let replicas = cluster.preference_list(REDIS, "k").0;

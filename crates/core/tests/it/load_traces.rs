@@ -1,4 +1,5 @@
-//! The autoscaling policy on load traces of days. The load is what all nodes together have to do: 1 is what one node can.
+//! The autoscaling policy on load traces of days. The load is what all nodes together have to do: 1 is what one node
+//! can.
 
 use torc_core::base::id::NodeId;
 use torc_core::base::random::Random;
@@ -157,7 +158,8 @@ fn a_cluster_under_one_wave_grows_and_shrinks_in_few_steps() {
     );
 }
 
-/// If nodes left as soon as the crest is out of the window, sized by the wave's tail, a second step would move their bytes again.
+/// If nodes left as soon as the crest is out of the window, sized by the wave's tail, a second step would move their
+/// bytes again.
 #[test]
 fn after_a_wave_that_ebbs_for_some_minutes_nodes_leave_in_one_step() {
     for minutes in [1, 5, 15] {

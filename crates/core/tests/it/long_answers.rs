@@ -1,4 +1,5 @@
-//! The memory budget for reads: replicas send long values and many fields only once the coordinator has reserved memory for all of them.
+//! The memory budget for reads: replicas send long values and many fields only once the coordinator has reserved memory
+//! for all of them.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
@@ -77,7 +78,8 @@ fn those_that_wait_for_memory_follow_one_another_at_once() {
     assert_eq!(outcomes(&mut cluster, &ids), (100, 0));
 }
 
-/// If the later parts of each batch waited behind the first parts of all others, whose budget they need, most would be refused.
+/// If the later parts of each batch waited behind the first parts of all others, whose budget they need, most would be
+/// refused.
 #[test]
 fn of_many_batches_that_need_memory_the_first_are_done_first() {
     let mut cluster = Cluster::new(3);
@@ -142,7 +144,10 @@ fn what_a_batch_finds_has_a_limit_and_beyond_it_nothing_is_read() {
     };
     let found = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Found(_)));
     assert_eq!(found.count(), GATHER_BYTES_MAX >> 20);
-    let is_too_large = |outcome: &Outcome| matches!(outcome, Outcome::Failed(failure) if matches!(failure.cause, Cause::ResultTooLarge { .. }));
+    let is_too_large = |outcome: &Outcome| {
+        matches!(outcome,
+        Outcome::Failed(failure) if matches!(failure.cause, Cause::ResultTooLarge { .. }))
+    };
     assert!(is_too_large(&outcomes[199]), "{:?}", outcomes[199]);
     assert_eq!(cluster.nodes[&node].read_budget_taken(), 0);
 }

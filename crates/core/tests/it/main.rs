@@ -1,4 +1,5 @@
-//! Integration tests on a few whole nodes, whose network and disks are perfect and instant unless a test says otherwise: the core's logic without the simulator's random faults.
+//! Integration tests on a few whole nodes, whose network and disks are perfect and instant unless a test says
+//! otherwise: the core's logic without the simulator's random faults.
 
 mod anti_entropy;
 mod ask;

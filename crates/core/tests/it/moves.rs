@@ -78,7 +78,8 @@ fn a_replica_hands_its_partition_to_another_node_and_each_record_is_sent_once() 
     assert_eq!(cluster.get(gives, DEFAULT, "meanwhile").siblings.len(), 1);
 }
 
-/// The source's disk takes longer for a record than the whole move. Its replica no longer counts then, and the target's does.
+/// The source's disk takes longer for a record than the whole move. Its replica no longer counts then, and the target's
+/// does.
 #[test]
 fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     let (mut cluster, [gives, a, b], takes) = cluster();
@@ -104,7 +105,8 @@ fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     );
 }
 
-/// It can't store a new ring, so the replicas refuse what it plans. It must not let each client wait until the deadline.
+/// It can't store a new ring, so the replicas refuse what it plans. It must not let each client wait until the
+/// deadline.
 #[test]
 fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_moved() {
     let (mut cluster, [gives, a, b], takes) = cluster();
@@ -266,7 +268,8 @@ fn a_source_that_can_not_read_its_copy_is_passed_over_after_a_minute() {
     assert_eq!(held(&cluster, takes), 1);
 }
 
-/// Otherwise the hint would wait for w replicas, of which one is alive; and its keeper can't become the second before the hint is gone.
+/// Otherwise the hint would wait for w replicas, of which one is alive; and its keeper can't become the second before
+/// the hint is gone.
 #[test]
 fn a_hint_for_a_removed_replica_does_not_keep_a_node_from_clearing_out() {
     let bucket = Bucket {
@@ -284,7 +287,8 @@ fn a_hint_for_a_removed_replica_does_not_keep_a_node_from_clearing_out() {
     cluster.come_to_rest();
 }
 
-/// The others no longer name their GC promises for the bucket. If the returning node concluded that their disks are old, both would give up their replicas and their votes.
+/// The others no longer name their GC promises for the bucket. If the returning node concluded that their disks are
+/// old, both would give up their replicas and their votes.
 #[test]
 fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_disks() {
     let mut cluster = Cluster::with_partitions(3, 1);
@@ -383,7 +387,8 @@ fn a_move_is_slower_while_the_source_has_clients() {
     );
 }
 
-/// A wiped node gets its ring from a peer on a restored disk, and is the only replica by that ring. It must not answer a strict read with nothing, nor acknowledge a write that it then cleans up.
+/// A wiped node gets its ring from a peer on a restored disk, and is the only replica by that ring. It must not answer
+/// a strict read with nothing, nor acknowledge a write that it then cleans up.
 #[test]
 fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     let bucket = Bucket {
@@ -446,7 +451,8 @@ fn beside_clients_pages_are_short_and_steps_are_paced() {
     assert!(matches!(before.0, [0, 1_000, (1_000..)]), "{before:?}");
 }
 
-/// If each node's steps were an entry of their own, every node would sync, and build a ring, several times per pacing interval.
+/// If each node's steps were an entry of their own, every node would sync, and build a ring, several times per pacing
+/// interval.
 #[test]
 fn the_steps_of_all_nodes_share_one_entry_per_interval() {
     let mut cluster = Cluster::with_partitions(3, 16);

@@ -1,4 +1,5 @@
-//! Restored disks: a node comes back on an older copy of its disk, and removes what the others may have collected since.
+//! Restored disks: a node comes back on an older copy of its disk, and removes what the others may have collected
+//! since.
 
 use torc_core::base::id::{Epoch, NodeId};
 use torc_core::model::command::Options;
@@ -28,7 +29,8 @@ fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collecte
     }
 }
 
-/// One replica knows that the disk is old; another one, which holds what the first has missed, does not. What that one sends must not be removed with the old records, with the replica then counting as complete.
+/// One replica knows that the disk is old; another one, which holds what the first has missed, does not. What that one
+/// sends must not be removed with the old records, with the replica then counting as complete.
 #[test]
 fn what_comes_while_an_old_disk_is_cleared_stays() {
     let mut cluster = Cluster::new(3);

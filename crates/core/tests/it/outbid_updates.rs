@@ -1,4 +1,5 @@
-//! Update retries: a replica outbids an update with a record that its read had not seen. Computed again, the update must not mistake its own earlier write for somebody else's.
+//! Update retries: a replica outbids an update with a record that its read had not seen. Computed again, the update
+//! must not mistake its own earlier write for somebody else's.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;

@@ -227,8 +227,8 @@ fn a_peer_that_answers_no_reads_is_avoided_and_comes_back_by_a_read_that_tries_i
     );
 }
 
-/// An update at all replicas, up to where its writes are on their way: the other replica that is asked last, the operation, and
-/// the numbers of its read and of its write.
+/// An update at all replicas, up to where its writes are on their way: the other replica that is asked last, the
+/// operation, and the numbers of its read and of its write.
 fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::base::id::RequestId, NodeId, OpId, [u16; 2]) {
     let (replicas, _) = cluster.preference_list(REDIS, "k");
     let node = replicas[0];

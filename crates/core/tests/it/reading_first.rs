@@ -30,7 +30,8 @@ fn written(cluster: &mut Cluster, node: NodeId, command: Command) -> Context {
     }
 }
 
-/// If the answer's context covered all that its replica has found, including what was written since, a client that used it would drop a value that nobody has seen.
+/// If the answer's context covered all that its replica has found, including what was written since, a client that used
+/// it would drop a value that nobody has seen.
 #[test]
 fn a_repeat_is_answered_as_the_first_was_and_names_nothing_that_came_since() {
     let mut cluster = Cluster::new(3);
@@ -47,7 +48,8 @@ fn a_repeat_is_answered_as_the_first_was_and_names_nothing_that_came_since() {
     assert_eq!(values(&cluster.get(names[0], DEFAULT, "k")), ["beside", "next"]);
 }
 
-/// The lookup of an earlier answer to the request, which asks one replica where all were to write it, must not pass for the read of what the put replaces.
+/// The lookup of an earlier answer to the request, which asks one replica where all were to write it, must not pass for
+/// the read of what the put replaces.
 #[test]
 fn a_request_id_does_not_make_the_read_smaller() {
     let mut cluster = Cluster::new(3);

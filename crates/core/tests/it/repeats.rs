@@ -1,4 +1,5 @@
-//! Idempotent retries: a request that is stamped at a replica which nobody hears, and again at another when its client repeats it, is one write. What replaces it at one replica replaces it everywhere.
+//! Idempotent retries: a request that is stamped at a replica which nobody hears, and again at another when its client
+//! repeats it, is one write. What replaces it at one replica replaces it everywhere.
 
 use torc_core::base::id::{ClientRequestId, NodeId};
 use torc_core::model::causality::ClientContext;
@@ -161,7 +162,8 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     }
 }
 
-/// The replica that stamped was heard only by the fallbacks of the others, and they hand off their hints when all is over.
+/// The replica that stamped was heard only by the fallbacks of the others, and they hand off their hints when all is
+/// over.
 #[test]
 fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
     let mut cluster = Cluster::new(5);

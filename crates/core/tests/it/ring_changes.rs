@@ -1,4 +1,5 @@
-//! Ring changes during requests: the order of a key's replicas changes, and nodes learn of it one after the other. Those that know refuse what was planned before, and the coordinator plans it again.
+//! Ring changes during requests: the order of a key's replicas changes, and nodes learn of it one after the other.
+//! Those that know refuse what was planned before, and the coordinator plans it again.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
@@ -11,7 +12,8 @@ use torc_core::protocol::effect::Input;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 use crate::moves::goal;
 
-/// The cluster of one partition after `first` became its primary replica. Nodes learn of it only when the test tells them.
+/// The cluster of one partition after `first` became its primary replica. Nodes learn of it only when the test tells
+/// them.
 fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Snapshot> {
     cluster.uninformed = cluster.names.clone();
     let mut snapshot = cluster.newest().snapshot();
@@ -126,7 +128,8 @@ fn an_update_is_run_by_the_replica_that_is_first_when_it_is_written() {
     assert_eq!(record.timestamp.dot.actor.node, replicas[2]);
 }
 
-/// Updates that are being written at that moment must not end `unknown`, and one that was planned on the new ring must not fail as unreadable because it was coalesced with an older one.
+/// Updates that are being written at that moment must not end `unknown`, and one that was planned on the new ring must
+/// not fail as unreadable because it was coalesced with an older one.
 #[test]
 fn no_update_fails_while_the_primary_changes() {
     let mut cluster = Cluster::with_partitions(4, 1);

@@ -1,4 +1,5 @@
-//! Coalesced updates: updates of one key that wait for one another share a read and a sync, and are answered as if each had had its turn.
+//! Coalesced updates: updates of one key that wait for one another share a read and a sync, and are answered as if each
+//! had had its turn.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
@@ -201,7 +202,8 @@ fn few_go_along_where_each_copies_a_long_string() {
     assert_eq!(carried(&cluster, replica), 7);
 }
 
-/// If it got its place in the queue back although it has gone, it would get the lock in the end, and nobody could update the key until a restart.
+/// If it got its place in the queue back although it has gone, it would get the lock in the end, and nobody could
+/// update the key until a restart.
 #[test]
 fn who_goes_while_it_is_carried_never_gets_the_lock() {
     let (mut cluster, replica) = cluster();

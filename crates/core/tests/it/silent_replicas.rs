@@ -79,7 +79,8 @@ fn a_replica_that_is_merely_slow_is_waited_for() {
     assert_eq!(reply, UpdateReply::Integer(1));
 }
 
-/// A command that one replica has refused must not be checked twice as often. Otherwise a pause of the coordinator would look like two silences of the next replica at once, before anything from it is read.
+/// A command that one replica has refused must not be checked twice as often. Otherwise a pause of the coordinator
+/// would look like two silences of the next replica at once, before anything from it is read.
 #[test]
 fn a_node_that_stood_still_itself_gives_up_no_replica() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,5 @@
-//! Control of this node's background work: `/v1/admin/hints`, `/v1/admin/anti_entropy`, `/v1/admin/scrub` and `/v1/admin/reaping` (tombstone GC). A request changes only what it names. The settings last as long as the process.
+//! Control of this node's background work: `/v1/admin/hints`, `/v1/admin/anti_entropy`, `/v1/admin/scrub` and
+//! `/v1/admin/reaping` (tombstone GC). A request changes only what it names. The settings last as long as the process.
 
 use serde::{Deserialize, Serialize};
 use torc_core::protocol::work::PaceChange;

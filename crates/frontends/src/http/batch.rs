@@ -1,4 +1,5 @@
-//! Batches, `POST /v1/batch`: JSON in, and one result per operation out, in order. An error in one operation is that operation's result; an error in the body as a whole refuses all of it.
+//! Batches, `POST /v1/batch`: JSON in, and one result per operation out, in order. An error in one operation is that
+//! operation's result; an error in the body as a whole refuses all of it.
 
 use std::borrow::Cow;
 
@@ -86,7 +87,8 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     }
     let body: Body<'_> = object::parse(&request.body).map_err(|error| {
         Problem::bad_request(format!(
-            "the body is no batch: {error}; it is {{\"operations\":[{{\"op\":\"put\",\"bucket\":…,\"key\":…,\"value\":…}}]}}"
+            "the body is no batch: {error}; it is \
+             {{\"operations\":[{{\"op\":\"put\",\"bucket\":…,\"key\":…,\"value\":…}}]}}"
         ))
     })?;
     if body.operations.count > BATCH_ITEMS_MAX {

@@ -49,7 +49,8 @@ pub struct FaultSet {
     /// Overrides the configured number of concurrent client requests, to shrink the node's capacity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running_max: Option<u32>,
-    /// The tombstone GC grace period: how long all replicas must have held a dead record before it is collected, in milliseconds. Less than usual is unsafe: an old message still in flight may bring deleted data back.
+    /// The tombstone GC grace period: how long all replicas must have held a dead record before it is collected, in
+    /// milliseconds. Less than usual is unsafe: an old message still in flight may bring deleted data back.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "reap_age_ms")]
     pub gc_grace_ms: Option<u32>,

@@ -1,4 +1,5 @@
-//! Hand-written JSON output for the hot paths. What is pushed here is valid JSON, in the key order that the reference shows.
+//! Hand-written JSON output for the hot paths. What is pushed here is valid JSON, in the key order that the reference
+//! shows.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,6 @@
-//! The HTTP API, version 1: a request's method, target, headers and body become a [`Route`], and an outcome becomes an [`HttpReply`]. No socket, no clock, no async. The routes, their parameters and the OpenAPI document all come from one table (`table/`).
+//! The HTTP API, version 1: a request's method, target, headers and body become a [`Route`], and an outcome becomes an
+//! [`HttpReply`]. No socket, no clock, no async. The routes, their parameters and the OpenAPI document all come from
+//! one table (`table/`).
 
 mod admin;
 mod batch;

@@ -1,4 +1,5 @@
-//! Display names of nodes, actors and dots: `<node name>-<actor, hex>:<counter>`. An actor is written as its actor epoch in 16 hex digits, then its key epoch, so two actors never share a name.
+//! Display names of nodes, actors and dots: `<node name>-<actor, hex>:<counter>`. An actor is written as its actor
+//! epoch in 16 hex digits, then its key epoch, so two actors never share a name.
 
 use std::fmt::Write as _;
 

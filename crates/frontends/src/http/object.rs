@@ -1,4 +1,5 @@
-//! Strict parsing of clients' JSON objects. serde would also accept an array of field values for a struct, which no client means and no document describes. Nothing that will be refused is built in memory.
+//! Strict parsing of clients' JSON objects. serde would also accept an array of field values for a struct, which no
+//! client means and no document describes. Nothing that will be refused is built in memory.
 
 use std::fmt;
 use std::marker::PhantomData;

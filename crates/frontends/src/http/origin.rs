@@ -1,4 +1,6 @@
-//! Cross-origin protection: refuses requests that a web page makes through somebody's browser. A browser lets any page send simple requests to any address that its machine can reach, and adds headers that name their origin. Other clients send no such headers, and are let in.
+//! Cross-origin protection: refuses requests that a web page makes through somebody's browser. A browser lets any page
+//! send simple requests to any address that its machine can reach, and adds headers that name their origin. Other
+//! clients send no such headers, and are let in.
 
 use std::net::IpAddr;
 
@@ -10,7 +12,8 @@ use crate::http::problem::{Code, Problem};
 /// Domain suffixes that nobody can register publicly.
 const PRIVATE_ENDS: [&str; 3] = ["localhost", "local", "internal"];
 
-/// The refusal of a request from a page of another origin; `None` for all others. `own_names` are the node's configured host names if it serves only its own machine. It must then be addressed by a name that leads to no other machine.
+/// The refusal of a request from a page of another origin; `None` for all others. `own_names` are the node's configured
+/// host names if it serves only its own machine. It must then be addressed by a name that leads to no other machine.
 #[must_use]
 pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[String]>) -> Option<Problem> {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
@@ -20,9 +23,9 @@ pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[
     {
         let name: String = name_of(host).chars().take(256).collect();
         return Some(refused(format!(
-            "this node serves its own machine alone, and whoever owns the name '{name}' could make a browser take the node for \
-             a server of theirs; use localhost or an address; for a proxy on this machine, add its name to the setting \
-             `http_hosts`, or have it send 'Host: localhost'"
+            "this node serves its own machine alone, and whoever owns the name '{name}' could make a browser take the \
+             node for a server of theirs; use localhost or an address; for a proxy on this machine, add its name to \
+             the setting `http_hosts`, or have it send 'Host: localhost'"
         )));
     }
     let is_foreign = match text("sec-fetch-site") {

@@ -1,4 +1,5 @@
-//! Request planning: turns data requests into commands, by looking up the bucket, decoding the key and reading the headers.
+//! Request planning: turns data requests into commands, by looking up the bucket, decoding the key and reading the
+//! headers.
 
 use bytes::Bytes;
 use http::HeaderMap;
@@ -176,11 +177,16 @@ pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_
     let items_max = 2 * bucket.siblings_max as usize + 500;
     let record = codec::read_within(&request.body, items_max).map_err(|error| {
         if Piece::decode(&request.body).is_some() {
-            let text = format!("the record is of a consistent bucket, and '{}' is none; import it into one of its own kind", bucket.name);
+            let text = format!(
+                "the record is of a consistent bucket, and '{}' is none; import it into one of its own \
+                kind",
+                bucket.name
+            );
             return Problem::bad_request(text);
         }
         Problem::bad_request(format!(
-            "the body is no record in its stored form with at most {items_max} siblings, entries and requests: {error}; send one exactly as GET gave it"
+            "the body is no record in its stored form with at most {items_max} siblings, entries and requests: \
+             {error}; send one exactly as GET gave it"
         ))
     })?;
     let target = target(&bucket, key, query.sort)?;
@@ -196,7 +202,8 @@ pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_
     })
 }
 
-/// The moment `seconds` from now: fixed here, once, so that every replica and every retry of the forward stores the same.
+/// The moment `seconds` from now: fixed here, once, so that every replica and every retry of the forward stores the
+/// same.
 pub(crate) fn ttl_at(now: Wall, seconds: u64) -> Ttl {
     Ttl::counted(seconds.saturating_mul(1_000), now)
 }
@@ -253,7 +260,8 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a Head
     Ok(first)
 }
 
-/// True for `application/json` alone, with or without a character set. A browser's or library's list of everything it knows is no preference.
+/// True for `application/json` alone, with or without a character set. A browser's or library's list of everything it
+/// knows is no preference.
 pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(ACCEPT).iter();
     let is_json = |value: &HeaderValue| {

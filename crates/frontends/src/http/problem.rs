@@ -1,4 +1,5 @@
-//! Error replies: `{"error","message","outcome",…}`, with the status of the error's code. A message says what is wrong and what to do about it.
+//! Error replies: `{"error","message","outcome",…}`, with the status of the error's code. A message says what is wrong
+//! and what to do about it.
 
 use http::StatusCode;
 use http::header::{ALLOW, HeaderValue, RETRY_AFTER};
@@ -302,9 +303,9 @@ impl From<Failure> for Problem {
             Cause::TooManySiblings { limit, actual } => Self::new(
                 Code::TooManySiblings,
                 format!(
-                    "the put would leave {actual} siblings, and the key may have {limit} (the bucket's siblings_max, or fewer \
-                     if they have over {} MiB together); read the key and put with the Torc-Context of that answer, which \
-                     replaces them all",
+                    "the put would leave {actual} siblings, and the key may have {limit} (the bucket's siblings_max, \
+                     or fewer if they have over {} MiB together); read the key and put with the Torc-Context of that \
+                     answer, which replaces them all",
                     SIBLINGS_BYTES_MAX >> 20
                 ),
             )
@@ -313,9 +314,9 @@ impl From<Failure> for Problem {
             Cause::KeyTooLarge { limit, actual } => Self::new(
                 Code::KeyTooLarge,
                 format!(
-                    "the key has {actual} bytes and can have {limit}: a key has 1 to {PARTITION_KEY_BYTES_MAX} bytes, a \
-                     sort key at most {SORT_KEY_BYTES_MAX}. The limit is part of the stored format and can't be raised; \
-                     use a hash of the name as the key"
+                    "the key has {actual} bytes and can have {limit}: a key has 1 to {PARTITION_KEY_BYTES_MAX} bytes, \
+                     a sort key at most {SORT_KEY_BYTES_MAX}. The limit is part of the stored format and can't be \
+                     raised; use a hash of the name as the key"
                 ),
             )
             .with_size(limit, Some(actual)),
@@ -361,8 +362,8 @@ pub(crate) fn value_too_large(limit: u64, actual: Option<u64>) -> Problem {
     Problem::new(
         Code::ValueTooLarge,
         format!(
-            "the value has {has} and the bucket allows {limit}; raise the bucket's value_bytes_max (`torc bucket set`), \
-             or store it in parts"
+            "the value has {has} and the bucket allows {limit}; raise the bucket's value_bytes_max (`torc bucket \
+             set`), or store it in parts"
         ),
     )
     .with_size(limit, actual)

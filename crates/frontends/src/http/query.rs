@@ -1,4 +1,5 @@
-//! Query parameters: each has a name and one format, and is allowed only where the route table says so. Anything else is refused with its name and what is allowed.
+//! Query parameters: each has a name and one format, and is allowed only where the route table says so. Anything else
+//! is refused with its name and what is allowed.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

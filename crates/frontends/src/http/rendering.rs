@@ -161,8 +161,8 @@ fn value(found: Found, wants_json: bool, seal: &Seal, nodes: &impl NodeNames) ->
     reply
 }
 
-/// The record that all replicas hold together, in its stored form. More than half of them must have answered: an export of
-/// less could be an old state of the key.
+/// The record that all replicas hold together, in its stored form. More than half of them must have answered: an export
+/// of less could be an old state of the key.
 fn exported(inspected: &Inspected) -> HttpReply {
     let spoke = |state: &InspectedState| matches!(state, InspectedState::Record(_) | InspectedState::Absent);
     let n = inspected.replicas.len() as u8;

@@ -1,4 +1,5 @@
-//! An HTTP reply as plain values: status, headers and body. The shell adds what belongs to the connection (date, length, framing).
+//! An HTTP reply as plain values: status, headers and body. The shell adds what belongs to the connection (date,
+//! length, framing).
 
 use bytes::Bytes;
 use http::header::{
@@ -133,7 +134,8 @@ impl HttpReply {
         Self { status, headers, body }
     }
 
-    /// 200 with a client's value and its type. A type that no header may hold (it came by another protocol) is not repeated.
+    /// 200 with a client's value and its type. A type that no header may hold (it came by another protocol) is not
+    /// repeated.
     pub(crate) fn stored(content_type: &Bytes, data: Bytes) -> Self {
         let given = HeaderValue::from_maybe_shared(content_type.clone()).ok();
         let given = given.filter(|given| !given.is_empty());

@@ -1,4 +1,5 @@
-//! Routing: finds a request in the route table, reads its parameters and looks up its bucket. A request that is invalid in itself is answered here; the core decides the rest.
+//! Routing: finds a request in the route table, reads its parameters and looks up its bucket. A request that is invalid
+//! in itself is answered here; the core decides the rest.
 
 use std::sync::Arc;
 
@@ -86,7 +87,8 @@ pub struct Planned {
     pub rendering: Rendering,
 }
 
-/// Routes a request. `target` is the raw path and query from the request line. Contexts and cursors must carry one of these `seals`. `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
+/// Routes a request. `target` is the raw path and query from the request line. Contexts and cursors must carry one of
+/// these `seals`. `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
 #[must_use]
 pub fn route(
     method: &Method,
@@ -118,7 +120,8 @@ pub fn route(
     }
 }
 
-/// The most bytes of body that the shell reads for a request. Beyond it the answer is [`too_large`], without reading on.
+/// The most bytes of body that the shell reads for a request. Beyond it the answer is [`too_large`], without reading
+/// on.
 #[must_use]
 pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
     match operation_of(method, target) {
@@ -223,7 +226,8 @@ fn check_whole(headers: &HeaderMap) -> Result<(), Problem> {
     let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
     if headers.contains_key(CONTENT_RANGE) {
         Err(Problem::bad_request(
-            "a part of a value can't be written; send all of it without Content-Range, or use SETRANGE at the Redis port",
+            "a part of a value can't be written; send all of it without Content-Range, or use SETRANGE at the Redis \
+             port",
         ))
     } else if codings.any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked")) {
         Err(Problem::bad_request(

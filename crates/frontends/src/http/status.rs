@@ -11,7 +11,8 @@ pub struct StatusView {
     pub name: String,
     /// Hinted handoff: writes kept for other nodes.
     pub hints: HintsView,
-    /// Partitions known to differ from another replica's, one for each such replica and each group of buckets that share trees.
+    /// Partitions known to differ from another replica's, one for each such replica and each group of buckets that
+    /// share trees.
     pub dirty_ranges: u64,
     /// The continuous background comparison with other replicas.
     pub anti_entropy: AntiEntropyView,
@@ -210,7 +211,8 @@ pub struct PeerQueue {
     pub up: bool,
     /// Bytes waiting to be sent.
     pub bytes: u64,
-    /// The circuit breaker. `closed`: reads ask the peer; `open`: it answers none, and they avoid it while others are enough.
+    /// The circuit breaker. `closed`: reads ask the peer; `open`: it answers none, and they avoid it while others are
+    /// enough.
     pub circuit: &'static str,
     /// Reads that may be in flight to it.
     pub reads_max: u64,

@@ -1,4 +1,5 @@
-//! Warnings for valid requests by which many clients mean something else. They are carried out as written, and the reply says so.
+//! Warnings for valid requests by which many clients mean something else. They are carried out as written, and the
+//! reply says so.
 
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, HeaderValue};
@@ -9,8 +10,8 @@ use crate::http::reply::{HttpReply, names};
 const RAW_PLUS: &str = "'+' in a query is a plus sign, not a space; write a space as %20, and a plus sign as %2B";
 const ENCODED_BODY: &str = "Content-Encoding is neither undone nor kept: the body is taken byte for byte";
 
-/// The answer to this request, with `Torc-Warning` if there is something to warn of. A raw `+` makes a client miss keys, so
-/// the node's own JSON documents also name it in the field `warning`.
+/// The answer to this request, with `Torc-Warning` if there is something to warn of. A raw `+` makes a client miss
+/// keys, so the node's own JSON documents also name it in the field `warning`.
 #[must_use]
 pub fn with_warning(mut reply: HttpReply, target: &str, headers: &HeaderMap) -> HttpReply {
     let warning = if target.split_once('?').is_some_and(|(_, query)| query.contains('+')) {

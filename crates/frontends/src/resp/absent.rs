@@ -1,4 +1,5 @@
-//! Unsupported Redis commands: a client that sends one is told so, and what to use instead. docs/reference/redis.md lists the same.
+//! Unsupported Redis commands: a client that sends one is told so, and what to use instead. docs/reference/redis.md
+//! lists the same.
 
 use crate::resp::refused::Refused;
 
@@ -31,7 +32,8 @@ pub(crate) static ABSENT: &[Absent] = &[
     },
     Absent {
         what: "expiry of single fields",
-        names: &["hexpire", "hexpireat", "hexpiretime", "hpersist", "hpexpire", "hpexpireat", "hpexpiretime", "hpttl", "httl"],
+        names: &["hexpire", "hexpireat", "hexpiretime", "hpersist", "hpexpire", "hpexpireat", "hpexpiretime", "hpttl",
+            "httl"],
         instead: "expiry of whole keys",
     },
     Absent {

@@ -69,7 +69,8 @@ impl<'a> Args<'a> {
         String::from_utf8_lossy(&word[..word.len().min(128)]).replace(['\r', '\n'], " ")
     }
 
-    /// A copy that outlives the frame's turn. A slice of a read buffer would pin all of it, and a client could make a few queued bytes hold megabytes.
+    /// A copy that outlives the frame's turn. A slice of a read buffer would pin all of it, and a client could make a
+    /// few queued bytes hold megabytes.
     pub(crate) fn to_owned(self) -> OwnedArgs {
         let (range, spans) = self.moved();
         let frame = Bytes::copy_from_slice(&self.frame[range]);

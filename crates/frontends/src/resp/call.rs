@@ -126,7 +126,8 @@ impl Call<'_> {
         Ok(Plan::Key(scope.get(key), answer))
     }
 
-    /// A read of a part of the string at word 1. It is answered inline if the node has it in memory and no earlier command on the key is still running.
+    /// A read of a part of the string at word 1. It is answered inline if the node has it in memory and no earlier
+    /// command on the key is still running.
     ///
     /// # Errors
     /// NOBUCKET.

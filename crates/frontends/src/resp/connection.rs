@@ -1,4 +1,6 @@
-//! A Redis connection's state machine: bytes in, commands out, outcomes in, bytes out. A command starts as soon as the earlier ones on its key are done; replies go out in request order. What waits is bounded: past the bounds the connection takes no more input.
+//! A Redis connection's state machine: bytes in, commands out, outcomes in, bytes out. A command starts as soon as the
+//! earlier ones on its key are done; replies go out in request order. What waits is bounded: past the bounds the
+//! connection takes no more input.
 
 mod backlog;
 mod dispatch;
@@ -174,7 +176,8 @@ impl Connection {
         self.is_closing && self.slots.is_empty()
     }
 
-    /// True if the connection is closed because what came was HTTP: a page in somebody's browser may have tried to run commands.
+    /// True if the connection is closed because what came was HTTP: a page in somebody's browser may have tried to run
+    /// commands.
     #[must_use]
     pub fn speaks_http(&self) -> bool {
         self.speaks_http
@@ -186,7 +189,8 @@ impl Connection {
         !self.is_closing && self.has_room() && !self.waits_for_replies()
     }
 
-    /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now go on with them.
+    /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now go on with
+    /// them.
     #[must_use]
     pub fn can_go_on(&self) -> bool {
         self.has_job_to_start() || self.has_refusals_to_write() || (!self.backlog.is_empty() && self.wants_input())

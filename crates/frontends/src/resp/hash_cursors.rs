@@ -4,7 +4,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-/// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits. And to a node of release 0.2, which walks fields by a 64-bit hash, so small a number is the beginning of the walk for all but one field in a million.
+/// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits. And to a node of release 0.2, which
+/// walks fields by a 64-bit hash, so small a number is the beginning of the walk for all but one field in a million.
 const CURSOR_BITS: u32 = 44;
 /// Names that a node remembers: 4 MiB if each is as long as a field's can be.
 const SLOTS: usize = 4_096;

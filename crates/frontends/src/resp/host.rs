@@ -21,7 +21,8 @@ use crate::resp::scope::Scope;
 pub struct Ticket(pub u64);
 
 pub trait Host {
-    /// Hands a command to the core. Its outcome comes later by [`super::Connection::on_outcome`], never from inside this call.
+    /// Hands a command to the core. Its outcome comes later by [`super::Connection::on_outcome`], never from inside
+    /// this call.
     fn submit(&mut self, ticket: Ticket, command: Command);
     /// The outcome of a command that can be answered inside this call; `None`: submit it.
     fn answer_now(&mut self, command: &Command) -> Option<Outcome>;

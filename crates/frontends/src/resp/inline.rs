@@ -33,8 +33,8 @@ pub(crate) fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     }
 }
 
-/// True if the words are the first line of an HTTP request, or its `Host:` line. A page in a browser can send text to any port;
-/// it can't choose what the browser puts before it.
+/// True if the words are the first line of an HTTP request, or its `Host:` line. A page in a browser can send text to
+/// any port; it can't choose what the browser puts before it.
 pub(crate) fn is_http<W: AsRef<[u8]>>(words: &[W]) -> bool {
     const METHODS: [&[u8]; 7] = [b"get", b"head", b"options", b"put", b"delete", b"patch", b"connect"];
     let is = |word: &W, lower: &[u8]| word.as_ref().eq_ignore_ascii_case(lower);

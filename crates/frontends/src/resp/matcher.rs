@@ -1,10 +1,12 @@
-//! Glob matching of names against a client's pattern. It can take the product of their lengths and can't pause, so its steps are bounded.
+//! Glob matching of names against a client's pattern. It can take the product of their lengths and can't pause, so its
+//! steps are bounded.
 
 use std::borrow::Cow;
 
 use torc_redis::glob;
 
-/// Most steps for one message, one command or one page of names: some milliseconds. A step looks at one byte of a pattern.
+/// Most steps for one message, one command or one page of names: some milliseconds. A step looks at one byte of a
+/// pattern.
 pub(crate) const MATCH_STEPS_MAX: usize = 2 << 20;
 
 /// Keeps the items whose name matches one of the patterns, and adds its steps to `steps_taken`.
@@ -24,7 +26,11 @@ pub(crate) fn keep_matching<T>(
     });
     *steps_taken += MATCH_STEPS_MAX - steps;
     if steps == 0 {
-        return Err(format!("TOOLARGE matching takes more than {MATCH_STEPS_MAX} steps; use a simpler pattern, or scan with a smaller COUNT").into());
+        return Err(format!(
+            "TOOLARGE matching takes more than {MATCH_STEPS_MAX} steps; use a simpler pattern, or scan \
+            with a smaller COUNT"
+        )
+        .into());
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! The Redis protocol, RESP2 and RESP3: bytes to commands, and outcomes to replies in request order. No socket, no clock, no async. The commands and their arities come from one table (`table.rs`).
+//! The Redis protocol, RESP2 and RESP3: bytes to commands, and outcomes to replies in request order. No socket, no
+//! clock, no async. The commands and their arities come from one table (`table.rs`).
 
 mod absent;
 mod answer;

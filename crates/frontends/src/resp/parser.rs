@@ -1,4 +1,6 @@
-//! The RESP request parser: arrays of bulk strings, or inline lines. It is incremental: the parsed part of an unfinished command is kept, so bytes that trickle in are not read twice. Arguments are offsets into the input. Memory grows with the bytes that have arrived, never with a length that a client claims.
+//! The RESP request parser: arrays of bulk strings, or inline lines. It is incremental: the parsed part of an
+//! unfinished command is kept, so bytes that trickle in are not read twice. Arguments are offsets into the input.
+//! Memory grows with the bytes that have arrived, never with a length that a client claims.
 
 use std::borrow::Cow;
 
@@ -137,8 +139,8 @@ impl Parser {
         Parsed::Command { bytes, arguments }
     }
 
-    /// Gives up the command that has begun to arrive: `next` drops its bytes, as [`Parsed::Nothing`], up to its end. False if no
-    /// array of bulk strings has begun.
+    /// Gives up the command that has begun to arrive: `next` drops its bytes, as [`Parsed::Nothing`], up to its end.
+    /// False if no array of bulk strings has begun.
     pub(crate) fn pass_over(&mut self) -> bool {
         self.spans.truncate(self.spans.len() - self.read as usize);
         self.read = 0;

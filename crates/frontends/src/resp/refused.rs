@@ -83,7 +83,8 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         | Cause::Unavailable(text) => text.clone().into(),
         Cause::NoSuchBucket => "there is no such bucket".into(),
         Cause::TooManySiblings { limit, actual } => format!(
-            "the put would leave {actual} siblings; the key may have {limit}, by their number or their bytes: read, merge, put with the context"
+            "the put would leave {actual} siblings; the key may have {limit}, by their number or their bytes: read, \
+             merge, put with the context"
         )
         .into(),
         Cause::ValueTooLarge { limit, actual } => {

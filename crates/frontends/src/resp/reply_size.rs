@@ -1,4 +1,5 @@
-//! The estimated size of pending replies: that of the longest which the connection has had recently. A client that asks for many long values at once must not have all of them in memory before the first is sent.
+//! The estimated size of pending replies: that of the longest which the connection has had recently. A client that asks
+//! for many long values at once must not have all of them in memory before the first is sent.
 
 /// What a connection expects before it has seen any reply: half of the longest value, so that 32 of them fill it.
 const BYTES_AT_FIRST: usize = 512 << 10;

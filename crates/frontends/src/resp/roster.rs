@@ -1,9 +1,10 @@
-//! The roster: the subscriptions and connections of the whole cluster. Clients take Torc for one Redis, and act on its counts: socket.io waits for as many answers as NUMSUB reports, and BullMQ finds its workers in CLIENT LIST.
+//! The roster: the subscriptions and connections of the whole cluster. Clients take Torc for one Redis, and act on its
+//! counts: socket.io waits for as many answers as NUMSUB reports, and BullMQ finds its workers in CLIENT LIST.
 //!
-//! This node's go into its presence table (`torc_core::presence`); its peers' tables are kept here. A key is a tag and a name:
-//!
+//! This node's go into its presence table, and its peers' tables are kept here. A key is a tag and a name:
 //! ```text
-//! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE      3 | id, u64 BE → "address name"      4 → nothing: Sentinel has clients
+//! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE
+//! 3 | id, u64 BE → "address name"                       4 → nothing: Sentinel has clients
 //! ```
 
 use std::collections::BTreeMap;
@@ -92,7 +93,8 @@ impl Roster {
         self.change(key(kind as u8, name), value);
     }
 
-    /// Somebody uses this cluster through Sentinel. Each node that hears of it says so too, so the news outlives any one of them.
+    /// Somebody uses this cluster through Sentinel. Each node that hears of it says so too, so the news outlives any
+    /// one of them.
     pub(super) fn note_sentinel_client(&self) {
         if !self.has_sentinel_clients.swap(true, Ordering::Relaxed) {
             self.change(key(SENTINEL, b""), Some(Bytes::new()));
@@ -315,12 +317,14 @@ mod tests {
     proptest! {
         #[test]
         fn any_changes_of_a_peer_add_no_line_and_leave_nothing_behind(
-            changes in vec((vec(0_u8..5, 0..10), proptest::option::of(vec(prop_oneof![0_u8..3, 9_u8..12, 32_u8..35], 0..10))), 0..200),
+            changes in vec((vec(0_u8..5, 0..10),
+                proptest::option::of(vec(prop_oneof![0_u8..3, 9_u8..12, 32_u8..35], 0..10))), 0..200),
         ) {
             let roster = Roster::new(1 << 20);
             let changes = changes.into_iter().map(|(key, value)| (key.into(), value.map(Bytes::from))).collect();
             roster.on_update(Update { changes, ..reset(2) });
-            prop_assert!(roster.clients().iter().all(|(_, address, name)| ![address.as_str(), name].concat().contains([' ', '\n'])));
+            prop_assert!(roster.clients().iter().all(|(_, address, name)| ![address.as_str(),
+                name].concat().contains([' ', '\n'])));
             roster.on_update(reset(2));
             prop_assert_eq!((roster.bytes(), lock(&roster.others).patterns_steps), (0, 0));
         }

@@ -1,4 +1,5 @@
-//! A command's scope: its connection's bucket and quorums when it arrived. Its later parts use the same, whatever the connection has changed meanwhile.
+//! A command's scope: its connection's bucket and quorums when it arrived. Its later parts use the same, whatever the
+//! connection has changed meanwhile.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;

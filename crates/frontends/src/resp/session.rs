@@ -83,7 +83,8 @@ impl Choice {
             return Refused::of(Self::OUT_OF_RANGE);
         }
         Refused::of(format!(
-            "{}; upgrade all nodes, or give database {number} a bucket with `torc cluster set-database {number} BUCKET`",
+            "{}; upgrade all nodes, or give database {number} a bucket with `torc cluster set-database {number} \
+             BUCKET`",
             Self::OUT_OF_RANGE
         ))
     }
@@ -226,8 +227,8 @@ impl Session {
             (None, None) => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
         };
         Refused::of(format!(
-            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}. In a cluster that is founded with \
-             `--redis consistent`, all databases are consistent"
+            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}. In a cluster that is founded \
+             with `--redis consistent`, all databases are consistent"
         ))
     }
 

@@ -1,4 +1,6 @@
-//! Pipeline ordering: a connection's commands that have no reply yet, in arrival order. A command on a key waits for earlier ones on the same key. A barrier waits for all before it, and all after it wait for it. Only the front's reply can be sent; replies finished behind it are kept here.
+//! Pipeline ordering: a connection's commands that have no reply yet, in arrival order. A command on a key waits for
+//! earlier ones on the same key. A barrier waits for all before it, and all after it wait for it. Only the front's
+//! reply can be sent; replies finished behind it are kept here.
 
 use std::collections::VecDeque;
 

@@ -155,7 +155,8 @@ proptest! {
         words in vec(prop_oneof![vec(0..2_u8, 0..4), vec(254..=255_u8, 8), vec(0..2_u8, 16)], 0..6),
     ) {
         let (mut memory, words) = (Memory::new(None), words.into_iter().map(Bytes::from).collect());
-        let piece = Piece { kind: Some(Kind::ALL[kind]), number: 0, is_last: true, has_changed: false, stamp: 0, expires_ms, words };
+        let piece = Piece { kind: Some(Kind::ALL[kind]), number: 0, is_last: true, has_changed: false, stamp: 0,
+            expires_ms, words };
         let is_used = import(&mut memory, &["@".into(), piece.encode()]) == Reply::Integer(1);
         assert_eq!(export(&mut memory, |_| ()).len(), usize::from(is_used));
         assert!(!format!("{:?}", run(&mut memory, READS[kind])).contains("NaN"));

@@ -285,7 +285,9 @@ proptest! {
     #[test]
     fn damaged_records_cause_no_panic(damages in vec(any::<(usize, usize, u8)>(), 20)) {
         let mut bucket = Bucket::new();
-        let members: Vec<String> = (0..30).map(|number| if number < 3 { text(number) } else { number.to_string() }).collect();
+        let members: Vec<String> = (0..30)
+                .map(|number| if number < 3 { text(number) } else { number.to_string() })
+                .collect();
         bucket.run(format!("zadd k {}", each(&members, |member| format!("1 {member}"))));
         let sound = bucket.memory.records.clone();
         let names: Vec<&Bytes> = sound.keys().filter(|name| !bucket.others.contains(*name)).collect();
@@ -299,7 +301,8 @@ proptest! {
             }
             bucket.memory.records = sound.clone();
             bucket.memory.records.insert(name.clone(), record.into());
-            for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9", "zpopmax k 99"] {
+            for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9",
+                "zpopmax k 99"] {
                 bucket.reply(line);
             }
         }

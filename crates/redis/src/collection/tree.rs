@@ -32,7 +32,8 @@ pub(crate) enum Sorted {
     ByOrderAndKey,
 }
 
-/// A place between two entries: on one side of all that have this order and key. A field that is `None` is not compared.
+/// A place between two entries: on one side of all that have this order and key. A field that is `None` is not
+/// compared.
 #[derive(Debug, Clone)]
 pub(crate) struct Gap {
     pub side: Side,

@@ -1,4 +1,5 @@
-//! EXPIRE, TTL and related commands. An absolute time becomes a ttl at once, so later jumps of the wall clock move no expiry.
+//! EXPIRE, TTL and related commands. An absolute time becomes a ttl at once, so later jumps of the wall clock move no
+//! expiry.
 
 use bytes::Bytes;
 use torc_txn::{Expiry, Head};

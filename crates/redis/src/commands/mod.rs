@@ -1,4 +1,5 @@
-//! The command handlers, one file per family. A handler gets the command's words (its name, then its arguments), as many as its arity promises.
+//! The command handlers, one file per family. A handler gets the command's words (its name, then its arguments), as
+//! many as its arity promises.
 
 mod bitfields;
 mod bits;

@@ -1,5 +1,5 @@
-//! Listing keys. Heads lie in the order of a hash of their keys, and a cursor is such a hash. So a cursor works at every
-//! leader, and a scan names each key that exists all along exactly once.
+//! Listing keys. Heads lie in the order of a hash of their keys, and a cursor is such a hash. So a cursor works at
+//! every leader, and a scan names each key that exists all along exactly once.
 
 use bytes::Bytes;
 use torc_txn::Range;
@@ -17,7 +17,8 @@ use crate::word::Word;
 
 /// RANDOMKEY chooses among so many neighbours. The first one alone would favour keys after wide gaps.
 const RANDOM_AMONG: u32 = 16;
-/// After so many pages it takes the keys that it has. The others lie behind tombstones or expired keys, and the bucket waits.
+/// After so many pages it takes the keys that it has. The others lie behind tombstones or expired keys, and the bucket
+/// waits.
 const RANDOM_PAGES: usize = 4;
 
 #[rustfmt::skip]

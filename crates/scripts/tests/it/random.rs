@@ -65,7 +65,10 @@ fn argument() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn damaged_scripts_end_in_answers(script in select(&SCRIPTS[..]), changes in vec(any::<(Index, Index, u8)>(), 1..4)) {
+    fn damaged_scripts_end_in_answers(
+        script in select(&SCRIPTS[..]),
+        changes in vec(any::<(Index, Index, u8)>(), 1..4),
+    ) {
         let mut script = script.into_bytes();
         for (to, from, byte) in changes {
             *to.get_mut(&mut script) = if byte % 5 == 0 { byte } else { *from.get(&script) };

@@ -34,7 +34,8 @@ pub fn parse(text: &str) -> Result<String, String> {
     }
 }
 
-/// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a `torc serve` on this machine, or else a `torc dev`, of which the user is told.
+/// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a
+/// `torc serve` on this machine, or else a `torc dev`, of which the user is told.
 pub fn find(json: bool) -> String {
     // With a mistyped TORC_ADDR, the command would silently go to another cluster.
     if let Some(warning) = crate::config::ignored_variables().filter(|_| !json) {

@@ -48,7 +48,8 @@ pub struct Settings {
     /// Copies by data centre, such as dc1=2,dc2=1 [new buckets: spread]
     #[arg(long, value_name = "DC=N,...|spread", value_parser = placement)]
     placement: Option<Value>,
-    /// Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum [new buckets: quorum]
+    /// Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum [new buckets:
+    /// quorum]
     #[arg(long, value_parser = values::quorum)]
     r: Option<String>,
     /// Answers that a write waits for [new buckets: quorum]

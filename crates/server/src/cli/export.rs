@@ -1,4 +1,5 @@
-//! `torc export`: the records of buckets as JSON lines, each whole, so that dots, contexts and expiry survive an import.
+//! `torc export`: the records of buckets as JSON lines, each whole, so that dots, contexts and expiry survive an
+//! import.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,7 +45,8 @@ pub struct ExportArgs {
     /// Export every bucket, each into a file of its name in this directory, and their settings
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
-    /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a consistent bucket always needs its majority
+    /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a
+    /// consistent bucket always needs its majority
     #[arg(long, default_value = "quorum", value_parser = values::quorum)]
     pub r: String,
 }
@@ -145,7 +147,8 @@ fn end(bucket: String, mut output: Output, prover: Prover, directory: Option<&mu
     directory.write_lists()
 }
 
-/// A backup of all buckets. Its lists always say which files are new, so a backup that fails or is killed never looks complete.
+/// A backup of all buckets. Its lists always say which files are new, so a backup that fails or is killed never looks
+/// complete.
 struct Directory<'a> {
     path: &'a Path,
     settings: Settings,
@@ -188,7 +191,8 @@ impl<'a> Directory<'a> {
     }
 }
 
-/// Reads a bucket page by page, while several threads make lines of what has come. Keys written meanwhile may or may not be in it.
+/// Reads a bucket page by page, while several threads make lines of what has come. Keys written meanwhile may or may
+/// not be in it.
 fn copy(
     bucket: &str,
     r: &str,
@@ -275,7 +279,8 @@ fn each_page(
 ) -> Result<(), Failure> {
     let (bucket, mut start) = (percent::encode(bucket.as_bytes()), None);
     loop {
-        // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would need more replicas.
+        // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would
+        // need more replicas.
         let query = percent::query(&[
             ("start", start),
             ("limit", Some(PAGE_ITEMS.to_string())),
@@ -315,7 +320,8 @@ fn lines(part: &Part) -> Result<Lines, Failure> {
             && piece.has_changed
         {
             note(&format!(
-                "torc: the {} {key} was written while its pieces were read: the export may hold a state that it never had",
+                "torc: the {} {key} was written while its pieces were read: the export may hold a state that it never \
+                 had",
                 piece.type_name()
             ));
         }

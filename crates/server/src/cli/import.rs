@@ -32,7 +32,8 @@ pub struct ImportArgs {
     /// Import every file that `torc export --all` wrote into this directory, and create the buckets that are missing
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
-    /// Import what is there although it is not a complete export: lines that you chose or gave other keys, or what is left of a backup
+    /// Import what is there although it is not a complete export: lines that you chose or gave other keys, or what is
+    /// left of a backup
     #[arg(long)]
     pub partial: bool,
     /// Answers to wait for: a number or a name such as quorum
@@ -195,7 +196,10 @@ fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &E
     match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
         Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),
         Err(failure) => Err(failure.reworded(|why| {
-            format!("line {number} of {origin}: {why}; when that is fixed, import all again: what is merged already stays as it is")
+            format!(
+                "line {number} of {origin}: {why}; when that is fixed, import all again: what is merged already \
+                stays as it is"
+            )
         })),
     }
 }
@@ -213,7 +217,8 @@ fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> R
         return Ok(());
     }
     let text = format!(
-        "all is imported except {}, whose last piece is missing: the file is cut short, or the key went away during the export",
+        "all is imported except {}, whose last piece is missing: the file is cut short, or the key went away during \
+         the export",
         unfinished.join(", ")
     );
     Err(Failure::local("bad_line", text))

@@ -1,4 +1,5 @@
-//! The export format: writes and reads its JSON lines. `record` is what an import sends. The other fields show it to people and programs, and a line in which they disagree with it is refused.
+//! The export format: writes and reads its JSON lines. `record` is what an import sends. The other fields show it to
+//! people and programs, and a line in which they disagree with it is refused.
 
 use std::borrow::Cow;
 use std::io::{BufRead, ErrorKind, Read};
@@ -213,8 +214,8 @@ impl<R: Read> Reader<R> {
         let content = self.content(&record)?;
         if let Some(field) = line.edited_field(&record, &content) {
             return Err(self.bad(&format!(
-                "`{field}` says something else than `record`, which is what an import stores; undo the edit, and change the key \
-                 after the import with `torc put` or `torc load`"
+                "`{field}` says something else than `record`, which is what an import stores; undo the edit, and \
+                 change the key after the import with `torc put` or `torc load`"
             )));
         }
         self.verify(&line, Some(proof::digest(&key, &sort, encoded)))?;
@@ -230,7 +231,8 @@ impl<R: Read> Reader<R> {
         }))
     }
 
-    /// Checks that a name is percent-encoded, since it goes into a URL path. The node checks lengths, which depend on the kind of bucket: a consistent one may hold the empty key.
+    /// Checks that a name is percent-encoded, since it goes into a URL path. The node checks lengths, which depend on
+    /// the kind of bucket: a consistent one may hold the empty key.
     fn name(&self, field: &str, text: Option<&str>) -> Result<String, Failure> {
         let is_encoded = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%".contains(&byte);
         let name = text.filter(|text| text.bytes().all(is_encoded) && percent_decode(text).is_ok());

@@ -55,9 +55,10 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Which node, and how to answer.
 #[derive(Clone, Debug, Args)]
 pub struct Common {
-    /// The node to talk to: its HTTP address. Of several, the next is asked when one is down [default: the node of TORC_CONFIG,
-    /// else 127.0.0.1:7002 or, of `torc dev`, :7012]
-    #[arg(long, global = true, value_name = "HOST:PORT,...", env = "TORC_ADDR", value_delimiter = ',', value_parser = address::parse)]
+    /// The node to talk to: its HTTP address. Of several, the next is asked when one is down [default: the node of
+    /// TORC_CONFIG, else 127.0.0.1:7002 or, of `torc dev`, :7012]
+    #[arg(long, global = true, value_name = "HOST:PORT,...", env = "TORC_ADDR", value_delimiter = ',',
+        value_parser = address::parse)]
     addr: Vec<String>,
 
     /// Answer in JSON; errors too

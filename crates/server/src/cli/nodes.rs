@@ -1,4 +1,5 @@
-//! Client-side failover: a command stays with one node until that fails, then moves to the next. A request is retried only if it is a read, or is known to have had no effect.
+//! Client-side failover: a command stays with one node until that fails, then moves to the next. A request is retried
+//! only if it is a read, or is known to have had no effect.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! An export's destination. A file replaces an older one only when it is complete and synced: until then, and if the export fails, the older one is untouched.
+//! An export's destination. A file replaces an older one only when it is complete and synced: until then, and if the
+//! export fails, the older one is untouched.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};

@@ -1,6 +1,8 @@
 //! An export's proof of completeness: a hash chain over its lines, each of which stays a record.
 //!
-//! Each line has its number as `line`, and as `check` a hash of its record, its names and the previous `check`. The last line has `"end":true`. So a lost, moved or changed line shows at once, and so does truncation, even in a pipe. The hash detects accidents; it does not stop a forger. Lines of releases before 0.3.0 have none of these fields.
+//! Each line has its number as `line`, and as `check` a hash of its record, its names and the previous `check`. The
+//! last line has `"end":true`. So a lost, moved or changed line shows at once, and so does truncation, even in a pipe.
+//! The hash detects accidents; it does not stop a forger. Lines of releases before 0.3.0 have none of these fields.
 
 use std::io::Write;
 
@@ -123,7 +125,8 @@ impl Verifier {
         if line != sum.records {
             let due = open.map_or(1, |open| open.records + 1);
             return Err(format!(
-                "it is record {line} of an export, where record {due} is due: lines are missing, repeated or out of order"
+                "it is record {line} of an export, where record {due} is due: lines are missing, repeated or out of \
+                 order"
             ));
         }
         if digest.is_some() && check.and_then(|check| u64::from_str_radix(check, 16).ok()) != Some(sum.check) {

@@ -47,8 +47,8 @@ pub struct PutArgs {
     /// Only if the key does not exist (consistent buckets)
     #[arg(long)]
     pub if_absent: bool,
-    /// Makes a retry safe: the same write with this id is answered within ten minutes, not applied again. A retry is the
-    /// same only if it replaces the same: needs --context, --blind or a condition
+    /// Makes a retry safe: the same write with this id is answered within ten minutes, not applied again. A retry is
+    /// the same only if it replaces the same: needs --context, --blind or a condition
     #[arg(long, value_name = "ID", requires = "seen")]
     pub request_id: Option<String>,
     #[command(flatten)]

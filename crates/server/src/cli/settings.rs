@@ -55,7 +55,8 @@ impl Settings {
             Err(error) => {
                 let file = file.display();
                 let text = format!(
-                    "cannot read {file}: {error}; to import without it, move it away, create the buckets yourself, and give --partial"
+                    "cannot read {file}: {error}; to import without it, move it away, create the buckets yourself, and \
+                     give --partial"
                 );
                 Err(Failure::local("unreadable", text))
             }
@@ -78,7 +79,8 @@ impl Settings {
         self.buckets.iter().find(|bucket| bucket["name"] == name)
     }
 
-    /// `siblings`, `lww` or `consistent`: records fit only into a bucket of their kind. `None` if there is no such bucket.
+    /// `siblings`, `lww` or `consistent`: records fit only into a bucket of their kind. `None` if there is no such
+    /// bucket.
     pub fn kind_of(&self, name: &str) -> Option<String> {
         let bucket = self.bucket(name)?;
         let field = if bucket["mode"] == "consistent" {
@@ -95,7 +97,10 @@ impl Settings {
         let made = session.send(Intent::Change, Method::PUT, &path(name), &headers, bucket);
         made.map(drop).map_err(|mut failure| {
             let why = shown(&failure.error["message"]);
-            let text = format!("no record was imported, because bucket '{name}' can't be created as it was: {why}; create it yourself, and import again");
+            let text = format!(
+                "no record was imported, because bucket '{name}' can't be created as it was: {why}; \
+                create it yourself, and import again"
+            );
             failure.error["message"] = text.into();
             failure
         })

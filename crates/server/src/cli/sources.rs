@@ -62,8 +62,8 @@ impl Doubts {
         }
         if !self.unproven.is_empty() {
             note(&format!(
-                "note: the export for {} is of an older release, and can't prove that it is whole; compare the count of records. \
-                 Exports of 0.1.0 also lack the expiry of hashes, which torc-migrate keeps",
+                "note: the export for {} is of an older release, and can't prove that it is whole; compare the count \
+                 of records. Exports of 0.1.0 also lack the expiry of hashes, which torc-migrate keeps",
                 std::mem::take(&mut self.unproven).join(", ")
             ));
         }
@@ -102,7 +102,8 @@ impl Source {
             )),
             (None, Some(_)) => doubts.found_gap(format!("{origin}: it was changed, or is of another export")),
             (None, None) if records == 0 && !verifier.has_proof && !self.may_be_empty => doubts.found_gap(format!(
-                "{origin}: it is empty, so the export has failed or is lost (or an older release wrote it of an empty bucket)"
+                "{origin}: it is empty, so the export has failed or is lost (or an older release wrote it of an empty \
+                 bucket)"
             )),
             (None, None) => {
                 let is_older = verifier.has_older_lines || !verifier.has_proof;
@@ -191,7 +192,8 @@ pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> R
     // Open connections would follow at once. So that is the operator's to decide.
     for (number, bucket) in then.databases_unlike(&now) {
         note(&format!(
-            "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} {bucket}"
+            "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} \
+             {bucket}"
         ));
     }
     Ok(sources)

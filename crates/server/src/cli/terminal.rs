@@ -1,4 +1,5 @@
-//! Terminal output. Keys, values, names and a node's messages are untrusted text, so control characters are escaped here. Only keys and values that go to a pipe or a file stay exactly as they are.
+//! Terminal output. Keys, values, names and a node's messages are untrusted text, so control characters are escaped
+//! here. Only keys and values that go to a pipe or a file stay exactly as they are.
 
 use std::fmt::Write as _;
 use std::io::{IsTerminal, Write};

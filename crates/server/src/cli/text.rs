@@ -1,4 +1,5 @@
-//! Text decoding: reads a file as UTF-8 however it was saved, with or without a byte order mark, in UTF-16, or in an encoding that the user names. Nothing is replaced: an invalid byte is an error, after all the text before it.
+//! Text decoding: reads a file as UTF-8 however it was saved, with or without a byte order mark, in UTF-16, or in an
+//! encoding that the user names. Nothing is replaced: an invalid byte is an error, after all the text before it.
 
 use std::io::{self, BufRead, Read};
 
@@ -102,7 +103,8 @@ impl<R: Read> Read for Text<R> {
     }
 }
 
-/// UTF-8 text has at most a stray zero byte. In UTF-16 every delimiter, digit and line break has one, always on the same side.
+/// UTF-8 text has at most a stray zero byte. In UTF-16 every delimiter, digit and line break has one, always on the
+/// same side.
 fn unmarked(start: &[u8]) -> &'static Encoding {
     let zeros = |side| start.iter().skip(side).step_by(2).filter(|byte| **byte == 0).count();
     let is_high = |side: usize| zeros(side) > 4 * zeros(1 - side) && zeros(side) >= (start.len() / 32).max(4);

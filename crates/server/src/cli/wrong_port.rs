@@ -1,4 +1,5 @@
-//! Wrong-port diagnosis: when HTTP fails at an address, says which of a node's ports it seems to be. Only that address is contacted.
+//! Wrong-port diagnosis: when HTTP fails at an address, says which of a node's ports it seems to be. Only that address
+//! is contacted.
 
 use std::time::Duration;
 
@@ -34,7 +35,8 @@ pub async fn of_loss(address: &str, why: String) -> String {
             http(RESP_PORT)
         ),
         Some(None) => format!(
-            "{address} hangs up without an answer, as a node's peer port does: its HTTP port is one higher, so use --addr {}",
+            "{address} hangs up without an answer, as a node's peer port does: its HTTP port is one higher, so use \
+             --addr {}",
             http(PEER_PORT)
         ),
         Some(Some(b'H')) | None => why,

@@ -1,4 +1,5 @@
-//! The warning for a node that founded a cluster alone. A directory that has a cluster joins no other, so the node stays alone whatever `join` says later.
+//! The warning for a node that founded a cluster alone. A directory that has a cluster joins no other, so the node
+//! stays alone whatever `join` says later.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
@@ -25,15 +26,16 @@ impl Config {
             None
         } else if itself.is_empty() {
             Some(format!(
-                "this node is a cluster of its own, although `join` names {others}: a directory that has a cluster joins no other. \
-                 If it is to be in their cluster, save what was written here with `torc export --all`, stop it, empty its \
-                 directory and start it again. If not, take them out of `join`"
+                "this node is a cluster of its own, although `join` names {others}: a directory that has a cluster \
+                 joins no other. If it is to be in their cluster, save what was written here with `torc export --all`, \
+                 stop it, empty its directory and start it again. If not, take them out of `join`"
             ))
         } else {
             // New nodes with the same list come to this one, so its data may well be the cluster's.
             Some(format!(
-                "this node is the only member of its cluster: {others} of `join` have yet to join it. If they run and do not \
-                 join, they may be in another cluster: see \"Founding and joining\" in docs/reference/configuration.md"
+                "this node is the only member of its cluster: {others} of `join` have yet to join it. If they run and \
+                 do not join, they may be in another cluster: see \"Founding and joining\" in \
+                 docs/reference/configuration.md"
             ))
         }
     }

@@ -25,8 +25,9 @@ impl Config {
         let dir = self.dir.display();
         self.dir.starts_with("~").then(|| {
             format!(
-                "`dir` is {dir}, and this node's data lie in ./{dir}, below a folder named `~`, so it goes on there. To use the \
-                 home directory, stop the node and move them there; to keep them where they are, write their whole path"
+                "`dir` is {dir}, and this node's data lie in ./{dir}, below a folder named `~`, so it goes on there. \
+                 To use the home directory, stop the node and move them there; to keep them where they are, write \
+                 their whole path"
             )
         })
     }
@@ -43,8 +44,8 @@ impl Config {
         }
     }
 
-    /// What keeps the data directory from being opened under this configuration. Changes nothing, and may be asked while a node
-    /// runs on it.
+    /// What keeps the data directory from being opened under this configuration. Changes nothing, and may be asked
+    /// while a node runs on it.
     pub fn directory_problem(&self) -> Option<Problem> {
         let options = self.store_options();
         torc_store::check(&options).err().map(|error| why_not_opened(&error))

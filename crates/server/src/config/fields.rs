@@ -94,7 +94,8 @@ pub const FIELDS: &[Field] = &[
         "client_advertise",
         Kind::Text,
         "",
-        "`HOST` or `HOST:BASE_PORT` given to Sentinel and Cluster clients, if not `advertise`; they use BASE_PORT + 3 ([more](../guide/connect.md))",
+        "`HOST` or `HOST:BASE_PORT` given to Sentinel and Cluster clients, if not `advertise`; they use BASE_PORT + 3 \
+         ([more](../guide/connect.md))",
     ),
     field(
         "base_port",
@@ -112,7 +113,8 @@ pub const FIELDS: &[Field] = &[
         "join",
         Kind::Addresses,
         "[]",
-        "Peer addresses of any members, as `HOST:PORT`; if empty, a node without data founds a cluster ([more](#founding-and-joining))",
+        "Peer addresses of any members, as `HOST:PORT`; if empty, a node without data founds a cluster \
+         ([more](#founding-and-joining))",
     ),
     field("dc", Kind::Text, "dc1", "This node's data centre"),
     field(
@@ -131,13 +133,15 @@ pub const FIELDS: &[Field] = &[
         "shards",
         Kind::Number(1, 64),
         "1",
-        "Threads for clients and the core: with 1, one thread does both; with more, the first runs the core and the others serve clients",
+        "Threads for clients and the core: with 1, one thread does both; with more, the first runs the core and the \
+         others serve clients",
     ),
     field(
         "memory_max",
         Kind::Size(32 << 20, 1 << 50),
         "1GiB",
-        "The memory budget for cached records, table blocks and indexes, 32MiB or more; the process takes up to 150 MiB on top",
+        "The memory budget for cached records, table blocks and indexes, 32MiB or more; the process takes up to 150 \
+         MiB on top",
     ),
     field(
         "sync_interval_ms",
@@ -149,7 +153,8 @@ pub const FIELDS: &[Field] = &[
         "free_space_min",
         Kind::Size(0, 1 << 50),
         "256MiB",
-        "Disk space kept for deletes and repair, on top of the reserve for flushes and compactions ([full disks](../operations/overload.md#full-disks))",
+        "Disk space kept for deletes and repair, on top of the reserve for flushes and compactions ([full \
+         disks](../operations/overload.md#full-disks))",
     ),
     field(
         "partitions",
@@ -167,7 +172,8 @@ pub const FIELDS: &[Field] = &[
         "redis",
         Kind::Choice(&["available", "consistent"]),
         "available",
-        "With `consistent`, a cluster founded by this node has a consistent database 0, and allows 8 MiB values in all databases ([more](redis.md#databases))",
+        "With `consistent`, a cluster founded by this node has a consistent database 0, and allows 8 MiB values in all \
+         databases ([more](redis.md#databases))",
     ),
     field(
         "redis_cluster",
@@ -191,7 +197,8 @@ pub const FIELDS: &[Field] = &[
         "secret",
         Kind::Text,
         "",
-        "Seals contexts and cursors against forgery: 16 characters or more, the same on every node ([more](#the-secret))",
+        "Seals contexts and cursors against forgery: 16 characters or more, the same on every node \
+         ([more](#the-secret))",
     ),
     field(
         "secret_other",
@@ -215,7 +222,8 @@ pub const FIELDS: &[Field] = &[
         "slow_ms",
         Kind::Number(0, 60_000),
         "1000",
-        "Log requests slower than this, with client, bucket and key, including Redis commands that run in parts (`KEYS`, `DBSIZE`); 0 logs none",
+        "Log requests slower than this, with client, bucket and key, including Redis commands that run in parts \
+         (`KEYS`, `DBSIZE`); 0 logs none",
     ),
     field(
         "allow_faults",
@@ -251,7 +259,8 @@ pub const FIELDS: &[Field] = &[
         "limits.in_flight_bytes_max",
         Kind::Size(1 << 20, 1 << 50),
         "256MiB",
-        "Memory that client connections share beyond 16 KiB each, for pending requests, long replies from replicas and unread responses; a request that does not fit gets `busy`",
+        "Memory that client connections share beyond 16 KiB each, for pending requests, long replies from replicas and \
+         unread responses; a request that does not fit gets `busy`",
     ),
     field(
         "limits.idle_seconds_max",
@@ -263,7 +272,8 @@ pub const FIELDS: &[Field] = &[
         "limits.transfer_seconds_max",
         Kind::Number(1, 31_536_000),
         "60",
-        "Close a client connection that takes this long to send a request, or reads no responses for this long; a tenth of it while memory is short",
+        "Close a client connection that takes this long to send a request, or reads no responses for this long; a \
+         tenth of it while memory is short",
     ),
     field(
         "limits.running_max",
@@ -281,7 +291,8 @@ pub const FIELDS: &[Field] = &[
         "limits.peer_queue_bytes_max",
         Kind::Size(1 << 20, 64 * GIB),
         "64MiB",
-        "Unsent messages to one peer; client requests are delayed or refused before this, and beyond it the connection is reset",
+        "Unsent messages to one peer; client requests are delayed or refused before this, and beyond it the connection \
+         is reset",
     ),
     field(
         "scaling.mode",
@@ -369,7 +380,8 @@ pub const LISTED_FIELDS: &[Field] = &[
         "buckets.id",
         Kind::Number(16, u32::MAX as i64),
         "",
-        "The bucket's number, if the cluster is founded with it; by default 16 for the first entry, 17 for the second, and so on",
+        "The bucket's number, if the cluster is founded with it; by default 16 for the first entry, 17 for the second, \
+         and so on",
     ),
     field(
         "buckets.mode",

@@ -6,8 +6,8 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 
 /// The path with a leading `~` or `~/` replaced by the home directory.
 ///
-/// A path that holds something as it is written stays as it is: a node with data in a folder named `~` must not start empty
-/// elsewhere.
+/// A path that holds something as it is written stays as it is: a node with data in a folder named `~` must not start
+/// empty elsewhere.
 pub fn expand(path: impl AsRef<Path>) -> PathBuf {
     let path = path.as_ref();
     match (path.strip_prefix("~"), std::env::home_dir()) {

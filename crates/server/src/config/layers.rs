@@ -1,4 +1,5 @@
-//! Configuration layers: flags override the environment, which overrides the file. They are merged as one TOML table. A value that can't be read is reported as a problem, and the rest is still validated.
+//! Configuration layers: flags override the environment, which overrides the file. They are merged as one TOML table. A
+//! value that can't be read is reported as a problem, and the rest is still validated.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `[[members]]`: the nodes to join, and this node's own address and location, in one list that is the same on every node.
+//! `[[members]]`: the nodes to join, and this node's own address and location, in one list that is the same on every
+//! node.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +45,8 @@ impl MemberConfig {
 }
 
 impl Config {
-    /// Takes this node's settings from its entry, and makes `join` of all entries unless it is set. `origins` names what was set.
+    /// Takes this node's settings from its entry, and makes `join` of all entries unless it is set. `origins` names
+    /// what was set.
     pub(super) fn adopt_members(&mut self, origins: &BTreeMap<String, Origin>, problems: &mut Vec<Problem>) {
         // The first of `join` founds, and all must agree on who that is, whatever the order of their files.
         self.members.sort_by(|one, other| one.name.cmp(&other.name));

@@ -219,7 +219,8 @@ impl Config {
         let mut config: Self = match table.try_into() {
             Ok(config) => config,
             Err(error) => {
-                // The layers hold legal values only, so this names a field of which `fields.rs` and the struct disagree.
+                // The layers hold legal values only, so this names a field of which `fields.rs` and the struct
+                // disagree.
                 problems.push(Problem::new(
                     "the configuration",
                     error.to_string(),

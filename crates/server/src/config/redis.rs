@@ -59,8 +59,9 @@ impl Config {
         let bucket = catalog.named(catalog.database(0)?)?;
         (self.redis == RedisMode::Consistent && bucket.mode == Mode::Available).then(|| {
             format!(
-                "`redis = \"consistent\"` is ignored: it counts when a cluster is founded, and here database 0 is the available bucket \
-                 '{}'; to change that, run `torc bucket create app --mode consistent` and `torc cluster set-database 0 app`",
+                "`redis = \"consistent\"` is ignored: it counts when a cluster is founded, and here database 0 is the \
+                 available bucket '{}'; to change that, run `torc bucket create app --mode consistent` and `torc \
+                 cluster set-database 0 app`",
                 bucket.name
             )
         })

@@ -6,8 +6,8 @@ use super::layers::nearest;
 /// Read by the command line.
 const OTHERS: [&str; 2] = ["TORC_ADDR", "TORC_CONFIG"];
 
-/// Names the variables of this process that begin with `TORC_` and set nothing. They are no problem: others may have made them,
-/// as Kubernetes does for a service called torc.
+/// Names the variables of this process that begin with `TORC_` and set nothing. They are no problem: others may have
+/// made them, as Kubernetes does for a service called torc.
 pub fn ignored_variables() -> Option<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     warning(names.filter(|name| name.starts_with("TORC_")))

@@ -1,5 +1,5 @@
-//! Nodes of a development cluster that its supervisor did not start: by hand after one had died, or by a supervisor that
-//! was killed. The lock of a node's data directory says which process has it open.
+//! Nodes of a development cluster that its supervisor did not start: by hand after one had died, or by a supervisor
+//! that was killed. The lock of a node's data directory says which process has it open.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;
@@ -14,7 +14,8 @@ pub fn holder(dir: &Path) -> Option<Pid> {
     let path = dir.join("lock");
     let text = std::fs::read_to_string(&path).ok()?;
     let pid = Pid::from_raw(text.trim().strip_prefix("process ")?.parse().ok()?)?;
-    // The file outlives its process. Where that is gone the lock is left alone: a node that starts may want it right now.
+    // The file outlives its process. Where that is gone the lock is left alone: a node that starts may want it right
+    // now.
     test_kill_process(pid).ok()?;
     // Another process may have the pid by now, but not the lock.
     match File::open(&path).ok()?.try_lock_shared() {

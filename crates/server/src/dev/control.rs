@@ -1,4 +1,6 @@
-//! The control socket by which `torc dev --add` reaches a running `torc dev`: one line of JSON each way, over a Unix socket named after the cluster's base port. The socket has no file, so nothing is left behind. Only the same user is served.
+//! The control socket by which `torc dev --add` reaches a running `torc dev`: one line of JSON each way, over a Unix
+//! socket named after the cluster's base port. The socket has no file, so nothing is left behind. Only the same user is
+//! served.
 
 use std::path::Path;
 use std::process::ExitCode;

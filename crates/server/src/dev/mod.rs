@@ -30,7 +30,8 @@ pub struct DevArgs {
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=i64::from(plan::NODES_MAX)))]
     pub nodes: Option<u16>,
 
-    /// Where the nodes keep their data; kept at the end and found again [default: a temporary directory, removed at the end]
+    /// Where the nodes keep their data; kept at the end and found again [default: a temporary directory, removed at the
+    /// end]
     #[arg(long, value_parser = crate::config::home::parser())]
     pub dir: Option<PathBuf>,
 
@@ -47,7 +48,8 @@ pub struct DevArgs {
     pub redis: Option<RedisMode>,
 
     /// Other buckets for Redis databases
-    #[arg(long, value_name = "NUMBER=BUCKET,...", value_delimiter = ',', value_parser = databases::parse, conflicts_with = "add")]
+    #[arg(long, value_name = "NUMBER=BUCKET,...", value_delimiter = ',', value_parser = databases::parse,
+        conflicts_with = "add")]
     pub database: Vec<databases::Database>,
 
     /// Serve `POST /v1/faults` on every node
@@ -58,7 +60,8 @@ pub struct DevArgs {
     #[arg(long)]
     pub restart: bool,
 
-    /// Join one more node to the running cluster of this --dir or --base-port; with --nodes, as many as it takes to have that many
+    /// Join one more node to the running cluster of this --dir or --base-port; with --nodes, as many as it takes to
+    /// have that many
     #[arg(long)]
     pub add: bool,
 

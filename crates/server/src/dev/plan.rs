@@ -117,7 +117,8 @@ impl Plan {
             numbers.extend(1..=args.nodes.unwrap_or(usual));
         } else if args.nodes.is_some_and(|count| usize::from(count) != numbers.len()) {
             eprintln!(
-                "torc dev: --nodes is ignored: {} holds a cluster of {}; `torc dev --add` and `torc cluster leave` change that",
+                "torc dev: --nodes is ignored: {} holds a cluster of {}; `torc dev --add` and `torc cluster leave` \
+                 change that",
                 dir.display(),
                 numbers.len()
             );
@@ -185,7 +186,8 @@ impl Plan {
         let dir = self.dir.display();
         match (is_in_memory, self.is_in_memory) {
             (true, false) => eprintln!(
-                "torc dev: {dir} was made with --memory, so `default` and `redis` stay in memory; name a new --dir to keep them on disk"
+                "torc dev: {dir} was made with --memory, so `default` and `redis` stay in memory; name a new --dir to \
+                 keep them on disk"
             ),
             (false, true) => {
                 eprintln!(
@@ -350,7 +352,8 @@ fn check_formats(dir: &Path) -> anyhow::Result<()> {
         .collect();
     ensure!(
         commands.is_empty(),
-        "{} holds a cluster of Torc 0.1.0, and was left as it is; stop it and convert it (docs/operations/upgrades.md):\n  {}",
+        "{} holds a cluster of Torc 0.1.0, and was left as it is; stop it and convert it \
+         (docs/operations/upgrades.md):\n  {}",
         dir.display(),
         commands.join("\n  ")
     );

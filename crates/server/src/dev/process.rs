@@ -1,4 +1,5 @@
-//! A node's child process. It reads its standard input, so however the supervisor dies, the pipe closes and the node stops.
+//! A node's child process. It reads its standard input, so however the supervisor dies, the pipe closes and the node
+//! stops.
 
 use std::fs::File;
 use std::path::Path;

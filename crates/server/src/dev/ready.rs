@@ -1,4 +1,5 @@
-//! Readiness of a development cluster: each node serves, knows where the others are, and knows that the cluster group has its voters. From then on one node of three may be killed, and the cluster still decides.
+//! Readiness of a development cluster: each node serves, knows where the others are, and knows that the cluster group
+//! has its voters. From then on one node of three may be killed, and the cluster still decides.
 
 use std::time::{Duration, Instant};
 

@@ -37,7 +37,8 @@ impl FromStr for Scale {
     }
 }
 
-/// Sets `[scaling]` in a node's file, keeping the times and thresholds that are there. Without `scale` it turns off what an earlier `--scale` turned on.
+/// Sets `[scaling]` in a node's file, keeping the times and thresholds that are there. Without `scale` it turns off
+/// what an earlier `--scale` turned on.
 pub fn configure(file: &mut Table, scale: Option<Scale>, base_port: u16) -> anyhow::Result<()> {
     let mut table = file
         .get("scaling")

@@ -1,4 +1,5 @@
-//! The supervisor: starts the nodes, says when all of them serve, adds more, reports those that die, drops those that have left, and stops everything at the end.
+//! The supervisor: starts the nodes, says when all of them serve, adds more, reports those that die, drops those that
+//! have left, and stops everything at the end.
 
 use std::process::{ExitCode, ExitStatus};
 use std::time::{Duration, Instant};
@@ -108,8 +109,8 @@ impl Supervisor {
         Ok(requests)
     }
 
-    /// Starts nodes until there are `count`, and gives them without waiting until they serve. It stops none: a node ends by
-    /// itself once it has left the cluster.
+    /// Starts nodes until there are `count`, and gives them without waiting until they serve. It stops none: a node
+    /// ends by itself once it has left the cluster.
     ///
     /// # Errors
     /// Why the next node could not be started. Those before it run.

@@ -1,4 +1,5 @@
-//! Logging: text on stderr for people, JSON lines in the data directory for machines. No thread of the node waits for it.
+//! Logging: text on stderr for people, JSON lines in the data directory for machines. No thread of the node waits for
+//! it.
 
 mod queue;
 
@@ -56,8 +57,8 @@ fn open(path: &Path) -> anyhow::Result<File> {
     file.with_context(|| format!("cannot open the log {}", path.display()))
 }
 
-/// Starts the log. What it can't take, because its disk is full or its reader is gone or stalls, is lost, and the node goes on. A
-/// panic is a bug: it is logged and ends the process, so that no half-dead node goes on answering.
+/// Starts the log. What it can't take, because its disk is full or its reader is gone or stalls, is lost, and the node
+/// goes on. A panic is a bug: it is logged and ends the process, so that no half-dead node goes on answering.
 ///
 /// # Errors
 /// The filter can't be read or the file can't be opened.
@@ -123,7 +124,8 @@ fn start_writer(mut file: File) -> anyhow::Result<()> {
     started.map(drop).context("cannot start the thread that writes the log")
 }
 
-/// Keys and names come from clients and peers. Whatever they contain, an event stays on one line and can't control a terminal.
+/// Keys and names come from clients and peers. Whatever they contain, an event stays on one line and can't control a
+/// terminal.
 fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
     match field.name() {
         "message" => {}

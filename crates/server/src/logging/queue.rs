@@ -1,4 +1,5 @@
-//! The log queue. A dedicated thread writes the lines, so a stalled reader or disk blocks no other thread. When the queue is full, lines are dropped and counted.
+//! The log queue. A dedicated thread writes the lines, so a stalled reader or disk blocks no other thread. When the
+//! queue is full, lines are dropped and counted.
 
 use std::io::Write;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};

@@ -1,11 +1,15 @@
-//! The node's memory budget: divides the memory that the store leaves. The process may use `memory_max` plus 150 MiB, and the store keeps at most seven eighths of `memory_max`. The write backlog, hints and peer queues each have a bound. Clients get whatever those leave at the moment, so an idle node accepts large commands and a struggling node still stays within its limit.
+//! The node's memory budget: divides the memory that the store leaves. The process may use `memory_max` plus 150 MiB,
+//! and the store keeps at most seven eighths of `memory_max`. The write backlog, hints and peer queues each have a
+//! bound. Clients get whatever those leave at the moment, so an idle node accepts large commands and a struggling node
+//! still stays within its limit.
 
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, HINTS_BYTES_MAX};
 
 use crate::config::{Config, LimitsConfig};
 
-/// The budget's part of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the allocator keeps.
+/// The budget's part of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the
+/// allocator keeps.
 const POOL_BYTES_MIN: usize = 96 << 20;
 /// Clients always get this much: enough for the largest value or batch.
 const CLIENTS_BYTES_MIN: usize = 20 << 20;
@@ -78,7 +82,8 @@ impl Budget {
         fitting.min(self.limits.connections_max)
     }
 
-    /// True if the operator has raised this limit above its default. It then applies as given, on top of the memory bound.
+    /// True if the operator has raised this limit above its default. It then applies as given, on top of the memory
+    /// bound.
     fn is_raised(&self, limit: fn(LimitsConfig) -> u64) -> bool {
         limit(self.limits) > limit(LimitsConfig::default())
     }

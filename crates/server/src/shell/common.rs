@@ -1,4 +1,5 @@
-//! State shared by all threads of a node. It is immutable except for the ring, the topology, counters, the peers' time, the client list and the shutdown stage.
+//! State shared by all threads of a node. It is immutable except for the ring, the topology, counters, the peers' time,
+//! the client list and the shutdown stage.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -96,7 +97,8 @@ impl Common {
         }
     }
 
-    /// The moment from which clients' times to live are counted: the node's clock, or its peers' if they are far from it.
+    /// The moment from which clients' times to live are counted: the node's clock, or its peers' if they are far from
+    /// it.
     pub fn agreed_wall(&self, now: Now) -> Wall {
         match self.peers_wall_at_start.load(Ordering::Relaxed) {
             0 => now.wall,

@@ -1,4 +1,6 @@
-//! Transparent huge pages: the allocator asks for 2 MiB pages, which speed up look-ups. But the first touch of such a page waits while the kernel zeroes it, for milliseconds on a virtual machine. A partition move touches much new memory, so the node uses small pages during one.
+//! Transparent huge pages: the allocator asks for 2 MiB pages, which speed up look-ups. But the first touch of such a
+//! page waits while the kernel zeroes it, for milliseconds on a virtual machine. A partition move touches much new
+//! memory, so the node uses small pages during one.
 
 use std::sync::Arc;
 
@@ -6,8 +8,8 @@ use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_
 use tokio::sync::watch;
 use torc_core::cluster::ring::Ring;
 
-/// With less `memory_max` a node takes small pages. A huge page is resident as a whole, also where buffers use little of it: that
-/// doubles the memory of clients, and a small node has no margin for it.
+/// With less `memory_max` a node takes small pages. A huge page is resident as a whole, also where buffers use little
+/// of it: that doubles the memory of clients, and a small node has no margin for it.
 const MEMORY_BYTES_MIN: u64 = 1 << 30;
 
 /// Turns them off for good if the node has little memory.

@@ -1,4 +1,6 @@
-//! The shell: the IO around a node's core. The node's thread owns the peer sockets and drives the core; the store has threads of its own. Clients are served by the node's thread or by shards on their own threads. A socket's owner decodes all that has arrived and writes all of a turn's replies with one call. The core is stepped once per input.
+//! The shell: the IO around a node's core. The node's thread owns the peer sockets and drives the core; the store has
+//! threads of its own. Clients are served by the node's thread or by shards on their own threads. A socket's owner
+//! decodes all that has arrived and writes all of a turn's replies with one call. The core is stepped once per input.
 
 mod admin;
 mod budget;
@@ -50,7 +52,8 @@ pub use crate::shell::peers::membership::Departure;
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 4_096;
 
-/// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds' work.
+/// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds'
+/// work.
 const TURN_INPUTS_MAX: usize = 256;
 
 /// How often a node that has never been ready checks whether it is.

@@ -1,4 +1,5 @@
-//! Batching queues between a node's threads. Items are handed over once per turn, with one lock and at most one wake-up however many there are.
+//! Batching queues between a node's threads. Items are handed over once per turn, with one lock and at most one wake-up
+//! however many there are.
 
 use std::cell::RefCell;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! Graceful shutdown: triggered by a signal or by the exit of the parent process, it drains the node and marks the stop as clean.
+//! Graceful shutdown: triggered by a signal or by the exit of the parent process, it drains the node and marks the stop
+//! as clean.
 
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -15,13 +16,16 @@ use crate::shell::net::shards::Shards;
 
 /// How long a node may take to end.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);
-/// The same once the process that started the node is gone: whoever killed it counts on the nodes to be gone in two seconds.
+/// The same once the process that started the node is gone: whoever killed it counts on the nodes to be gone in two
+/// seconds.
 const ORPHAN_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 const DRAIN_POLL: Duration = Duration::from_millis(5);
-/// How long commands may still arrive after the peers have acknowledged that this node is stopping: the more urgent acknowledgement overtakes those sent earlier.
+/// How long commands may still arrive after the peers have acknowledged that this node is stopping: the more urgent
+/// acknowledgement overtakes those sent earlier.
 const LEAVE_TIME: Duration = Duration::from_millis(100);
 
-/// How long Sentinel clients get to move to the next primary. Some of them don't resend a command whose connection was closed.
+/// How long Sentinel clients get to move to the next primary. Some of them don't resend a command whose connection was
+/// closed.
 const MOVE_TIME: Duration = Duration::from_millis(500);
 
 /// What can ask a node to stop.
@@ -69,8 +73,8 @@ impl Stop {
     }
 }
 
-/// Has all nodes name another primary. If clients follow this one, it serves on until they have moved. It hands its groups over first, so
-/// that they move once, to the next leader.
+/// Has all nodes name another primary. If clients follow this one, it serves on until they have moved. It hands its
+/// groups over first, so that they move once, to the next leader.
 pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     let common = &shell.common;
     let engine = || shell.engine.borrow_mut();
@@ -89,9 +93,9 @@ pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     tokio::time::sleep(MOVE_TIME.min(time_max / 10)).await;
 }
 
-/// Lets what is in flight finish, for clients and for the other nodes, and all connections end. Nothing more is read from clients
-/// meanwhile, or those that ask on and on would keep the node from ending. Each step has a part of the time: what the other nodes
-/// wait for leaves, however slow a client or one of them is.
+/// Lets what is in flight finish, for clients and for the other nodes, and all connections end. Nothing more is read
+/// from clients meanwhile, or those that ask on and on would keep the node from ending. Each step has a part of the
+/// time: what the other nodes wait for leaves, however slow a client or one of them is.
 pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     let clients = &shell.common.clients;
     shell.common.enter(Stage::Draining);

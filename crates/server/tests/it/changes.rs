@@ -222,7 +222,8 @@ fn a_wait_gives_its_node_time_to_start() {
     assert!(began.elapsed() >= Duration::from_secs(1));
 }
 
-/// The wait asked each node whether it was ready. The others heard of that a second later, and `may-stop` goes by what they hear.
+/// The wait asked each node whether it was ready. The others heard of that a second later, and `may-stop` goes by what
+/// they hear.
 #[test]
 fn the_next_node_may_stop_as_soon_as_the_wait_for_a_restart_is_over() {
     let mut cluster = start(3);

@@ -43,7 +43,8 @@ fn written() -> Cluster {
         let answer = http.send("PUT", &format!("/v1/kv/strong/k{at}"), &[], &value(at));
         answer.expect("an answer").expect(204);
     }
-    // A table is written of each segment of the log that is full. One key fills it, so a rebuild has little filler to copy.
+    // A table is written of each segment of the log that is full. One key fills it, so a rebuild has little filler to
+    // copy.
     let filler = vec![0; 500_000];
     for _ in 0..140 {
         http.send("PUT", "/v1/kv/redis/filler?w=3", &[], &filler)
@@ -220,7 +221,8 @@ fn a_node_whose_list_of_tables_is_damaged_says_so_and_is_rebuilt_by_the_same_com
     cluster[1].await_ready();
 }
 
-/// For a store that fails again and again and has no mark: its data are sound enough to be opened, and are set aside all the same.
+/// For a store that fails again and again and has no mark: its data are sound enough to be opened, and are set aside
+/// all the same.
 #[test]
 fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {
     let mut cluster = written();

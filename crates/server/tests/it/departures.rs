@@ -1,4 +1,5 @@
-//! What clients of the other nodes notice when a node stops in order, or stands still: updates, which run at one replica of their key.
+//! What clients of the other nodes notice when a node stops in order, or stands still: updates, which run at one
+//! replica of their key.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -16,8 +17,8 @@ const KEYS: usize = 30;
 /// No field is set twice: the answer would be another.
 static FIELDS: AtomicUsize = AtomicUsize::new(0);
 
-/// Clients of the first two nodes that set fields of hashes, one after another, while something `happens`: how many were set, and what
-/// else was answered.
+/// Clients of the first two nodes that set fields of hashes, one after another, while something `happens`: how many
+/// were set, and what else was answered.
 fn while_updating(cluster: &mut Cluster, happens: impl FnOnce(&mut Cluster, &AtomicUsize)) -> Vec<String> {
     let addresses = [cluster[0].resp_address(), cluster[1].resp_address()];
     let (done, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
@@ -71,9 +72,9 @@ fn longest_gap_within(time: Duration, done: &AtomicUsize) -> Duration {
     longest
 }
 
-/// Stops the third node, which has some client of its own, while clients of the others update: none of them notices, and the node is
-/// marked as clean. Says how long it took. On a busy machine a node may stand still by itself, which costs answers too: but not
-/// three times in a row.
+/// Stops the third node, which has some client of its own, while clients of the others update: none of them notices,
+/// and the node is marked as clean. Says how long it took. On a busy machine a node may stand still by itself, which
+/// costs answers too: but not three times in a row.
 fn stop_unnoticed<T>(cluster: &mut Cluster, connect: impl Fn(&Cluster) -> T) -> Duration {
     let clean_stops = |cluster: &Cluster| cluster[2].log().matches("stopped cleanly").count();
     let mut errors = Vec::new();
@@ -101,8 +102,8 @@ fn stop_unnoticed<T>(cluster: &mut Cluster, connect: impl Fn(&Cluster) -> T) -> 
     panic!("a stop costs answers: {errors:?}");
 }
 
-/// What it was running, and what was on its way to it, was `UNKNOWN` to clients of the others. Later one client of its own was enough
-/// for that: it took all the time that the node has to stop.
+/// What it was running, and what was on its way to it, was `UNKNOWN` to clients of the others. Later one client of its
+/// own was enough for that: it took all the time that the node has to stop.
 #[test]
 fn a_node_that_stops_in_order_costs_nobody_an_answer() {
     let took = stop_unnoticed(&mut Cluster::of_three(), |cluster| {

@@ -134,8 +134,8 @@ fn flip_version(node: &Node) {
     assert_eq!(reply.or_else(|| replies.recv().ok()), Some(StoreReply::Done));
 }
 
-/// A head that could not be read was taken for the mark of a copy that is given up. The node deleted the bucket's records without
-/// a word. After a change of release all nodes would have done so.
+/// A head that could not be read was taken for the mark of a copy that is given up. The node deleted the bucket's
+/// records without a word. After a change of release all nodes would have done so.
 #[test]
 fn a_log_of_a_consistent_bucket_that_cannot_be_read_is_refused_and_kept() {
     let mut cluster = Cluster::start(&Settings {

@@ -1,5 +1,5 @@
-//! An acknowledgement means durable on W disks. kill -9 keeps the page cache and says nothing about that; syncs that are
-//! made slow or made to fail do, and so does the order of system calls.
+//! An acknowledgement means durable on W disks. kill -9 keeps the page cache and says nothing about that; syncs that
+//! are made slow or made to fail do, and so does the order of system calls.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};

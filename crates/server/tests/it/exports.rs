@@ -365,7 +365,8 @@ fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing(
     assert!(told.contains("'carts'") && told.contains("'jobs'"), "{told}");
 }
 
-/// The operator had to make each bucket by hand. With one flag wrong, half the backup was imported, and the rest was called damaged.
+/// The operator had to make each bucket by hand. With one flag wrong, half the backup was imported, and the rest was
+/// called damaged.
 #[test]
 fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_it_begins() {
     let cluster = one_node();

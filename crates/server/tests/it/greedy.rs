@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use crate::harness::{Cluster, Node, Reply, Settings, eventually, quick_disk, resident_kib};
 
 const MIB: usize = 1 << 20;
-/// What a budget of 16 MiB may come to in resident memory, with the copies that growing buffers make and the allocator keeps.
+/// What a budget of 16 MiB may come to in resident memory, with the copies that growing buffers make and the allocator
+/// keeps.
 const GROWTH_KIB_MAX: u64 = 80 << 10;
 
 fn one_node(tables: &str) -> Cluster {
@@ -135,8 +136,8 @@ fn long_answers_that_nobody_reads_hold_no_more_than_all_clients_may() {
     drop(deaf);
 }
 
-/// What the replicas sent for an answer was counted by nobody: each client had the next part on its way from all of them, and most
-/// were told that replicas were missing, because the queues between the nodes were full.
+/// What the replicas sent for an answer was counted by nobody: each client had the next part on its way from all of
+/// them, and most were told that replicas were missing, because the queues between the nodes were full.
 #[test]
 fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
     let cluster = with_little_memory();
@@ -188,8 +189,8 @@ fn with_little_memory() -> Cluster {
     })
 }
 
-/// Many clients ask for the same long answer: together they want far more than all may hold. On a starved machine most may be told
-/// that replicas answer too late; then they ask again.
+/// Many clients ask for the same long answer: together they want far more than all may hold. On a starved machine most
+/// may be told that replicas answer too late; then they ask again.
 fn all_ask_at_once(node: &Node, count: usize, command: &[u8]) {
     let are_answered = (0..3).any(|_| has_answered_in_time(node, count, command));
     assert!(are_answered, "most were told that replicas were missing");

@@ -47,7 +47,8 @@ fn with_two_of_three_replicas_dead_writes_go_on_and_reach_them_when_they_return(
     assert_eq!((replicas.len(), others.len()), (3, 2));
     cluster[replicas[1]].kill();
     cluster[replicas[2]].kill();
-    // A write that learns of them one by one may pair replicas and fallbacks otherwise, and leave more hints than are counted below.
+    // A write that learns of them one by one may pair replicas and fallbacks otherwise, and leave more hints than are
+    // counted below.
     eventually("their connections have ended", Duration::from_secs(20), || {
         let status = cluster[replicas[0]].json("/v1/status");
         let peers = status["queues"]["peers"].as_array().expect("peers");

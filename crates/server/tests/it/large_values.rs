@@ -1,5 +1,6 @@
-//! Clients that ask for many large values at once: they are served, and other clients and the connections between the nodes
-//! do not notice. The queues between nodes are made small, so that a pipeline of reads asks for far more than they take.
+//! Clients that ask for many large values at once: they are served, and other clients and the connections between the
+//! nodes do not notice. The queues between nodes are made small, so that a pipeline of reads asks for far more than
+//! they take.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -35,8 +36,9 @@ fn resident_bytes(pid: u32) -> u64 {
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") << 10
 }
 
-/// Asks for all keys again and again in one pipeline, and reads the answers as they come. A read that has waited for a second
-/// is refused, which a busy machine may do to some: each of these is served when it is asked for again. Gives how many.
+/// Asks for all keys again and again in one pipeline, and reads the answers as they come. A read that has waited for a
+/// second is refused, which a busy machine may do to some: each of these is served when it is asked for again. Gives
+/// how many.
 fn read_all(address: &str, keys: usize, length: usize) -> usize {
     let mut reader = Resp::connect(address).expect("the node takes clients");
     let count = PIPELINE_BYTES / length;

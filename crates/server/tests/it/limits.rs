@@ -49,8 +49,8 @@ fn values_from_nothing_to_the_limit_are_kept_and_one_byte_more_is_refused_by_nam
     assert_eq!(resp.call("PING"), Reply::Simple("PONG".into()));
 }
 
-/// A connection that is closed over bytes that nobody has read is reset, and a client that sends first and reads afterwards
-/// then meets a broken pipe instead of the answer.
+/// A connection that is closed over bytes that nobody has read is reset, and a client that sends first and reads
+/// afterwards then meets a broken pipe instead of the answer.
 #[test]
 fn a_client_that_sends_on_after_a_refusal_still_gets_the_answer() {
     let node = &Cluster::of_three()[0];

@@ -1,5 +1,5 @@
-//! Who is there, as `/v1/cluster` says it: a process that stands still, one that is killed, one that starts again, and a
-//! way that is cut.
+//! Who is there, as `/v1/cluster` says it: a process that stands still, one that is killed, one that starts again, and
+//! a way that is cut.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,5 @@
-//! The process stays within `memory_max` and 150 MiB: with more data than that, and with a disk that is slower than its clients.
+//! The process stays within `memory_max` and 150 MiB: with more data than that, and with a disk that is slower than its
+//! clients.
 
 use std::sync::LazyLock;
 use std::time::Duration;

@@ -9,7 +9,8 @@ use crate::harness::Cluster;
 const ALERTS: &str = include_str!("../../../../docs/operations/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../../docs/operations/dashboard.json");
 
-/// What can be asked for, by name, with the labels that its series have. What is said twice fails: Prometheus refuses such a text.
+/// What can be asked for, by name, with the labels that its series have. What is said twice fails: Prometheus refuses
+/// such a text.
 fn metrics_of(text: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let (mut families, mut series) = (BTreeSet::new(), BTreeSet::new());

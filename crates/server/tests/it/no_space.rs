@@ -45,8 +45,9 @@ fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
     });
 }
 
-/// A real file system, filled by real writes: what was acknowledged is there before, during and after. With the settings of a
-/// configuration that says nothing, the store once failed on all nodes before any of them refused a write.
+/// A real file system, filled by real writes: what was acknowledged is there before, during and after. With the
+/// settings of a configuration that says nothing, the store once failed on all nodes before any of them refused a
+/// write.
 #[test]
 fn a_small_disk_that_is_full_refuses_writes_and_takes_them_again_and_loses_nothing() {
     let Some(disk) = SmallDisk::mount(1_024) else { return };

@@ -1,6 +1,6 @@
-//! Far more requests than can be served, and one replica whose syncs stall: each is done, or refused with nothing applied; memory
-//! stays bounded, and afterwards nobody is refused. How much is done meanwhile is judged where time is simulated
-//! (`core/tests/it/overload.rs`): here it would depend on what else the machine does.
+//! Far more requests than can be served, and one replica whose syncs stall: each is done, or refused with nothing
+//! applied; memory stays bounded, and afterwards nobody is refused. How much is done meanwhile is judged where time is
+//! simulated (`core/tests/it/overload.rs`): here it would depend on what else the machine does.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -44,7 +44,8 @@ fn ask(address: &str, number: usize, requests: usize, tally: &Endings) {
         // Whoever begins is served, however busy this machine is.
         let key = format!("/v1/kv/redis/{number}-{}?timeout_ms=60000", at / 10);
         let answer = if at % 10 < 7 {
-            // The slow node forwards its writes. With an id the next replica takes one whose primary replica is starved.
+            // The slow node forwards its writes. With an id the next replica takes one whose primary replica is
+            // starved.
             let id = at.to_string();
             http.send("PUT", &key, &[("torc-request-id", &id)], &[b'v'; 200])
         } else {

@@ -71,7 +71,8 @@ fn redis_benchmark_runs_with_and_without_pipelining() {
             "--csv",
         ]);
         command.args(more);
-        // It ends at the first error, and an update is in doubt if its replica is starved: but not three times in a row.
+        // It ends at the first error, and an update is in doubt if its replica is starved: but not three times in a
+        // row.
         let is_sure = |output: &Output| !err(output).contains("UNKNOWN");
         let output = (0..3).map(|_| run(&mut command)).find(is_sure);
         let told = text(&output.expect("a run without UNKNOWN"));

@@ -1,4 +1,5 @@
-//! What Redis applications send without a thought: whole pipelines before the first read, bulk work in a transaction, a value too many.
+//! What Redis applications send without a thought: whole pipelines before the first read, bulk work in a transaction, a
+//! value too many.
 
 use std::time::Duration;
 

@@ -162,7 +162,8 @@ fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     assert!((1..COUNT / 10).contains(&matched), "{matched}");
 }
 
-/// A node with 100 subscribers of `c`. After one long message each is closed in its turn, because it would hold too much.
+/// A node with 100 subscribers of `c`. After one long message each is closed in its turn, because it would hold too
+/// much.
 fn with_deaf_subscribers() -> (Cluster, [Resp; 100]) {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -206,8 +207,8 @@ fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
     assert!(seen.len() > 8, "{seen:?}");
 }
 
-/// Messages of scripts and other nodes came as fast as they could, while subscribers that read well waited for their turn.
-/// These fell behind and were closed.
+/// Messages of scripts and other nodes came as fast as they could, while subscribers that read well waited for their
+/// turn. These fell behind and were closed.
 #[test]
 fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() {
     let (cluster, _deaf) = with_deaf_subscribers();
@@ -240,7 +241,8 @@ fn subscribers_that_do_not_read_hold_up_no_other() {
         let published = publisher.try_call(&[b"PUBLISH", b"c", &vec![b'x'; 1_000_000]]);
         assert_eq!(published.expect("a reply"), Reply::Integer(20));
     }
-    // Beside these patterns, each PUBLISH is a turn's work. So messages count the turns between the replies to a subscriber.
+    // Beside these patterns, each PUBLISH is a turn's work. So messages count the turns between the replies to a
+    // subscriber.
     let mut costly = cluster[0].resp();
     costly.call(&format!("PSUBSCRIBE *{:01000} *{:01000}", 0, 1));
     let mut prompt = TcpStream::connect(cluster[0].resp_address()).expect("connected");

@@ -1,5 +1,5 @@
-//! Nodes that are restarted one after another under load. A client that tries another node when one is not there notices nothing,
-//! if each node is ready before the next one stops.
+//! Nodes that are restarted one after another under load. A client that tries another node when one is not there
+//! notices nothing, if each node is ready before the next one stops.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -68,8 +68,8 @@ fn is_suspected_by(at: &Node, of: &str) -> bool {
     nodes.iter().any(|row| row["name"] == of && row["liveness"] != "alive")
 }
 
-/// A node that was restarted twice within half a minute said that it was ready while its peers ignored it: stopping the next one
-/// left two nodes that did not use one another, and every write failed for seconds.
+/// A node that was restarted twice within half a minute said that it was ready while its peers ignored it: stopping the
+/// next one left two nodes that did not use one another, and every write failed for seconds.
 #[test]
 fn nodes_that_are_restarted_one_after_another_cost_no_request() {
     let mut cluster = Cluster::of_three();

@@ -1,5 +1,5 @@
-//! Nodes of several threads: clients of each are served alike, and nothing is lost between threads. The other tests run on
-//! clusters whose nodes have one, two and three shards.
+//! Nodes of several threads: clients of each are served alike, and nothing is lost between threads. The other tests run
+//! on clusters whose nodes have one, two and three shards.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;

@@ -47,7 +47,8 @@ fn a_value_is_gone_at_every_node_once_its_time_is_over_and_stays_gone() {
     assert_eq!(after.header("torc-expires"), before.header("torc-expires"));
 }
 
-/// If the node let others stamp but counted times to live from its own clock, values would expire before they are acknowledged.
+/// If the node let others stamp but counted times to live from its own clock, values would expire before they are
+/// acknowledged.
 #[test]
 fn a_node_whose_clock_is_an_hour_behind_counts_from_its_peers_time() {
     let mut cluster = Cluster::configure(&Settings::default());

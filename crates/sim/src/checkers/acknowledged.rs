@@ -1,4 +1,7 @@
-//! Write quorum checker: when a put is acknowledged, w replicas have confirmed that they hold it durably (in buffered and memory buckets: that they applied it), and that is true as far as their disks can be believed. Unless the put was strict, a fallback with a durable hint counts for its replica. Where a quorum counts by data centre, so does this check.
+//! Write quorum checker: when a put is acknowledged, w replicas have confirmed that they hold it durably (in buffered
+//! and memory buckets: that they applied it), and that is true as far as their disks can be believed. Unless the put
+//! was strict, a fallback with a durable hint counts for its replica. Where a quorum counts by data centre, so does
+//! this check.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +9,8 @@ use crate::checkers::Violation;
 use crate::history::{History, PutId};
 use crate::world::{World, data_centres};
 
-/// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its answer names.
+/// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its
+/// answer names.
 pub(crate) fn check(
     history: &History,
     id: PutId,
@@ -28,7 +32,8 @@ pub(crate) fn check(
         return Ok(());
     }
     let dcs = world.setup.dcs;
-    // Any replica that took part would have refused an old ring. Without one, nobody can tell a node that the key has more replicas now.
+    // Any replica that took part would have refused an old ring. Without one, nobody can tell a node that the key has
+    // more replicas now.
     let is_without_replicas = !put.strict && !key.replicas.iter().any(|replica| held(*replica));
     let known = key
         .replicas_known_to(asked, world)
@@ -48,7 +53,8 @@ pub(crate) fn check(
     }
     for (dc, count) in asks {
         let is_there = |host: &usize| dc.is_none_or(|dc| data_centres::dc_of(*host, dcs) == dc);
-        // By the end of such a batch the key may have fewer replicas than the part needed. Then each of them must hold it.
+        // By the end of such a batch the key may have fewer replicas than the part needed. Then each of them must hold
+        // it.
         let left = key.replicas.iter().filter(|replica| is_there(replica)).count() as u8;
         let count = if then.is_some() { count.min(left) } else { count };
         let replicas = key
@@ -69,8 +75,8 @@ pub(crate) fn check(
             return Violation::new(
                 "acknowledged",
                 format!(
-                    "put {id} of {:?} was acknowledged by host {asked} at w={} but {holders} nodes hold it, of {dc:?} where \
-                     {count} should",
+                    "put {id} of {:?} was acknowledged by host {asked} at w={} but {holders} nodes hold it, of {dc:?} \
+                     where {count} should",
                     key.name,
                     put.size.as_text()
                 ),

@@ -1,4 +1,5 @@
-//! Causality checker: no put removes a sibling that its client had not seen. Whenever a store drops a value, some put that may have been applied had been shown it.
+//! Causality checker: no put removes a sibling that its client had not seen. Whenever a store drops a value, some put
+//! that may have been applied had been shown it.
 
 use torc_core::model::causality::Record;
 

@@ -1,4 +1,5 @@
-//! FLUSHDB checker. Where quorums overlap, a clear of the whole bucket hides what was acknowledged before it began, whatever clock stamped that, and hides nothing that begins after it was acknowledged.
+//! FLUSHDB checker. Where quorums overlap, a clear of the whole bucket hides what was acknowledged before it began,
+//! whatever clock stamped that, and hides nothing that begins after it was acknowledged.
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;
@@ -57,8 +58,8 @@ fn check_hidden(history: &History, key: KeyId, read: &StrictRead) -> Result<(), 
     }
 }
 
-/// True if some clear may have hidden a put that was acknowledged: any that may have been applied and was not over when the
-/// put began.
+/// True if some clear may have hidden a put that was acknowledged: any that may have been applied and was not over when
+/// the put began.
 #[must_use]
 pub(crate) fn may_be_cleared(history: &History, id: PutId) -> bool {
     let put = &history.puts[id];

@@ -1,4 +1,5 @@
-//! Corruption checker: only what is proven to be damaged is treated so. A read that failed for another reason may succeed the next time, so its record is neither given up nor rewritten.
+//! Corruption checker: only what is proven to be damaged is treated so. A read that failed for another reason may
+//! succeed the next time, so its record is neither given up nor rewritten.
 
 use torc_core::protocol::effect::Notice;
 

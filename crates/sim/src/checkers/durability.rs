@@ -1,4 +1,5 @@
-//! Durability checker: an acknowledged write is there at the end, unless a put that may have been applied had seen it (siblings), a greater timestamp won (lww), it has expired, or every copy was destroyed.
+//! Durability checker: an acknowledged write is there at the end, unless a put that may have been applied had seen it
+//! (siblings), a greater timestamp won (lww), it has expired, or every copy was destroyed.
 
 use crate::checkers::{Violation, clearing};
 use crate::history::shown::Shown;

@@ -1,4 +1,5 @@
-//! Expiry checker: a time to live is fixed once and never changes. What a read returns expires when its client said, and not later.
+//! Expiry checker: a time to live is fixed once and never changes. What a read returns expires when its client said,
+//! and not later.
 
 use crate::checkers::Violation;
 use crate::history::shown::Shown;

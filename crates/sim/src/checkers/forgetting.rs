@@ -1,4 +1,6 @@
-//! Context monotonicity checker: a record's context never shrinks, with two exceptions. A client's put may prune it, never of an actor with a sibling, and must report that. And a record that all replicas hold may lose the entries of finished actor epochs, when nothing that they replaced is left anywhere.
+//! Context monotonicity checker: a record's context never shrinks, with two exceptions. A client's put may prune it,
+//! never of an actor with a sibling, and must report that. And a record that all replicas hold may lose the entries of
+//! finished actor epochs, when nothing that they replaced is left anywhere.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Hinted handoff checker: a hint is dropped only when its replica holds the record, and w replicas do. When all nodes are back, no hint is left.
+//! Hinted handoff checker: a hint is dropped only when its replica holds the record, and w replicas do. When all nodes
+//! are back, no hint is left.
 
 use std::sync::Arc;
 
@@ -20,7 +21,8 @@ pub(crate) fn check_delivered(
         return Ok(());
     };
     let key = &history.keys[key];
-    // What a replica has lost since it confirmed it, or forgot when its context was pruned, it cannot show. A host on an older disk drops the hints that it finds there: they may long have been delivered, deleted and collected.
+    // What a replica has lost since it confirmed it, or forgot when its context was pruned, it cannot show. A host on
+    // an older disk drops the hints that it finds there: they may long have been delivered, deleted and collected.
     if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk || world.is_removed(host) {
         return Ok(());
     }

@@ -1,4 +1,5 @@
-//! Listing checker: a listing of a cluster at rest returns every live key exactly once, in order, however small its pages are.
+//! Listing checker: a listing of a cluster at rest returns every live key exactly once, in order, however small its
+//! pages are.
 
 use crate::checkers::Violation;
 use crate::history::History;

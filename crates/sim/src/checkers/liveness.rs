@@ -1,4 +1,5 @@
-//! Failure detector checker: at rest every node takes every other for alive and reachable, whatever was cut, paused, killed or wiped.
+//! Failure detector checker: at rest every node takes every other for alive and reachable, whatever was cut, paused,
+//! killed or wiped.
 
 use torc_core::gossip::liveness::Liveness;
 

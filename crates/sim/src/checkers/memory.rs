@@ -1,4 +1,5 @@
-//! Memory checker: what a node holds stays within its bounds, however slow its disk is. The disk keeps its own count of what it was handed and has not answered for, so a node can't pass by leaving something out of its count.
+//! Memory checker: what a node holds stays within its bounds, however slow its disk is. The disk keeps its own count of
+//! what it was handed and has not answered for, so a node can't pass by leaving something out of its count.
 
 use crate::checkers::Violation;
 use crate::world::World;

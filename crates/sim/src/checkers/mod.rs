@@ -1,4 +1,5 @@
-//! The checkers, one property per file. A checker sees what clients see. Where it must look into stores it reasons for itself: it shares no decision with the core that it checks.
+//! The checkers, one property per file. A checker sees what clients see. Where it must look into stores it reasons for
+//! itself: it shares no decision with the core that it checks.
 
 pub(crate) mod acknowledged;
 pub(crate) mod bounds;

@@ -1,4 +1,5 @@
-//! Move checker: acknowledged writes survive changes of replicas. As soon as reads ask other replicas, w of these hold each such write. In the end every change is over.
+//! Move checker: acknowledged writes survive changes of replicas. As soon as reads ask other replicas, w of these hold
+//! each such write. In the end every change is over.
 
 use crate::checkers::Violation;
 use crate::history::{Fate, History, KeyId};

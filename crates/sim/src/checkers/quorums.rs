@@ -1,4 +1,5 @@
-//! Quorum overlap checker: a strict read with r + w > n sees every strict write that was acknowledged before it began, or something that had seen it. It also sees everything that an earlier strict read returned.
+//! Quorum overlap checker: a strict read with r + w > n sees every strict write that was acknowledged before it began,
+//! or something that had seen it. It also sees everything that an earlier strict read returned.
 
 use torc_core::base::time::Hlc;
 

@@ -1,4 +1,7 @@
-//! Checker of puts that read first (SET and DEL of Redis in a bucket with siblings). A strict one replaces every strict write that was acknowledged before it was sent, where its r and that write's w overlap. `causality` checks the converse, that it replaces nothing that no read could have found when it was stamped: it counts as having seen only what could be found.
+//! Checker of puts that read first (SET and DEL of Redis in a bucket with siblings). A strict one replaces every strict
+//! write that was acknowledged before it was sent, where its r and that write's w overlap. `causality` checks the
+//! converse, that it replaces nothing that no read could have found when it was stamped: it counts as having seen only
+//! what could be found.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

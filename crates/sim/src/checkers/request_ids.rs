@@ -1,4 +1,5 @@
-//! Idempotency checker: a request is applied once. A put is not found under two dots at the end, and a repeat of an acknowledged request gets the same answer as the first.
+//! Idempotency checker: a request is applied once. A put is not found under two dots at the end, and a repeat of an
+//! acknowledged request gets the same answer as the first.
 
 use torc_core::model::causality::ClientContext;
 

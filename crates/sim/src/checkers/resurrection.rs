@@ -1,4 +1,5 @@
-//! Resurrection checker: what an acknowledged put or delete had seen does not come back, unless a replica has reported that it pruned it.
+//! Resurrection checker: what an acknowledged put or delete had seen does not come back, unless a replica has reported
+//! that it pruned it.
 
 use crate::checkers::Violation;
 use crate::history::shown::Shown;

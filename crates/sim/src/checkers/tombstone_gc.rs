@@ -1,4 +1,5 @@
-//! Tombstone GC checker: only dead records are collected, and nothing is left anywhere that could resurrect what they replaced.
+//! Tombstone GC checker: only dead records are collected, and nothing is left anywhere that could resurrect what they
+//! replaced.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! One operation in the history: a client's job and its outcome.
 //!
-//! Jobs reveal their order through a list, the journal. A write begins by pushing its number there. A read begins by asking for
-//! the journal's length. A blocking pop moves its element there; elements are negative. So the journal in the end says which
-//! jobs ran, how often and in which order, also those whose answers were lost.
+//! Jobs reveal their order through a list, the journal. A write begins by pushing its number there. A read begins by
+//! asking for the journal's length. A blocking pop moves its element there; elements are negative. So the journal in
+//! the end says which jobs ran, how often and in which order, also those whose answers were lost.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! The client workload for a consistent bucket. Each client has one call in flight, at any node, and leaves a node that keeps it waiting.
+//! The client workload for a consistent bucket. Each client has one call in flight, at any node, and leaves a node that
+//! keeps it waiting.
 
 use std::collections::BTreeMap;
 

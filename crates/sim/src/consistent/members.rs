@@ -1,4 +1,6 @@
-//! Raft's safety invariants, checked after every step. A term has one leader. A committed entry is on a majority's disks, and is the same everywhere. The records of a caught-up member are the result of applying the committed entries to an empty bucket.
+//! Raft's safety invariants, checked after every step. A term has one leader. A committed entry is on a majority's
+//! disks, and is the same everywhere. The records of a caught-up member are the result of applying the committed
+//! entries to an empty bucket.
 
 use std::collections::BTreeMap;
 
@@ -176,7 +178,8 @@ impl Members {
         )
     }
 
-    /// Why the group is not at full strength, which means that the voters are the replicas, are caught up, and know this entry as committed.
+    /// Why the group is not at full strength, which means that the voters are the replicas, are caught up, and know
+    /// this entry as committed.
     pub(crate) fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
         let part = cluster.part(cluster.place_of_group(LOG)?)?;

@@ -1,4 +1,5 @@
-//! Simulation of a consistent bucket. Clients call it at all nodes while faults are injected and the ring changes. Then the faults stop, the group must converge and serve again, and the history is checked.
+//! Simulation of a consistent bucket. Clients call it at all nodes while faults are injected and the ring changes. Then
+//! the faults stop, the group must converge and serve again, and the history is checked.
 
 mod call;
 mod clients;

@@ -1,4 +1,5 @@
-//! The sequential reference model: what a single Redis server does with one key. It shares no code with the commands that it checks.
+//! The sequential reference model: what a single Redis server does with one key. It shares no code with the commands
+//! that it checks.
 //!
 //! All values are numbers, and an answer is a list of them: nil is the empty list, and OK is 1.
 
@@ -97,7 +98,8 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    /// Runs a command that was sent at `began_us`. The server chooses tokens: `token` is the one that the client was given.
+    /// Runs a command that was sent at `began_us`. The server chooses tokens: `token` is the one that the client was
+    /// given.
     pub(crate) fn run(&mut self, order: &Order, began_us: u64, token: Option<i64>) -> Vec<i64> {
         let [a, ttl_ms] = order.numbers;
         let ttl = Some(began_us + ttl_ms as u64 * 1_000_000_000 / (1_000_000 + DRIFT_PPM_MAX));

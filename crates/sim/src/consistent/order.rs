@@ -1,4 +1,6 @@
-//! Linearizability check, the order: the journal must fit what clients saw. An acknowledged write is in it once, at the position that its answer named; a refused one is not in it; and a call that ended before another began comes before it.
+//! Linearizability check, the order: the journal must fit what clients saw. An acknowledged write is in it once, at the
+//! position that its answer named; a refused one is not in it; and a call that ended before another began comes before
+//! it.
 
 use std::collections::BTreeSet;
 

@@ -16,7 +16,8 @@ const STALE_STREAM: u64 = 4_041;
 /// What only these runs have.
 #[derive(Clone, Debug)]
 pub struct GroupPlan {
-    /// If a member keeps few entries for lagging ones, they need snapshot transfers. If little may wait for its disk, it rejects entries.
+    /// If a member keeps few entries for lagging ones, they need snapshot transfers. If little may wait for its disk,
+    /// it rejects entries.
     pub budget: Budget,
     /// A disk ends a page after this many records, so that a snapshot transfer takes many pages.
     pub page_records_max: u32,
@@ -81,7 +82,8 @@ impl Setup {
         }
     }
 
-    /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped ones.
+    /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped
+    /// ones.
     fn lose_disk_after_disk(&mut self, rng: &mut Rng) {
         self.faults = vec![
             FaultKind::Wipe,

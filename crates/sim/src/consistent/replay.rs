@@ -1,4 +1,5 @@
-//! Linearizability check, the values: replayed in the journal's order, every answer must match the model's. So no lock has two holders in real time, and an expired key never reappears.
+//! Linearizability check, the values: replayed in the journal's order, every answer must match the model's. So no lock
+//! has two holders in real time, and an expired key never reappears.
 //!
 //! A key may be in several states: its ttl may have ended, and a pipeline whose answer was lost may have ended early.
 

@@ -1,5 +1,5 @@
-//! Check against dirty reads: an answer needs a majority unless it may be stale, and shows only what is committed when it is given.
-//! Clients would notice a violation only if the leader failed just then.
+//! Check against dirty reads: an answer needs a majority unless it may be stale, and shows only what is committed when
+//! it is given. Clients would notice a violation only if the leader failed just then.
 
 use torc_redis::{Memory, Reply};
 

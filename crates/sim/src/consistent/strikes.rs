@@ -1,6 +1,8 @@
-//! Fault injection: which host a fault hits, and when. Some faults target the leader. An ambush waits for a moment at which a member is vulnerable.
+//! Fault injection: which host a fault hits, and when. Some faults target the leader. An ambush waits for a moment at
+//! which a member is vulnerable.
 //!
-//! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any state by then.
+//! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any
+//! state by then.
 
 use torc_core::cluster::group_view::MemberView;
 

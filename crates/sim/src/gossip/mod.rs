@@ -1,4 +1,6 @@
-//! Gossip simulation, for many nodes and long times: the state machine that runs in every node, on a network with loss, delay and partitions, and nothing else. It measures how fast news spreads, how often live nodes are declared dead, and what gossip costs.
+//! Gossip simulation, for many nodes and long times: the state machine that runs in every node, on a network with loss,
+//! delay and partitions, and nothing else. It measures how fast news spreads, how often live nodes are declared dead,
+//! and what gossip costs.
 
 pub mod rules;
 

@@ -1,4 +1,5 @@
-//! Properties of gossip under faults of a few nodes, each shown by a small scenario. They also catch the planted bugs in gossip.
+//! Properties of gossip under faults of a few nodes, each shown by a small scenario. They also catch the planted bugs
+//! in gossip.
 
 use torc_core::gossip::liveness::Liveness;
 

@@ -1,4 +1,5 @@
-//! The history of a run, as its clients know it: every put with what its client had seen, how it ended, and what is promised of it. It is built from commands and outcomes, and uses none of the core's own reasoning.
+//! The history of a run, as its clients know it: every put with what its client had seen, how it ended, and what is
+//! promised of it. It is built from commands and outcomes, and uses none of the core's own reasoning.
 
 pub(crate) mod keys;
 pub(crate) mod lookup;
@@ -69,7 +70,8 @@ pub(crate) struct PutTrace {
     pub reads_first: bool,
     /// No record is left that has seen what it replaced.
     pub is_cover_void: bool,
-    /// It was stamped under a dot that nobody remembers any more: the record that did was destroyed. A repeat that was stamped under another dot can't be known to be the same write.
+    /// It was stamped under a dot that nobody remembers any more: the record that did was destroyed. A repeat that was
+    /// stamped under another dot can't be known to be the same write.
     pub has_lost_name: bool,
     /// What its client had been shown; of a put that reads first, what it replaced that its read could find.
     pub saw: Vec<PutId>,
@@ -367,8 +369,8 @@ impl History {
         }
     }
 
-    /// A replica has taken entries out of a context because all replicas hold the same. What they stood for is promised no more,
-    /// but that it does not come back.
+    /// A replica has taken entries out of a context because all replicas hold the same. What they stood for is promised
+    /// no more, but that it does not come back.
     pub(crate) fn on_folded(&mut self, changed: &Changed) {
         let Some(key) = self.key_of(&changed.key) else { return };
         for id in self.keys[key].puts.clone() {
@@ -407,8 +409,8 @@ impl History {
         self.void_what_is_gone(key, world);
     }
 
-    /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on an older
-    /// disk delivers nothing that it finds there.
+    /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on
+    /// an older disk delivers nothing that it finds there.
     pub(crate) fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
         let Some(key) = self.key_of(name) else { return };
         if self.keys[key].lost_at_us.is_some() {
@@ -451,9 +453,9 @@ impl History {
                 .into_iter()
                 .filter(|&replica| replica != host)
                 .count();
-            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had it, those who have lost it are rebuilding,
-            // and of the others fewer than n−w+1 never had it. A put of its own, smaller w leaves more of those: then the
-            // rebuild is sure to meet w−1 holders.
+            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had it, those who have lost it are
+            // rebuilding, and of the others fewer than n−w+1 never had it. A put of its own, smaller w leaves more of
+            // those: then the rebuild is sure to meet w−1 holders.
             let had_w = self.puts[id].w >= key.w;
             let is_bridged = !is_silent && holders > 0 && (had_w || holders + 1 >= usize::from(key.w));
             self.puts[id].is_quorum_void |= !is_bridged;

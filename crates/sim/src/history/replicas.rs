@@ -47,7 +47,8 @@ impl History {
             Some(_) => (0..world.hosts.len()).collect(),
             None => part.fallbacks.iter().map(|node| world.index_of(*node)).collect(),
         };
-        // A copy was lost after the replica that goes may have been read. That is as if it had been lost after the change.
+        // A copy was lost after the replica that goes may have been read. That is as if it had been lost after the
+        // change.
         let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));
         key.changing_since_us = part.change.map(|_| key.changing_since_us.unwrap_or(world.now_us));
         if has_changed && is_harmed {

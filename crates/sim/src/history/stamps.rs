@@ -1,4 +1,5 @@
-//! Inference of what a put that reads first has seen, which its client does not know. What its new version replaced shows when it is stamped; of that, it counts as having seen what a read of some replica could find at that moment.
+//! Inference of what a put that reads first has seen, which its client does not know. What its new version replaced
+//! shows when it is stamped; of that, it counts as having seen what a read of some replica could find at that moment.
 
 use std::collections::BTreeSet;
 
@@ -58,8 +59,9 @@ impl History {
             .collect()
     }
 
-    /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first had replaced? Only its own
-    /// record says so, and what merged that: the context that its client goes on with names the put alone.
+    /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first
+    /// had replaced? Only its own record says so, and what merged that: the context that its client goes on with names
+    /// the put alone.
     pub(crate) fn look_for_covers(&mut self, key: KeyId, world: &World) {
         for id in self.keys[key].puts.clone() {
             let put = &self.puts[id];

@@ -1,4 +1,5 @@
-//! A fault-free cluster, with no network delay and disks that answer at once and keep everything. It serves to measure the core, and to test what clients can do to it without any help from faults.
+//! A fault-free cluster, with no network delay and disks that answer at once and keep everything. It serves to measure
+//! the core, and to test what clients can do to it without any help from faults.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

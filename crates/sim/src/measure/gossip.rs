@@ -1,4 +1,5 @@
-//! Gossip measurements: how long until all nodes know of a death, how often live nodes are declared dead when a fifth of all messages is lost, and the bytes that it takes.
+//! Gossip measurements: how long until all nodes know of a death, how often live nodes are declared dead when a fifth
+//! of all messages is lost, and the bytes that it takes.
 
 use torc_core::gossip::liveness::Liveness;
 

@@ -57,7 +57,8 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
     }
 }
 
-/// Asks one request after the other, each at a moment of its own; gives the steps that they took. Too little time passes for gossip.
+/// Asks one request after the other, each at a moment of its own; gives the steps that they took. Too little time
+/// passes for gossip.
 ///
 /// # Panics
 /// If one fails.

@@ -48,7 +48,8 @@ pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
     assert_eq!(set.get(SOURCE, All, &[]), ["v"]);
 }
 
-/// The transferred records show the first write that the target has stamped. The second one is still a hint when it stamps the third.
+/// The transferred records show the first write that the target has stamped. The second one is still a hint when it
+/// stamps the third.
 pub(crate) fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
@@ -136,7 +137,8 @@ pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["new"]);
 }
 
-/// If the plan dismissed the fallbacks at once, while the replicas that they substitute for can't leave, requests would fail.
+/// If the plan dismissed the fallbacks at once, while the replicas that they substitute for can't leave, requests would
+/// fail.
 pub(crate) fn n_is_lowered_while_replicas_are_down(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.is_strict = false;

@@ -33,7 +33,8 @@ pub(crate) fn a_late_reader_asks_a_removed_source(seed: u64) {
     read_late(seed, |set| set.decide(|_| Command::Remove(id(SOURCE))));
 }
 
-/// The source and one replica miss the switch, and are a quorum of the old replicas. The other two are one of the new replicas.
+/// The source and one replica miss the switch, and are a quorum of the old replicas. The other two are one of the new
+/// replicas.
 fn read_late(seed: u64, after_switch: fn(&mut Set)) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.decide(goal(&[A, B, TARGET], &[]));

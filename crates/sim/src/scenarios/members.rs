@@ -130,7 +130,8 @@ pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
     );
 }
 
-/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the planner.
+/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the
+/// planner.
 pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
     let mut set = Set::founded(seed, 3, 3);
     let times = Times {

@@ -1,5 +1,5 @@
-//! Scenarios: orders of events that random runs seldom or never make, staged step by step in the simulated world. The seed draws only
-//! the delays. Each scenario asserts what was promised, and fails with its planted bug.
+//! Scenarios: orders of events that random runs seldom or never make, staged step by step in the simulated world. The
+//! seed draws only the delays. Each scenario asserts what was promised, and fails with its planted bug.
 
 mod copies;
 mod fences;
@@ -79,6 +79,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
 
 /// The scenario that fails with this bug, if there is one.
 #[must_use]
+#[cfg(feature = "mutants")]
 pub(crate) fn catching(mutant: Mutant) -> Option<Scenario> {
     SCENARIOS
         .iter()

@@ -1,4 +1,5 @@
-//! Scenarios of what the Redis port needs from the core besides commands: the databases' own buckets, presence, and the primary.
+//! Scenarios of what the Redis port needs from the core besides commands: the databases' own buckets, presence, and the
+//! primary.
 
 use bytes::Bytes;
 use torc_core::base::features;

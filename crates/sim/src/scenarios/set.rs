@@ -1,4 +1,6 @@
-//! The fixture of a scenario: a world with one partition and one key, and no faults but those that the scenario injects. Anti-entropy is paused, so it hides no bug of a move. The voters hold no data, so a scenario can keep the cluster group's decisions from any replica.
+//! The fixture of a scenario: a world with one partition and one key, and no faults but those that the scenario
+//! injects. Anti-entropy is paused, so it hides no bug of a move. The voters hold no data, so a scenario can keep the
+//! cluster group's decisions from any replica.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! Backpressure scenarios: clients write more than a disk takes, with values that grow. The memory checker runs after every event. Bounds and values are a hundredth of real ones.
+//! Backpressure scenarios: clients write more than a disk takes, with values that grow. The memory checker runs after
+//! every event. Bounds and values are a hundredth of real ones.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, RequestId};
@@ -23,16 +24,17 @@ const BACKLOG_BYTES: usize = 128 << 10;
 const VALUE_BYTES_MAX: usize = 10_000;
 /// No record of these scenarios has more.
 const RECORD_BYTES_MAX: usize = 64 << 10;
-/// Writes of other replicas, half as much of its own, and one record more of each. The core counts them twice, beside what is being
-/// loaded or forwarded, and beside its hints.
+/// Writes of other replicas, half as much of its own, and one record more of each. The core counts them twice, beside
+/// what is being loaded or forwarded, and beside its hints.
 const BOUNDS: Bounds = Bounds {
     of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
     of_core: 5 * BACKLOG_BYTES + 6 * RECORD_BYTES_MAX,
 };
 /// A follower's values are so much longer, so that they fill many messages.
 const FOLLOWER_SCALE: usize = 10;
-/// A follower takes entries up to its budget, and one message more. Its disk gets each entry twice: for the log, and for the records.
-/// This world's disk answers for records before the sync that they share with the log, so one round more may wait for that sync.
+/// A follower takes entries up to its budget, and one message more. Its disk gets each entry twice: for the log, and
+/// for the records. This world's disk answers for records before the sync that they share with the log, so one round
+/// more may wait for that sync.
 const FOLLOWER_BYTES_MAX: usize = BACKLOG_BYTES + RAFT_APPEND_BYTES_MAX as usize;
 const FOLLOWER_BOUNDS: Bounds = Bounds {
     of_disk: 3 * FOLLOWER_BYTES_MAX,
@@ -74,7 +76,8 @@ pub(crate) fn the_only_replica_is_slow(seed: u64) {
     assert!(refused > 0 && refused < PUTS, "{refused} were refused");
 }
 
-/// Each put adds a short sibling to a long record, which is written whole. All are let in before the first record is loaded.
+/// Each put adds a short sibling to a long record, which is written whole. All are let in before the first record is
+/// loaded.
 pub(crate) fn short_puts_make_long_records(seed: u64) {
     const KEYS: usize = 50;
     let mut set = small_set(seed, 1, 1, Conflict::Siblings);
@@ -112,7 +115,8 @@ pub(crate) fn a_burst_meets_sound_disks(seed: u64) {
     assert!(node.stats().merges_refused > 0, "no replica was ever full");
 }
 
-/// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs no snapshot transfer.
+/// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs
+/// no snapshot transfer.
 pub(crate) fn a_follower_is_slow(seed: u64) {
     let mut set = Set::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
     let first = set.world.request(0, set.to_set(0, 1)).expect("the host runs");
@@ -192,7 +196,8 @@ impl Set {
         self.world.current(host, &name).is_some()
     }
 
-    /// Sends commands to hosts so many milliseconds apart, whether the earlier ones are answered or not. Gives their outcomes.
+    /// Sends commands to hosts so many milliseconds apart, whether the earlier ones are answered or not. Gives their
+    /// outcomes.
     fn flood(&mut self, gap_ms: u64, next: impl Fn(&Self, usize) -> (usize, Command)) -> Vec<Outcome> {
         let mut requests: Vec<RequestId> = Vec::new();
         for at in 0..PUTS {

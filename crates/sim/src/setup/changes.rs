@@ -136,7 +136,8 @@ impl Setup {
         }
     }
 
-    /// Many writes miss a replica, and little repairs that: a move that reads too few replicas finds nothing to cover up for it.
+    /// Many writes miss a replica, and little repairs that: a move that reads too few replicas finds nothing to cover
+    /// up for it.
     fn let_copies_differ(&mut self) {
         self.compares_late = true;
         self.network.loss = 100;
@@ -185,7 +186,8 @@ impl Setup {
         }
     }
 
-    /// One replica is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments open.
+    /// One replica is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments
+    /// open.
     fn rely_on_single_replicas(&mut self, rng: &mut Rng) {
         for bucket in &mut self.buckets {
             (bucket.n, bucket.r, bucket.w) = (rng.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
@@ -215,7 +217,8 @@ impl Setup {
         self.nodes + self.ring.as_ref().map_or(0, |plan| plan.spares)
     }
 
-    /// The n by which checkers tell whether a bucket's quorums overlap. Where it changes, clients name their quorums, and are promised what holds at every n.
+    /// The n by which checkers tell whether a bucket's quorums overlap. Where it changes, clients name their quorums,
+    /// and are promised what holds at every n.
     #[must_use]
     pub fn copies(&self, bucket: &Bucket) -> u8 {
         if self.has_planner() {

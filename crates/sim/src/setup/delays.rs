@@ -1,4 +1,5 @@
-//! Setups for delayed writes: three kinds of runs in which a write takes effect long after it was sent or accepted. Other runs hardly ever get there.
+//! Setups for delayed writes: three kinds of runs in which a write takes effect long after it was sent or accepted.
+//! Other runs hardly ever get there.
 
 use std::ops::Range;
 
@@ -15,7 +16,8 @@ use crate::setup::{FaultKind, GcPlan, Setup};
 pub(crate) const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
 /// Keys are deleted and collected while older writes are still in the network.
 pub(crate) const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
-/// Disks are slow, and nodes have a memory budget for very few writes: they refuse those of others, and make their own wait. In the second range the ring changes, too.
+/// Disks are slow, and nodes have a memory budget for very few writes: they refuse those of others, and make their own
+/// wait. In the second range the ring changes, too.
 pub const BACKLOG_SEEDS: [Range<u64>; 2] = [900_000_000..MOVING_SEEDS_FROM, 1_300_000_000..QUEUED_SEEDS.start];
 
 /// A separate random stream, so that it shifts no other draws.
@@ -35,7 +37,8 @@ impl Setup {
 
     /// All other faults stay, so that each checker sees what a write makes of being refused or kept waiting.
     fn fill_backlogs(&mut self) {
-        // Such a run is judged by what holds without any fault: no fallback counts, and one replica runs all updates of a key.
+        // Such a run is judged by what holds without any fault: no fallback counts, and one replica runs all updates of
+        // a key.
         if self.is_about_the_ring() {
             return;
         }

@@ -1,4 +1,5 @@
-//! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and clocks behave, which faults strike, and what the clients do.
+//! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and
+//! clocks behave, which faults strike, and what the clients do.
 
 pub(crate) mod changes;
 pub mod delays;
@@ -17,7 +18,8 @@ use crate::setup::changes::{GC_SEEDS, RingPlan};
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
 
-/// A separate random stream, so that it shifts no other draws; this number leaves the runs of the regression seeds unchanged.
+/// A separate random stream, so that it shifts no other draws; this number leaves the runs of the regression seeds
+/// unchanged.
 const CLEARS_STREAM: u64 = 272;
 
 const FAILING_READS_STREAM: u64 = 15;
@@ -174,7 +176,8 @@ pub struct Setup {
     pub fault_gap_us: (u64, u64),
     /// How long clients and faults go on, in microseconds.
     pub hostile_us: u64,
-    /// How long nothing is touched before the final checks, in microseconds: in some runs long enough for tombstone GC to run by itself.
+    /// How long nothing is touched before the final checks, in microseconds: in some runs long enough for tombstone GC
+    /// to run by itself.
     pub rest_us: u64,
     /// Whether and how tombstone GC runs.
     pub tombstone_gc: Option<GcPlan>,
@@ -294,8 +297,8 @@ impl Setup {
         setup
     }
 
-    /// Clocks differ by as much as still counts as sound, and all nodes forget again and again what the others' had said: a
-    /// clear must learn from the records themselves what was stamped before.
+    /// Clocks differ by as much as still counts as sound, and all nodes forget again and again what the others' had
+    /// said: a clear must learn from the records themselves what was stamped before.
     fn forget_clocks(&mut self) {
         self.skew_ms_max = 8_000;
         self.faults = vec![
@@ -310,7 +313,8 @@ impl Setup {
         self.load.think_us_max = 200_000;
     }
 
-    /// One busy host restarts again and again, in less time than its messages may take: what was meant for an earlier boot arrives while a later one waits for something like it.
+    /// One busy host restarts again and again, in less time than its messages may take: what was meant for an earlier
+    /// boot arrives while a later one waits for something like it.
     fn restart_quickly(&mut self) {
         self.victim.get_or_insert(0);
         self.fault_gap_us = (20_000, 200_000);
@@ -337,7 +341,8 @@ fn draw_data_centres(seed: u64, nodes: usize) -> usize {
     }
 }
 
-/// Nodes that crash leave a context entry for each actor epoch; in these runs the limits are so low that a few entries reach them.
+/// Nodes that crash leave a context entry for each actor epoch; in these runs the limits are so low that a few entries
+/// reach them.
 fn draw_contexts(rng: &mut Rng, folds: bool) -> ContextLimits {
     let usual = ContextLimits::default();
     let is_pruned = rng.percent(30);

@@ -1,4 +1,7 @@
-//! Fuzzing with hostile clients, over HTTP and the Redis protocol: they send back altered versions of what nodes gave them (contexts, cursors, records). Any byte string is a script. Whatever was asked, every request must be answered, no node may conclude that its own state is faulty, all clocks must stay near the wall clock, and what an honest client writes afterwards must be there.
+//! Fuzzing with hostile clients, over HTTP and the Redis protocol: they send back altered versions of what nodes gave
+//! them (contexts, cursors, records). Any byte string is a script. Whatever was asked, every request must be answered,
+//! no node may conclude that its own state is faulty, all clocks must stay near the wall clock, and what an honest
+//! client writes afterwards must be there.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -81,7 +84,8 @@ pub fn play(script: &[u8]) -> Result<(), String> {
     play.judge()
 }
 
-/// Plays a script while one node has a bug: some of its messages arrive altered, but well-formed. A node has to rely on its peers, but no message of theirs may crash it, leave a client without an answer, or move a clock for ever.
+/// Plays a script while one node has a bug: some of its messages arrive altered, but well-formed. A node has to rely on
+/// its peers, but no message of theirs may crash it, leave a client without an answer, or move a clock for ever.
 ///
 /// # Errors
 /// What a peer could do that none may.

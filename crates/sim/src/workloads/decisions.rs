@@ -1,4 +1,6 @@
-//! Workload of the cluster group. With every fault a change is proposed; most get lost, or come too late. Once faults have stopped a last one must reach every node, and all must know the same cluster. No node may forget a decision that it has exposed: it may have acted on it.
+//! Workload of the cluster group. With every fault a change is proposed; most get lost, or come too late. Once faults
+//! have stopped a last one must reach every node, and all must know the same cluster. No node may forget a decision
+//! that it has exposed: it may have acted on it.
 
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;

@@ -1,4 +1,5 @@
-//! Mutation of client tokens for fuzzing. A script of arbitrary bytes supplies the choices: bytes are changed here and there, numbers set to their extremes, and the checksum fixed up where a client can make one.
+//! Mutation of client tokens for fuzzing. A script of arbitrary bytes supplies the choices: bytes are changed here and
+//! there, numbers set to their extremes, and the checksum fixed up where a client can make one.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -118,7 +119,8 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// One of these, as it was given, or changed with an ending that fits; `None` if there is none, or if nothing is sent.
+    /// One of these, as it was given, or changed with an ending that fits; `None` if there is none, or if nothing is
+    /// sent.
     pub(crate) fn pick_changed<T: Given + Clone>(&mut self, of: &[T], ending: Ending<'_>) -> Option<T> {
         let choice = self.below(8);
         if choice == 0 || of.is_empty() {
@@ -136,7 +138,8 @@ impl<'a> Script<'a> {
         Some(T::closed(bytes))
     }
 
-    /// A node's message, altered now and then; `None` if it can't be decoded. Its ring epoch stays right, or nobody would listen.
+    /// A node's message, altered now and then; `None` if it can't be decoded. Its ring epoch stays right, or nobody
+    /// would listen.
     pub(crate) fn altered(&mut self, envelope: &Envelope) -> Option<Envelope> {
         if self.below(4) != 1 {
             return Some(envelope.clone());

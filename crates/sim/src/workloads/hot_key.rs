@@ -1,4 +1,7 @@
-//! Hot-key workload: many Redis clients update one key at the same moment. However their updates are queued or coalesced, the replies must be those of one server that ran them one after another, and what was acknowledged must be there afterwards. The model of `redis.rs` replays one client in its own order; here the order is unknown, so the checks infer it from the replies.
+//! Hot-key workload: many Redis clients update one key at the same moment. However their updates are queued or
+//! coalesced, the replies must be those of one server that ran them one after another, and what was acknowledged must
+//! be there afterwards. The model of `redis.rs` replays one client in its own order; here the order is unknown, so the
+//! checks infer it from the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +86,8 @@ fn have_all_met(world: &World) -> bool {
 }
 
 impl HotKeyWorkload {
-    /// A workload that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of the bucket overlaps each write and nobody clears it.
+    /// A workload that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of
+    /// the bucket overlaps each write and nobody clears it.
     #[must_use]
     pub(crate) fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.setup.buckets[1].clone();
@@ -218,8 +222,8 @@ impl HotKeyWorkload {
         }
     }
 
-    /// All ask at once, and at one node: as long as it can, it sends them all to the same replica. Where nothing but the ring changes
-    /// they ask at several, which may know of different ones.
+    /// All ask at once, and at one node: as long as it can, it sends them all to the same replica. Where nothing but
+    /// the ring changes they ask at several, which may know of different ones.
     fn burst(&mut self, world: &mut World) {
         let is_hash = self.key % 2 == 1;
         self.doing = match is_hash {
@@ -321,8 +325,9 @@ impl HotKeyWorkload {
         let asks = std::mem::take(&mut self.asks);
         let is_exact = asks.iter().all(|ask| ask.told != Some(Told::Unknown));
         if self.stampers.len() > 1 && !(is_exact && world.setup.is_about_the_ring()) {
-            // At two replicas they may not have seen one another's, which is what an available bucket is allowed. If the ring alone
-            // has changed, only what nobody could tell may come at any time, and hide what was acknowledged.
+            // At two replicas they may not have seen one another's, which is what an available bucket is allowed. If
+            // the ring alone has changed, only what nobody could tell may come at any time, and hide what was
+            // acknowledged.
             self.start_over(world);
             return Ok(());
         }

@@ -1,4 +1,6 @@
-//! Workload of clients that leave their keys for good. Each puts a value under a request id, repeats that at other nodes until it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches the key again. So no later write hides a resurrected value.
+//! Workload of clients that leave their keys for good. Each puts a value under a request id, repeats that at other
+//! nodes until it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches
+//! the key again. So no later write hides a resurrected value.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it removes lost
-//! nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many get lost.
+//! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it
+//! removes lost nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many
+//! get lost.
 
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
@@ -20,7 +21,8 @@ use crate::world::{Alarm, Event, World};
 const STREAM: u64 = 32;
 /// How often the operator and the planners look at the cluster, in microseconds.
 const TEND_US: u64 = 250_000;
-/// Shortest and longest time between two actions while clients rest, in microseconds: tombstone GC needs minutes without a change.
+/// Shortest and longest time between two actions while clients rest, in microseconds: tombstone GC needs minutes
+/// without a change.
 const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
 
 /// How long a host is away that was caught in a move, in microseconds: longer than tombstone GC takes.
@@ -111,7 +113,8 @@ impl Operator {
                 return Some(change_request(vec![(world.hosts[host].id, 0)], world));
             }
             Action::Lose | Action::GiveUp if !self.may_lose => {}
-            // The next rescue could have a lower number than one that nobody else knows, and the checkers follow the highest.
+            // The next rescue could have a lower number than one that nobody else knows, and the checkers follow the
+            // highest.
             Action::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
             Action::Lose if self.may_go(host, world) => world.destroy(host),
             Action::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
@@ -223,7 +226,8 @@ impl Operator {
         }
     }
 
-    /// Shortly before clients delete their keys, a host that is no replica of what it holds goes away for minutes. Or its disk is copied, and restored once the keys are collected.
+    /// Shortly before clients delete their keys, a host that is no replica of what it holds goes away for minutes. Or
+    /// its disk is copied, and restored once the keys are collected.
     fn catch(&mut self, world: &mut World) {
         if self.has_caught || world.setup.tombstone_gc.is_none() || world.now_us < world.setup.hostile_us / 2 {
             return;
@@ -319,8 +323,8 @@ fn is_never_alone(plan: &RingPlan, world: &World) -> bool {
     stay && buckets.all(|bucket| world.ring.copies(bucket.id) > 1 && ![bucket.r, bucket.w].contains(&QuorumSize::One))
 }
 
-/// Rescues the group at a host that offers it. The operator agrees only after a disk was lost, and if all that would be removed
-/// are gone for good.
+/// Rescues the group at a host that offers it. The operator agrees only after a disk was lost, and if all that would be
+/// removed are gone for good.
 fn rescue(host: usize, world: &mut World) {
     // As the docs say, the operator does not repeat a rescue at a node that has yet to hear of it.
     let is_behind = world

@@ -1,4 +1,7 @@
-//! Redis workload, checked against a model, with one client per key. Each sends one command at a time, so as long as it is told every outcome and no replica has lost anything, each reply must be exactly what one Redis server would give. After an unknown outcome it goes on with a new key. Sometimes one clears the whole bucket: then the other's key is gone as well, unless a command on it was in flight at the same time.
+//! Redis workload, checked against a model, with one client per key. Each sends one command at a time, so as long as it
+//! is told every outcome and no replica has lost anything, each reply must be exactly what one Redis server would give.
+//! After an unknown outcome it goes on with a new key. Sometimes one clears the whole bucket: then the other's key is
+//! gone as well, unless a command on it was in flight at the same time.
 
 use std::collections::BTreeMap;
 

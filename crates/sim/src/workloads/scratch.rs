@@ -1,4 +1,5 @@
-//! Bucket churn: a bucket is created and dropped again and again while it is used. Every request must end, and at rest nothing of a dropped bucket may be left on any disk. The answers to the requests are not checked.
+//! Bucket churn: a bucket is created and dropped again and again while it is used. Every request must end, and at rest
+//! nothing of a dropped bucket may be left on any disk. The answers to the requests are not checked.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;

@@ -1,4 +1,5 @@
-//! Data centres: which host is in which, and how many replicas of each a quorum asks for. This follows from the quorum's name alone, and uses no code of the core.
+//! Data centres: which host is in which, and how many replicas of each a quorum asks for. This follows from the
+//! quorum's name alone, and uses no code of the core.
 
 use torc_core::model::quorum::QuorumSize;
 
@@ -10,8 +11,8 @@ pub(crate) fn dc_of(host: usize, dcs: usize) -> usize {
     host % dcs
 }
 
-/// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together. Empty: it
-/// can't be met there.
+/// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together.
+/// Empty: it can't be met there.
 #[must_use]
 pub(crate) fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<(Option<usize>, u8)> {
     let copies = |dc: usize| replicas.iter().filter(|&&replica| dc_of(replica, dcs) == dc).count() as u8;

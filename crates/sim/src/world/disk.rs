@@ -1,4 +1,5 @@
-//! A simulated disk with a store on it. Commits are applied and synced in the order of their requests; a crash keeps what was synced and an arbitrary prefix of the rest.
+//! A simulated disk with a store on it. Commits are applied and synced in the order of their requests; a crash keeps
+//! what was synced and an arbitrary prefix of the rest.
 //!
 //! ```text
 //! asked ──batch──▶ applied, in the log ──sync──▶ durable
@@ -294,7 +295,8 @@ impl Disk {
         self.damaged.insert(key.clone())
     }
 
-    /// A file is damaged that may hold every name from `first` to `last`. False if it can't be told what would be in it.
+    /// A file is damaged that may hold every name from `first` to `last`. False if it can't be told what would be in
+    /// it.
     pub(crate) fn corrupt(&mut self, first: &RecordKey, last: &RecordKey) -> bool {
         if !self.log.is_empty() {
             return false;

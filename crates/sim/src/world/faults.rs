@@ -1,4 +1,9 @@
-//! Fault injection. Every kind of fault that the setup allows strikes random hosts at random times. The history works out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions. At most a minority of clocks is off at once, since a median is all that a node can trust. At most one replica of a record is damaged at once. Only one host's disk is ever replaced by an older copy: a node learns that an actor epoch has ended from peers that remember it, and two such disks could vouch for one another. The last disk that knows the newest ring is not wiped.
+//! Fault injection. Every kind of fault that the setup allows strikes random hosts at random times. The history works
+//! out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions. At most a
+//! minority of clocks is off at once, since a median is all that a node can trust. At most one replica of a record is
+//! damaged at once. Only one host's disk is ever replaced by an older copy: a node learns that an actor epoch has ended
+//! from peers that remember it, and two such disks could vouch for one another. The last disk that knows the newest
+//! ring is not wiped.
 
 use torc_core::model::storage::{DiskSpace, StoreError};
 
@@ -285,7 +290,8 @@ impl Faults {
         }
     }
 
-    /// An I/O error, too many open files: what is on the disk is sound, and can't be read for a while, or not every time.
+    /// An I/O error, too many open files: what is on the disk is sound, and can't be read for a while, or not every
+    /// time.
     fn fail_reads(&mut self, host: usize, world: &mut World) {
         if world.hosts[host].disk.failing_reads > 0 {
             return;

@@ -111,7 +111,8 @@ impl World {
         }
     }
 
-    /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the newest ring.
+    /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the
+    /// newest ring.
     pub(crate) fn restore(&mut self, host: usize, down_us: u64) {
         // A disk that says that its node is alone waits for nobody, and decides anew.
         let old = self.hosts[host]
@@ -425,8 +426,8 @@ impl World {
         self.schedule(self.now_us + down_us, Event::Boot(host, boot));
     }
 
-    /// Everything that a host is believed to hold, damaged records with what they held: a disk that is replaced ends the
-    /// damage, and whoever read around it goes on without knowing what is gone.
+    /// Everything that a host is believed to hold, damaged records with what they held: a disk that is replaced ends
+    /// the damage, and whoever read around it goes on without knowing what is gone.
     pub(super) fn all_believed(&self, host: usize) -> Records {
         let disk = &self.hosts[host].disk;
         let believed = disk.all_names().into_iter().filter_map(|key| {

@@ -1,4 +1,5 @@
-//! Membership in the simulated world, with what the server does for it outside the core: it founds and joins, dials members, and exits when its node is removed. The world's ring is the newest one that any node has applied.
+//! Membership in the simulated world, with what the server does for it outside the core: it founds and joins, dials
+//! members, and exits when its node is removed. The world's ring is the newest one that any node has applied.
 
 use std::sync::Arc;
 
@@ -120,7 +121,8 @@ impl World {
         node.is_some_and(|node| node.ring().member(self.hosts[peer].id).is_some())
     }
 
-    /// Hosts dial the members to which they have no connection. If only one of two knows the other, they hand over their snapshots.
+    /// Hosts dial the members to which they have no connection. If only one of two knows the other, they hand over
+    /// their snapshots.
     pub(crate) fn dial(&mut self) {
         let count = self.hosts.len();
         for (a, b) in (0..count).flat_map(|a| (a + 1..count).map(move |b| (a, b))) {

@@ -97,8 +97,8 @@ pub(crate) enum Happening {
     Replied(RequestId, Outcome),
     /// The node that had a client's request is gone.
     HungUp(RequestId),
-    /// A host asks its store for a record with siblings, its own or one that it keeps for another. In runs in which puts
-    /// read first.
+    /// A host asks its store for a record with siblings, its own or one that it keeps for another. In runs in which
+    /// puts read first.
     Asked(RecordKey, Arc<Record>),
     /// A record changed in a store.
     Applied(usize, Changed),

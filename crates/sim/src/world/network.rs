@@ -1,4 +1,5 @@
-//! The simulated network: how long each message takes, which are lost or duplicated, which directions are cut, and what each end believes of its connections. A message once sent may arrive whatever has happened to both ends since.
+//! The simulated network: how long each message takes, which are lost or duplicated, which directions are cut, and what
+//! each end believes of its connections. A message once sent may arrive whatever has happened to both ends since.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The event queue, ordered by time. Events that are due at the same time happen in the order in which they were queued.
+//! The event queue, ordered by time. Events that are due at the same time happen in the order in which they were
+//! queued.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -11,7 +12,8 @@ pub(super) struct Queue {
     heap: BinaryHeap<Reverse<(u64, u32, u32)>>,
     slots: Vec<Option<Event>>,
     free: Vec<u32>,
-    /// Time, order, host and boot of the periodic syncs. They are most of all events. They have one period, so they need no sorting.
+    /// Time, order, host and boot of the periodic syncs. They are most of all events. They have one period, so they
+    /// need no sorting.
     syncs: VecDeque<(u64, u32, usize, u32)>,
     order: u32,
 }

@@ -1,4 +1,5 @@
-//! Tests with clients that send back altered versions of what nodes gave them. `cargo xtask mutants` shows that these scripts catch the bugs that such clients could exploit.
+//! Tests with clients that send back altered versions of what nodes gave them. `cargo xtask mutants` shows that these
+//! scripts catch the bugs that such clients could exploit.
 
 use torc_sim::workloads::claims::check;
 

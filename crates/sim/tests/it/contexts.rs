@@ -1,4 +1,5 @@
-//! Coverage check: contexts are in fact pruned and folded in the runs. Checkers that have nothing to check prove nothing.
+//! Coverage check: contexts are in fact pruned and folded in the runs. Checkers that have nothing to check prove
+//! nothing.
 
 use torc_sim::run::run;
 

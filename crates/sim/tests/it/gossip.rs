@@ -47,7 +47,8 @@ fn in_ten_minutes_of_a_hundred_nodes_no_living_one_is_called_dead() {
     assert!(peace.bytes_a_second < 8_000.0, "{peace:?}");
 }
 
-/// Nobody knows yet at what intervals news of the others comes. A node that is heard of a few times in quick succession, and then not for a while, must not be declared dead.
+/// Nobody knows yet at what intervals news of the others comes. A node that is heard of a few times in quick
+/// succession, and then not for a while, must not be declared dead.
 #[test]
 fn a_large_cluster_that_starts_calls_nobody_dead() {
     for seed in 1..=3 {

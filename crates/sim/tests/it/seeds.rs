@@ -1,4 +1,5 @@
-//! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups or workloads gives them other runs: then they are only seeds among others.
+//! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups
+//! or workloads gives them other runs: then they are only seeds among others.
 
 use torc_sim::consistent::SEEDS_FROM;
 use torc_sim::run::run;
@@ -8,8 +9,8 @@ fn is_clean(seed: u64) {
     assert_eq!(violation, None, "cargo xtask repro {seed}");
 }
 
-/// The network doubled a forwarded put, and its replica stamped it twice. Forwards are remembered now for as long as the
-/// session token that they carry is accepted.
+/// The network doubled a forwarded put, and its replica stamped it twice. Forwards are remembered now for as long as
+/// the session token that they carry is accepted.
 #[test]
 fn a_repeated_forward_is_run_once() {
     is_clean(7);
@@ -23,52 +24,63 @@ fn a_read_that_overlaps_a_commit_waits_for_it() {
     is_clean(38);
 }
 
-/// A wiped node was killed again two milliseconds after its first start: its boot had been recorded, but not that its replicas were being rebuilt. It came back empty and counted for reads.
+/// A wiped node was killed again two milliseconds after its first start: its boot had been recorded, but not that its
+/// replicas were being rebuilt. It came back empty and counted for reads.
 #[test]
 fn a_new_directory_that_is_left_at_once_is_still_new() {
     is_clean(997);
 }
 
-/// A node was stopped cleanly, and the record of a memory bucket was gone with it. Its actor epoch went on; a client put with a context that had seen the first eleven dots of the record's actor, and the next put became the twelfth once more.
+/// A node was stopped cleanly, and the record of a memory bucket was gone with it. Its actor epoch went on; a client
+/// put with a context that had seen the first eleven dots of the record's actor, and the next put became the twelfth
+/// once more.
 #[test]
 fn an_actor_epoch_that_stamped_in_memory_ends_with_the_stop() {
     is_clean(102_536);
 }
 
-/// A node started with a clock 29 minutes slow and stamped a put 345 ms later: clocks were compared half a second after a
-/// start. Then it was wiped, and the retry was stamped by another replica. The merge keeps one version of one request only if
-/// both marks lie within ten minutes of each other, so the put stood twice.
+/// A node started with a clock 29 minutes slow and stamped a put 345 ms later: clocks were compared half a second after
+/// a start. Then it was wiped, and the retry was stamped by another replica. The merge keeps one version of one request
+/// only if both marks lie within ten minutes of each other, so the put stood twice.
 #[test]
 fn a_node_that_starts_with_a_wrong_clock_stamps_nothing_by_it() {
     is_clean(72_760);
 }
 
-/// A SET that had read first was replaced by its own client, whose context names that SET alone. Then the one disk whose record
-/// had seen what the SET replaced was exchanged for an older one: what had been replaced came back, and no promise was broken.
+/// A SET that had read first was replaced by its own client, whose context names that SET alone. Then the one disk
+/// whose record had seen what the SET replaced was exchanged for an older one: what had been replaced came back, and no
+/// promise was broken.
 #[test]
 fn what_a_set_replaced_may_come_back_with_the_only_record_that_had_seen_it() {
     is_clean(1_154);
 }
 
-/// A hint for a memory bucket is on the disk of the node that keeps it. That disk was replaced by an older one after all replicas had collected the key. The node asked nobody what had been collected in a memory bucket, and handed the hint off.
+/// A hint for a memory bucket is on the disk of the node that keeps it. That disk was replaced by an older one after
+/// all replicas had collected the key. The node asked nobody what had been collected in a memory bucket, and handed the
+/// hint off.
 #[test]
 fn an_old_hint_of_a_memory_bucket_is_dropped() {
     is_clean(11_995);
 }
 
-/// A node was wiped, and while it was rebuilt its reads failed: what a page brought could not be merged with what could not be read, and was left out. The replica was called complete, and a strict read at it found nothing where three replicas had acknowledged a delete.
+/// A node was wiped, and while it was rebuilt its reads failed: what a page brought could not be merged with what could
+/// not be read, and was left out. The replica was called complete, and a strict read at it found nothing where three
+/// replicas had acknowledged a delete.
 #[test]
 fn a_rebuild_that_could_not_merge_all_begins_again() {
     is_clean(10_462);
 }
 
-/// A clear outbid the head of a hash, and HSET was computed again over the fields that it had itself written: it said that none of them was new. A direct test is in `core/tests/it/outbid_updates.rs`.
+/// A clear outbid the head of a hash, and HSET was computed again over the fields that it had itself written: it said
+/// that none of them was new. A direct test is in `core/tests/it/outbid_updates.rs`.
 #[test]
 fn an_update_that_is_outbid_does_not_count_its_own_fields() {
     is_clean(3_671);
 }
 
-/// A node of one data centre was the fallback for a replica of another, and its answer was counted in its own: a put with `each_quorum` was acknowledged although nobody held it in one of three. A direct test is in `core/tests/it/data_centres.rs`.
+/// A node of one data centre was the fallback for a replica of another, and its answer was counted in its own: a put
+/// with `each_quorum` was acknowledged although nobody held it in one of three. A direct test is in
+/// `core/tests/it/data_centres.rs`.
 #[test]
 fn a_fallback_for_a_replica_elsewhere_counts_nowhere() {
     is_clean(4_743);
@@ -80,101 +92,115 @@ fn a_hot_key_is_judged_by_all_fields_of_a_large_hash() {
     is_clean(7_181);
 }
 
-/// A command waited for the ring that this node was told of until a slow disk had taken it, and was answered long after its deadline.
+/// A command waited for the ring that this node was told of until a slow disk had taken it, and was answered long after
+/// its deadline.
 #[test]
 fn who_waits_for_a_new_ring_is_answered_in_time() {
     is_clean(111);
 }
 
-/// The voters' majority was lost. A node without a vote went on naming the old leader to all who asked, so no node offered a rescue.
+/// The voters' majority was lost. A node without a vote went on naming the old leader to all who asked, so no node
+/// offered a rescue.
 #[test]
 fn a_node_without_a_vote_forgets_a_leader_that_is_lost() {
     is_clean(1_000_000_035);
 }
 
-/// A node asked for records in anti-entropy, left the partition and cleaned it up. Then the answer came, and it kept the records.
+/// A node asked for records in anti-entropy, left the partition and cleaned it up. Then the answer came, and it kept
+/// the records.
 #[test]
 fn a_node_that_has_cleared_out_takes_no_late_answer() {
     is_clean(1_000_000_003);
 }
 
-/// A target found a file damaged just after it had proposed to join, and restarted its transfer. The checker took that for tombstone GC.
+/// A target found a file damaged just after it had proposed to join, and restarted its transfer. The checker took that
+/// for tombstone GC.
 #[test]
 fn a_target_may_begin_its_copy_anew() {
     is_clean(1_500_000_022);
 }
 
-/// A SET read at a source that had not heard of the switch. The checker looked only at the new replica for what it could have found.
+/// A SET read at a source that had not heard of the switch. The checker looked only at the new replica for what it
+/// could have found.
 #[test]
 fn a_put_that_reads_first_may_read_the_replica_that_goes() {
     is_clean(1_000_003_180);
 }
 
-/// A greeting came 70 s late. It lacked a promise that its sender had given since, so the sender was told that its disk was an old one.
+/// A greeting came 70 s late. It lacked a promise that its sender had given since, so the sender was told that its disk
+/// was an old one.
 #[test]
 fn a_late_greeting_makes_no_disk_an_old_one() {
     is_clean(2_171);
 }
 
-/// One of two disks was wiped, and the other replaced by a copy of an empty one. No disk knew the cluster, which nothing can bear.
+/// One of two disks was wiped, and the other replaced by a copy of an empty one. No disk knew the cluster, which
+/// nothing can bear.
 #[test]
 fn an_empty_copy_does_not_replace_the_last_disk() {
     is_clean(3_250);
 }
 
-/// A run without faults expects all updates at one replica. But it began before a node had met that replica, and the node chose another.
+/// A run without faults expects all updates at one replica. But it began before a node had met that replica, and the
+/// node chose another.
 #[test]
 fn the_hot_key_workload_begins_when_the_nodes_have_met() {
     is_clean(3_500);
 }
 
-/// A node had just taken the snapshot of a rescue, and still believed that nobody led. It agreed to a second rescue, and two groups decided.
+/// A node had just taken the snapshot of a rescue, and still believed that nobody led. It agreed to a second rescue,
+/// and two groups decided.
 #[test]
 fn a_node_that_follows_a_rescue_begins_no_second_one() {
     is_clean(1_500_001_970);
 }
 
-/// A restored disk had a hint of a memory bucket, and its node had become a replica. The node handed the hint to itself before it knew
-/// that its disk was old. Then it removed only what was on disk, and a replaced value came back.
+/// A restored disk had a hint of a memory bucket, and its node had become a replica. The node handed the hint to itself
+/// before it knew that its disk was old. Then it removed only what was on disk, and a replaced value came back.
 #[test]
 fn an_old_hint_that_a_node_gave_itself_is_removed_from_memory() {
     is_clean(1_500_010_380);
 }
 
-/// By the ring of its restored disk a node was the only replica. Its peer named a newer ring, and then the connection broke for a moment.
-/// The node settled without asking anybody, and a deleted value came back.
+/// By the ring of its restored disk a node was the only replica. Its peer named a newer ring, and then the connection
+/// broke for a moment. The node settled without asking anybody, and a deleted value came back.
 #[test]
 fn an_old_disk_waits_for_the_ring_of_a_peer_that_is_gone_again() {
     is_clean(1_000_004_432);
 }
 
-/// One of two clocks was twelve minutes off. The simulator took that for a minority, because it counted hosts that had not joined.
+/// One of two clocks was twelve minutes off. The simulator took that for a minority, because it counted hosts that had
+/// not joined.
 #[test]
 fn only_clocks_of_members_make_a_majority() {
     is_clean(1_000_004_232);
 }
 
-/// A fallback was paused while a bucket went from one replica to two. It woke up, reached no replica, and acknowledged a put alone: that was a quorum by its ring. The checker asked for two nodes, which no node can promise that must take writes while it is cut off.
+/// A fallback was paused while a bucket went from one replica to two. It woke up, reached no replica, and acknowledged
+/// a put alone: that was a quorum by its ring. The checker asked for two nodes, which no node can promise that must
+/// take writes while it is cut off.
 #[test]
 fn a_fallback_that_reaches_no_replica_counts_by_the_ring_that_it_knows() {
     [2488, 1_000_023_549].into_iter().for_each(is_clean);
 }
 
-/// A wiped node got an old ring from a restored peer. It was the only replica by that ring, and answered a strict read with nothing.
+/// A wiped node got an old ring from a restored peer. It was the only replica by that ring, and answered a strict read
+/// with nothing.
 #[test]
 fn an_empty_node_doubts_the_ring_that_it_was_given() {
     is_clean(1_000_020_210);
 }
 
-/// A wiped node got an old ring from a node that was restored, or had been down. All that knew better were down, so the two served
-/// a partition that had moved. That is a limit (`docs/internals/cluster-group.md`), and the simulator's operator now follows the advice there.
+/// A wiped node got an old ring from a node that was restored, or had been down. All that knew better were down, so the
+/// two served a partition that had moved. That is a limit (`docs/internals/cluster-group.md`), and the simulator's
+/// operator now follows the advice there.
 #[test]
 fn a_wiped_node_starts_after_one_that_knows_the_newest_ring() {
     [1_000_022_884, 1_000_035_209].into_iter().for_each(is_clean);
 }
 
-/// Two nodes held a put, one of them for a removed replica. That one handed it over while another part of the batch timed out.
-/// The checker counted five seconds late.
+/// Two nodes held a put, one of them for a removed replica. That one handed it over while another part of the batch
+/// timed out. The checker counted five seconds late.
 #[test]
 fn a_fallback_for_a_removed_replica_counts_after_it_has_handed_over() {
     is_clean(1_000_025_577);
@@ -186,54 +212,58 @@ fn the_last_decision_is_asked_of_a_running_node() {
     is_clean(1_000_030_266);
 }
 
-/// Two replicas were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not clean up, so the partition never got new replicas.
+/// Two replicas were removed, and the third had a damaged record. It refused a hint for that record for ever. The
+/// hint's keeper could not clean up, so the partition never got new replicas.
 #[test]
 fn a_damaged_record_that_nobody_can_repair_holds_up_no_move() {
     is_clean(1_000_003_579);
 }
 
-/// A rescuer was lost before another node knew of its rescue. The last node rescued again and came to rest, but the simulator
-/// still looked at the first rescuer's ring.
+/// A rescuer was lost before another node knew of its rescue. The last node rescued again and came to rest, but the
+/// simulator still looked at the first rescuer's ring.
 #[test]
 fn the_simulator_keeps_the_only_node_that_knows_a_rescue() {
     is_clean(1_000_003_797);
 }
 
-/// The operator rescued at two nodes, a second apart and across a fresh cut. The second rescue undid a move of the first, and a write
-/// was lost. The docs now warn of that, and the simulator's operator heeds them.
+/// The operator rescued at two nodes, a second apart and across a fresh cut. The second rescue undid a move of the
+/// first, and a write was lost. The docs now warn of that, and the simulator's operator heeds them.
 #[test]
 fn the_operator_rescues_at_one_node() {
     is_clean(1_000_016_981);
 }
 
-/// One ring switched a partition and removed one of the two replicas that held a put. The checker saw the switch before the loss.
+/// One ring switched a partition and removed one of the two replicas that held a put. The checker saw the switch before
+/// the loss.
 #[test]
 fn a_replica_that_is_removed_with_a_switch_still_counts_for_it() {
     is_clean(1_000_019_264);
 }
 
-/// A put of a batch was done at w = all while its key had one replica. The batch ended five seconds later, when the key had two, and the
-/// checker asked for both.
+/// A put of a batch was done at w = all while its key had one replica. The batch ended five seconds later, when the key
+/// had two, and the checker asked for both.
 #[test]
 fn a_part_of_a_batch_is_judged_by_the_replicas_of_its_time() {
     is_clean(1_000_010_601);
 }
 
-/// Such a put was done at three of four replicas. Before the batch ended, the key got five replicas and then one. The checker asked for three.
+/// Such a put was done at three of four replicas. Before the batch ended, the key got five replicas and then one. The
+/// checker asked for three.
 #[test]
 fn a_part_of_a_batch_needs_no_more_replicas_than_are_left() {
     is_clean(1_000_004_139);
 }
 
-/// Both replicas lost the head with a FLUSHDB: one to an old disk, one to damage. The second still knew the clear, but stored the older
-/// head of the first. So the replicas disagreed for ever on what was deleted.
+/// Both replicas lost the head with a FLUSHDB: one to an old disk, one to damage. The second still knew the clear, but
+/// stored the older head of the first. So the replicas disagreed for ever on what was deleted.
 #[test]
 fn a_head_that_comes_back_after_damage_undoes_no_clear() {
     is_clean(16_711);
 }
 
-/// A replica's clock jumped back by 750 s while a put waited there for its lookup, and the replica stamped by that clock. Another replica took the
-/// request's id for older than ten minutes, and stamped a repeat anew: a deleted value came back.
+/// A replica's clock jumped back by 750 s while a put waited there for its lookup, and the replica stamped by that
+/// clock. Another replica took the request's id for older than ten minutes, and stamped a repeat anew: a deleted value
+/// came back.
 #[test]
 fn a_clock_that_jumps_while_a_put_waits_stamps_nothing() {
     is_clean(13_090);
@@ -244,14 +274,16 @@ fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
 }
 
-/// A node was wiped, and got a new member id. Then another one came back on an old disk, which remembered only the wiped one. The first node
-/// believed that it had forgotten something, and gave up its sound member id: the majority was lost for good.
+/// A node was wiped, and got a new member id. Then another one came back on an old disk, which remembered only the
+/// wiped one. The first node believed that it had forgotten something, and gave up its sound member id: the majority
+/// was lost for good.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_member_id() {
     is_clean(SEEDS_FROM + 51);
 }
 
-/// The same, but the node restarted before it had settled. The peer then named the node's own last boot as the forgotten one.
+/// The same, but the node restarted before it had settled. The peer then named the node's own last boot as the
+/// forgotten one.
 #[test]
 fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
     is_clean(SEEDS_FROM + 11_007);

@@ -6,8 +6,8 @@ use torc_sim::measure::rate::one_by_one;
 
 const REQUESTS: u64 = 10_000;
 
-/// Among three nodes each is a replica. Among more, the node that is asked may be none, which costs two steps. A thousand nodes need 1.7 GB:
-/// `torc-sim cost` measures those.
+/// Among three nodes each is a replica. Among more, the node that is asked may be none, which costs two steps. A
+/// thousand nodes need 1.7 GB: `torc-sim cost` measures those.
 #[test]
 fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three() {
     let [few, many] = [3, 100].map(|nodes| {

@@ -1,4 +1,5 @@
-//! Damaged tables: two ways to get rid of one. Both keep what can be read, and never let an older version resurface in place of a lost one.
+//! Damaged tables: two ways to get rid of one. Both keep what can be read, and never let an older version resurface in
+//! place of a lost one.
 
 use std::io;
 use std::path::PathBuf;
@@ -26,7 +27,8 @@ const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
 const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
-    /// Records damage that a merge or a probe has found. The next scrub reports it, and merges pause until it is discarded.
+    /// Records damage that a merge or a probe has found. The next scrub reports it, and merges pause until it is
+    /// discarded.
     pub(crate) fn add_corruption(&self, corrupt: Vec<Corruption>) {
         self.is_damaged.fetch_or(!corrupt.is_empty(), Relaxed);
         lock(&self.corrupt).extend(corrupt);
@@ -47,7 +49,9 @@ impl Tables {
         self.read_errors.probe(&self.records.control_file(), Instant::now())
     }
 
-    /// Discards every table whose names lie between those two, since `lsm-tree` can't drop one alone. First it rewrites what can be read in that range, which may be the last copy. It removes the other names, or older tables would expose versions that were since replaced.
+    /// Discards every table whose names lie between those two, since `lsm-tree` can't drop one alone. First it rewrites
+    /// what can be read in that range, which may be the last copy. It removes the other names, or older tables would
+    /// expose versions that were since replaced.
     pub(crate) fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
         let given_up = self.give_up(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);

@@ -1,4 +1,6 @@
-//! The garbage estimate, and the full compaction that removes all garbage. The estimate comes from the tables themselves, so it survives a restart: their tombstones are counted, and a sample of each table's names is looked up in the older ones.
+//! The garbage estimate, and the full compaction that removes all garbage. The estimate comes from the tables
+//! themselves, so it survives a restart: their tombstones are counted, and a sample of each table's names is looked up
+//! in the older ones.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -77,8 +79,8 @@ impl Tables {
         stored_bytes(&self.tree_of(name).read(), 0, name)
     }
 
-    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or if commits came
-    /// to wait for it.
+    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or
+    /// if commits came to wait for it.
     pub(crate) fn compact(&self, kind: Kind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;

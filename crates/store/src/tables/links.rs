@@ -1,4 +1,5 @@
-//! Blob links: which value files each table points to. `lsm-tree` reads that from the table when it drops it, which an I/O error prevents. So it is read while the table is sound, and kept.
+//! Blob links: which value files each table points to. `lsm-tree` reads that from the table when it drops it, which an
+//! I/O error prevents. So it is read while the table is sound, and kept.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -23,7 +24,8 @@ impl Links {
         }
     }
 
-    /// Lets `lsm-tree` read zeros in place of the table, which say that it points to no file. Adds what it does point to to `garbage`.
+    /// Lets `lsm-tree` read zeros in place of the table, which say that it points to no file. Adds what it does point
+    /// to to `garbage`.
     pub(crate) fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
         if let Some(handles) = &tree.tree_config().descriptor_table {
             handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());

@@ -1,4 +1,6 @@
-//! The LSM tree's sorted tables: WAL segments are flushed into them, and they are merged. This is the only module that knows the crate `lsm-tree`. The node's metadata has its own tables, because a damaged table of records may be discarded.
+//! The LSM tree's sorted tables: WAL segments are flushed into them, and they are merged. This is the only module that
+//! knows the crate `lsm-tree`. The node's metadata has its own tables, because a damaged table of records may be
+//! discarded.
 
 mod brake;
 mod damage;
@@ -38,7 +40,8 @@ pub(crate) use garbage::{Garbage, TOMBSTONE_BYTES};
 use tree::{BLOCK_BYTES, Tree};
 use trickle::trickling;
 
-/// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and readers.
+/// The most files that a store has open: those cached for later reads, the WAL, and those in use by flushes, merges and
+/// readers.
 pub const OPEN_FILES_MAX: usize = 512;
 /// Reads see the newest version of a name, and merges drop all older ones. A scan keeps its view by holding the files.
 const NEWEST: SeqNo = SeqNo::MAX;
@@ -48,7 +51,8 @@ const RUNS_MAX: usize = 26;
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
 /// A manifest counts the runs of a level in one byte.
 const MANIFEST_RUNS_MAX: usize = 255;
-/// A look-up that finds a removed name in a table has read a block in vain. A flush may have this many more of these than of others.
+/// A look-up that finds a removed name in a table has read a block in vain. A flush may have this many more of these
+/// than of others.
 const VAIN_LOOK_UPS_MAX: usize = 64;
 /// Indexes may take this much memory in the smallest store before blocks grow.
 const INDEX_STEP_BYTES_MIN: u64 = 2 << 20;
@@ -136,8 +140,9 @@ impl Tables {
         self.records.read().pinned_bytes + self.facts.read().pinned_bytes
     }
 
-    /// An index has a name for each block, and a part of it stays in memory: with names of 2 KiB a quarter of all names. So with each
-    /// step that indexes grow by, blocks become four times as long. That makes reads slower. One thread calls it: the one that merges.
+    /// An index has a name for each block, and a part of it stays in memory: with names of 2 KiB a quarter of all
+    /// names. So with each step that indexes grow by, blocks become four times as long. That makes reads slower. One
+    /// thread calls it: the one that merges.
     pub(crate) fn fit_indexes(&self) {
         let bytes = self.records.read().tree.pinned_block_index_size() as u64;
         let steps = (bytes / self.index_step_bytes).min(INDEX_STEPS_MAX);
@@ -149,8 +154,8 @@ impl Tables {
         guard(|| self.tree_of(name).read().get(name)).map_err(of_read)
     }
 
-    /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads nothing before it is
-    /// asked, and leaves out the names that are not wanted.
+    /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads
+    /// nothing before it is asked, and leaves out the names that are not wanted.
     pub(crate) fn entries<F>(
         &self,
         from: &[u8],
@@ -168,8 +173,8 @@ impl Tables {
         })
     }
 
-    /// Writes names in order, each once, with what is stored under them from now on; `None` removes. They are records, or facts.
-    /// Durable when it returns. A later flush wins over an earlier one.
+    /// Writes names in order, each once, with what is stored under them from now on; `None` removes. They are records,
+    /// or facts. Durable when it returns. A later flush wins over an earlier one.
     ///
     /// # Errors
     /// Nothing, some or all of it was written. The caller still has it, and must retry before it writes anything else.
@@ -239,8 +244,9 @@ fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>)
     }
 }
 
-/// A name that was written and removed within one segment needs no tombstone, and queues and short expiries remove little else.
-/// Filters tell quickly that no table holds a name. Where tables do hold the names, only a few are looked up.
+/// A name that was written and removed within one segment needs no tombstone, and queues and short expiries remove
+/// little else. Filters tell quickly that no table holds a name. Where tables do hold the names, only a few are looked
+/// up.
 fn without_needless_tombstones(tree: &Tree, items: impl Iterator<Item = Item>) -> impl Iterator<Item = Item> {
     let (mut in_vain, mut removals) = (0_usize, 0_usize);
     items.filter(move |item| {

@@ -1,4 +1,6 @@
-//! A snapshot of a tree's sorted runs after its last change, for reads. `lsm-tree` has its own list, but keeps it locked while it syncs a new manifest: for a tenth of a second and more under load, during which every read would wait.
+//! A snapshot of a tree's sorted runs after its last change, for reads. `lsm-tree` has its own list, but keeps it
+//! locked while it syncs a new manifest: for a tenth of a second and more under load, during which every read would
+//! wait.
 
 use std::io;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -83,8 +85,8 @@ impl Current {
         Ok(None)
     }
 
-    /// The newest entry of each wanted name from `from` up to `end`, tombstones included. The tree's own scans pass any number of
-    /// tombstones in one step, so nobody could bound them.
+    /// The newest entry of each wanted name from `from` up to `end`, tombstones included. The tree's own scans pass any
+    /// number of tombstones in one step, so nobody could bound them.
     pub(crate) fn entries<F>(
         &self,
         from: &[u8],
@@ -98,7 +100,8 @@ impl Current {
             Included(Slice::from(from)),
             end.map_or(Unbounded, |end| Excluded(end.into())),
         );
-        // Only a scan of the tree can read a separated value as it was. That one follows behind, and must see the same tables.
+        // Only a scan of the tree can read a separated value as it was. That one follows behind, and must see the same
+        // tables.
         let (version, mut separated) = loop {
             let version = self.tree.current_version();
             let separated = (version.blob_file_count() > 0).then(|| self.tree.range(range.clone(), NEWEST, None));
@@ -130,7 +133,8 @@ impl Current {
             })
     }
 
-    /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost files.
+    /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost
+    /// files.
     pub(crate) fn names(
         &self,
         first: &[u8],

@@ -16,7 +16,8 @@ pub(super) const FILE_BYTES: u64 = 64 << 20;
 const MERGED_BYTES_MAX: u64 = 16 * FILE_BYTES;
 /// The most that a record takes in a table beyond its name and value: lengths, filter, index.
 const ENTRY_BYTES: usize = 32;
-/// A merge holds a value and a buffer for each file whose values it moves. Together they take about this much memory at most.
+/// A merge holds a value and a buffer for each file whose values it moves. Together they take about this much memory at
+/// most.
 const MOVING_BYTES_MAX: u64 = 16 << 20;
 /// The buffer, and more: each file takes a handle too, and this keeps them at 128.
 const MOVING_FILE_BYTES: u64 = 128 << 10;
@@ -28,8 +29,9 @@ impl Tables {
         Some(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
-    /// What the next merge must be able to write, before it removes what it has read: all tables that were never merged and, of the
-    /// others, all or about a dozen. Separated values don't count: they can stay where they are. So garbage never raises it.
+    /// What the next merge must be able to write, before it removes what it has read: all tables that were never merged
+    /// and, of the others, all or about a dozen. Separated values don't count: they can stay where they are. So garbage
+    /// never raises it.
     pub(crate) fn merge_bytes_max(&self) -> u64 {
         let of_one = |tree: &Tree| {
             let version = tree.read().tree.current_version();
@@ -39,8 +41,9 @@ impl Tables {
         of_one(&self.records) + of_one(&self.facts)
     }
 
-    /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They get half of the space that tables don't
-    /// need, because clients write meanwhile. Gives the space that is left for tables.
+    /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They
+    /// get half of the space that tables don't need, because clients write meanwhile. Gives the space that is left for
+    /// tables.
     pub(crate) fn fit_into(&self, space: u64) -> u64 {
         let for_values = space.saturating_sub(self.merge_bytes_max()) / 2;
         for tree in [&self.records, &self.facts] {
@@ -74,7 +77,8 @@ impl Tables {
 /// How a tree was when its garbage was last reclaimed.
 #[derive(Clone, Copy)]
 pub(super) struct Reclaimed {
-    /// The garbage in files of values, and in how many parts these were written anew. One merge finds it, and the next removes it.
+    /// The garbage in files of values, and in how many parts these were written anew. One merge finds it, and the next
+    /// removes it.
     values: (u64, u64),
     was_merged_wholly: bool,
 }

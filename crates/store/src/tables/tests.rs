@@ -29,7 +29,8 @@ use crate::shared::tests::{directory, new_log};
 
 const CACHE_BYTES: u64 = 1 << 20;
 
-/// Tables with a flush of each text. The path is relative, as a node's is by default: with such a path, tables must not count as unfinished and fill the disk.
+/// Tables with a flush of each text. The path is relative, as a node's is by default: with such a path, tables must not
+/// count as unfinished and fill the disk.
 fn new(texts: &[&str]) -> (TempDir, Tables) {
     let dir = directory();
     let up = "../".repeat(std::env::current_dir().expect("there").iter().count());
@@ -247,7 +248,8 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     assert_eq!(all(&tables), long);
 }
 
-/// If such a record were merely unreadable, nothing would repair it, no scrub would get past it, and no merge would succeed.
+/// If such a record were merely unreadable, nothing would repair it, no scrub would get past it, and no merge would
+/// succeed.
 #[test]
 fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_given_up() {
     let (_dir, tables) = new(&[]);
@@ -284,7 +286,8 @@ fn no_merge_saves_what_is_to_be_given_up() {
     assert_eq!(all(&tables), "a 1, b 2, z 1");
 }
 
-/// A merge that ends together with a flush must not publish the tables as they were before it, which would lose what was flushed.
+/// A merge that ends together with a flush must not publish the tables as they were before it, which would lose what
+/// was flushed.
 #[test]
 fn whoever_changes_tables_at_the_same_time_hides_nothing() {
     let (_dir, tables) = new(&[]);
@@ -303,7 +306,8 @@ fn whoever_changes_tables_at_the_same_time_hides_nothing() {
     });
 }
 
-/// A manifest counts the runs of a level in one byte. The 256th would make that 0, and no start would accept it. Facts would get there under a steady load if they were merged only when no records are due.
+/// A manifest counts the runs of a level in one byte. The 256th would make that 0, and no start would accept it. Facts
+/// would get there under a steady load if they were merged only when no records are due.
 #[test]
 fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_records_are() {
     let (dir, tables) = new(&[]);
@@ -316,7 +320,8 @@ fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_record
     assert_eq!(flush(&tables), [true; 2], "there is space again");
 }
 
-/// An unreadable sector makes every merge fail. Commits must not wait for ever, and the damage must still be found after the disk has remapped the sector.
+/// An unreadable sector makes every merge fail. Commits must not wait for ever, and the damage must still be found
+/// after the disk has remapped the sector.
 #[test]
 fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     let (dir, shared, _writer) = new_log();
@@ -349,7 +354,8 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     }
 }
 
-/// A table's index goes bad while the node runs. After the next failure of any kind, flushing and discarding the table must still work, or every commit would soon wait for ever.
+/// A table's index goes bad while the node runs. After the next failure of any kind, flushing and discarding the table
+/// must still work, or every commit would soon wait for ever.
 #[test]
 fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     let (dir, tables) = new(&["a 1, b 1"]);
@@ -365,7 +371,8 @@ fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     Tables::open(dir.path(), CACHE_BYTES).expect("sound");
 }
 
-/// A flush and a merge fail in turn for lack of a file descriptor: the first when the new manifest is in force, the second when it has begun to write another over it. A start must still accept the tables.
+/// A flush and a merge fail in turn for lack of a file descriptor: the first when the new manifest is in force, the
+/// second when it has begun to write another over it. A start must still accept the tables.
 #[test]
 fn when_a_manifest_is_half_written_over_the_one_before_it_counts() {
     for must_restart in [false, true] {
@@ -500,8 +507,8 @@ fn only_what_is_proven_is_damage() {
     }
 }
 
-/// Flushes and merges run out of file handles or space at each step. The old data stay, the next try succeeds, and no half-written
-/// file is left.
+/// Flushes and merges run out of file handles or space at each step. The old data stay, the next try succeeds, and no
+/// half-written file is left.
 #[test]
 fn without_file_handles_or_space_nothing_is_lost() {
     let test = std::env::current_exe().expect("this test");

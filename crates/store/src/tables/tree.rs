@@ -1,6 +1,8 @@
 //! One `lsm-tree` tree: its configuration, and its recovery from errors.
 //!
-//! After an error the manifest on disk is in an unknown state: it may have been switched already, and the next change would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files. Reads continue meanwhile, on the files that they know.
+//! After an error the manifest on disk is in an unknown state: it may have been switched already, and the next change
+//! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
+//! Reads continue meanwhile, on the files that they know.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -134,8 +136,9 @@ impl Tree {
         }
     }
 
-    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and when it merges. So
-    /// the thread that merges calls this, and waits for them. It must hold no lock, since a scan may wait behind a discard.
+    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and
+    /// when it merges. So the thread that merges calls this, and waits for them. It must hold no lock, since a scan may
+    /// wait behind a discard.
     fn reconfigure(&self, change: impl FnOnce()) {
         let begun_scans = || std::mem::take(&mut *lock(&self.scans));
         drop_last(begun_scans());
@@ -170,7 +173,8 @@ impl Tree {
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
                     Err(error) if is_for_want_of_space(&error) => return Err(error),
-                    // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the manifest.
+                    // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the
+                    // manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}
                 }
@@ -237,8 +241,9 @@ fn drop_last<T>(held: Arc<T>) {
     }
 }
 
-/// When tables are dropped, the manifest goes on counting the garbage of their files of values. A tree that is opened anew gives
-/// these numbers to new files, which would seem dead and be deleted. So the counts go before any file is written.
+/// When tables are dropped, the manifest goes on counting the garbage of their files of values. A tree that is opened
+/// anew gives these numbers to new files, which would seem dead and be deleted. So the counts go before any file is
+/// written.
 fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
     let version = tree.current_version();
     let mut gone = version.gc_stats().clone();
@@ -276,8 +281,9 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
         .with_kv_separation(Some(separation))
 }
 
-/// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have failed, one of them
-/// half written over the other, the state before them counts. Gives the number of the manifest that is in force.
+/// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have
+/// failed, one of them half written over the other, the state before them counts. Gives the number of the manifest that
+/// is in force.
 fn verify_manifest(dir: &Path) -> io::Result<u64> {
     match verify(dir, CURRENT) {
         Err(error) if error.kind() == ErrorKind::InvalidData => {

@@ -1,4 +1,5 @@
-//! Incremental sync: sends tables to the disk piece by piece while they are written. `lsm-tree` syncs a file only when it is complete, and then every read and commit waits behind 64 MiB.
+//! Incremental sync: sends tables to the disk piece by piece while they are written. `lsm-tree` syncs a file only when
+//! it is complete, and then every read and commit waits behind 64 MiB.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,8 +17,8 @@ const PIECE_BYTES: u64 = 2 << 20;
 /// The files that grow are among this many with the highest numbers.
 const NEWEST_FILES: usize = 8;
 
-/// Runs a flush or a merge of the tree in `dir`. Durability does not rest on these syncs, so their errors don't count: Linux (4.13
-/// and later) reports a failed write to the writer's own handle too.
+/// Runs a flush or a merge of the tree in `dir`. Durability does not rest on these syncs, so their errors don't count:
+/// Linux (4.13 and later) reports a failed write to the writer's own handle too.
 pub(super) fn trickling<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (_writes, ended) = channel::<()>();

@@ -2,7 +2,7 @@
 //! ```text
 //! NNNNNNNN.log: a segment; numbers in hexadecimal, one after the other
 //! segment: | a mark | batches | rubbish or zeros |
-//! batch:   | CRC32C u32 of all that follows | bytes u32 | position ^ salt u64 | durable u64 | items | zeros to a multiple of 8 |
+//! batch:   | CRC32C u32 of the rest | bytes u32 | position ^ salt u64 | durable u64 | items | zeros to 8n bytes |
 //! mark:    a batch without items
 //! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored form |
 //! ```
@@ -11,7 +11,8 @@ use bytes::{Buf, BufMut};
 use torc_core::base::id::Token;
 use torc_core::model::storage::StoreReply;
 
-/// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log. It also says how far the log was durable before the batch was written: nothing below that can be torn.
+/// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log.
+/// It also says how far the log was durable before the batch was written: nothing below that can be torn.
 pub(super) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
 /// Batches begin at multiples of it.
@@ -19,7 +20,8 @@ pub(super) const ALIGNMENT: usize = 8;
 /// A buffer that is used again gives back what one huge commit has added to it.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 
-/// A per-store random number that no client knows. A recycled file still holds clients' values, and recovery looks for batches in them. Without the salt nobody can forge a batch's position or checksum.
+/// A per-store random number that no client knows. A recycled file still holds clients' values, and recovery looks for
+/// batches in them. Without the salt nobody can forge a batch's position or checksum.
 pub(crate) type Salt = u64;
 
 /// A place in the log: the segment's number and an offset in its file.
@@ -131,7 +133,8 @@ impl Batch {
     }
 }
 
-/// The items of the batch at `at`, if a complete one that belongs there is there, and how far the log was durable before it.
+/// The items of the batch at `at`, if a complete one that belongs there is there, and how far the log was durable
+/// before it.
 pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[u8], Position)> {
     let rest = segment.get(at.offset() as usize..)?;
     let (sum, bytes, durable) = read_head(rest.first_chunk()?, at, salt)?;

@@ -1,4 +1,5 @@
-//! The write-ahead log (WAL). Every commit is written here first, and acknowledged once it is here. Its names stay in a memtable until a flush has written them to tables; then the segment's file is recycled.
+//! The write-ahead log (WAL). Every commit is written here first, and acknowledged once it is here. Its names stay in a
+//! memtable until a flush has written them to tables; then the segment's file is recycled.
 //!
 //! ```text
 //! node's thread ──encodes──▶ Queue ──a batch──▶ Writer ──write, sync──▶ segment ──▶ names ──▶ answers
@@ -32,7 +33,8 @@ use crate::directory::open;
 use crate::read_errors::is_of_medium;
 use crate::shared::lock;
 
-/// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start longer.
+/// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start
+/// longer.
 pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 
 /// A segment that is written, or holds what is in no table yet. Whoever may read it holds it.
@@ -99,7 +101,8 @@ pub(crate) struct Log {
     directory: File,
     /// The oldest first.
     segments: Mutex<VecDeque<Arc<Segment>>>,
-    /// A file kept for the next segment. Overwriting a file is cheaper than creating one: a sync need not wait for block allocation.
+    /// A file kept for the next segment. Overwriting a file is cheaper than creating one: a sync need not wait for
+    /// block allocation.
     spare: Mutex<Option<PathBuf>>,
 }
 
@@ -130,7 +133,8 @@ impl Log {
         Ok(segment)
     }
 
-    /// Writes a mark that says the log was durable up to `durable`. At a segment's start it says where the previous one ended, or 0 if that one is no longer needed. After a segment's end it says that the next one has begun.
+    /// Writes a mark that says the log was durable up to `durable`. At a segment's start it says where the previous one
+    /// ended, or 0 if that one is no longer needed. After a segment's end it says that the next one has begun.
     fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
         file.write_all_at(Batch::default().begin(at).seal(durable, self.salt), at.offset())
     }
@@ -165,7 +169,8 @@ impl Log {
         Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
     }
 
-    /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably: an older one that came back after a crash would write old records over newer ones.
+    /// Releases the segments that are flushed and have no readers. They go one at a time, oldest first, each durably:
+    /// an older one that came back after a crash would write old records over newer ones.
     pub(crate) fn release(&self) -> io::Result<()> {
         let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
         let oldest_if_free = || Some(lock(&self.segments).front().filter(is_free)?.number);
@@ -180,8 +185,8 @@ impl Log {
 
     /// May be called again if it fails.
     fn give_up(&self, number: u32) -> io::Result<()> {
-        // The next segment must say that it is the first now. This takes a handle of its own: the system reports a failed write
-        // once per handle, and the writer must get that report.
+        // The next segment must say that it is the first now. This takes a handle of its own: the system reports a
+        // failed write once per handle, and the writer must get that report.
         let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;
         self.mark(&next, Position::new(number + 1, 0), Position::default())?;
         next.sync_data()?;

@@ -1,4 +1,5 @@
-//! The group commit queue. The node's thread encodes each commit into the open batch, and the writer takes the batch as a whole. The lock is held only to encode one commit, or for a swap.
+//! The group commit queue. The node's thread encodes each commit into the open batch, and the writer takes the batch as
+//! a whole. The lock is held only to encode one commit, or for a swap.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -76,7 +77,8 @@ impl Queue {
         }
     }
 
-    /// The open batch is the last one of its segment, if that is `number` still. The writer takes it even if it is empty.
+    /// The open batch is the last one of its segment, if that is `number` still. The writer takes it even if it is
+    /// empty.
     pub(crate) fn end_segment(&self, number: u32) {
         let mut state = lock(&self.state);
         state.open.ends_segment |= state.open.at.segment() == number;
@@ -99,8 +101,8 @@ impl Queue {
         lock(&self.state).waiting()
     }
 
-    /// Sleeps until commits are due, but no longer than `patience`. Then swaps the next batch into `batch`, whose buffers are used
-    /// again. False if the queue is closed and empty.
+    /// Sleeps until commits are due, but no longer than `patience`. Then swaps the next batch into `batch`, whose
+    /// buffers are used again. False if the queue is closed and empty.
     pub(super) fn take(&self, batch: &mut Batch, patience: Duration) -> bool {
         let is_idle = |state: &mut State| !state.is_due && !state.is_closed;
         let waited = self.arrived.wait_timeout_while(lock(&self.state), patience, is_idle);

@@ -68,7 +68,8 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         }
         let file = open(&path).map_err(OpenError::io(&path))?;
         if is_newest {
-            // After a failed sync the page cache may show what the disk does not hold, so this is rewritten before anything relies on it.
+            // After a failed sync the page cache may show what the disk does not hold, so this is rewritten before
+            // anything relies on it.
             let whole = &bytes[..end.offset() as usize];
             let written = file.write_all_at(whole, 0).and_then(|()| file.set_len(end.offset()));
             let written = written.and_then(|()| file.sync_all());

@@ -170,7 +170,8 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     let dir = directory();
     let found = log_of(dir.path(), 4);
     let mut segments: Vec<_> = found.segments.into_iter().map(|part| part.segment).collect();
-    // The system reports a failed write once per handle. A release that used the writer's handle would consume that report, and the writer would acknowledge what was lost. Here that handle is read-only.
+    // The system reports a failed write once per handle. A release that used the writer's handle would consume that
+    // report, and the writer would acknowledge what was lost. Here that handle is read-only.
     let only_read = File::open(Segment::path(dir.path(), 4)).expect("there");
     lock(&found.log.segments)[3] = Arc::new(Segment::new(4, only_read));
     let left = || {

@@ -1,4 +1,5 @@
-//! The WAL's scrub: verifies on the disk what the log has made durable. Otherwise damage there would first show at the next start, and prevent it.
+//! The WAL's scrub: verifies on the disk what the log has made durable. Otherwise damage there would first show at the
+//! next start, and prevent it.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
@@ -21,8 +22,8 @@ pub(crate) struct Verified {
 }
 
 impl Log {
-    /// Checks about `bytes_max` of one segment, from a batch on. Segments behind `last` are left out, or a scrub that is slower than
-    /// the writer would never end.
+    /// Checks about `bytes_max` of one segment, from a batch on. Segments behind `last` are left out, or a scrub that
+    /// is slower than the writer would never end.
     pub(crate) fn verify(&self, from: Position, last: u32, bytes_max: u64) -> io::Result<Verified> {
         let Some(segment) = self.first_from(from.segment()).filter(|segment| segment.number <= last) else {
             return Ok(Verified::default());

@@ -1,4 +1,7 @@
-//! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits and one call to answer them. A write that lacks disk space or a file descriptor is retried until it succeeds; after other errors, for three seconds. Then, or when a sync of commits fails, the store is out of service, because what the disk holds is unknown.
+//! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits and one call to
+//! answer them. A write that lacks disk space or a file descriptor is retried until it succeeds; after other errors,
+//! for three seconds. Then, or when a sync of commits fails, the store is out of service, because what the disk holds
+//! is unknown.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -20,7 +23,8 @@ use crate::unflushed::Part;
 
 /// An alarm is due above this.
 const SLOW_BATCH: Duration = Duration::from_millis(50);
-/// This long after the last commit, a mark records that it is durable, so that damage to it can be told from a torn tail.
+/// This long after the last commit, a mark records that it is durable, so that damage to it can be told from a torn
+/// tail.
 const MARK_AFTER: Duration = Duration::from_millis(100);
 /// How often the system is asked again for what it refused.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
@@ -29,7 +33,8 @@ const TRIES_MAX: u32 = 30;
 /// With this many sealed segments the writer stalls: reads would have to search too many.
 const SEALED_MAX: usize = 3;
 const STALL_STEP: Duration = Duration::from_millis(1);
-/// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
+/// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
+/// block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
 const ZEROS_BYTES: u64 = 512 << 10;
 static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 
@@ -83,8 +88,8 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Writes one commit durably: before the first that comes through the queue, or after the last. If it fails, the store is out of
-    /// service.
+    /// Writes one commit durably: before the first that comes through the queue, or after the last. If it fails, the
+    /// store is out of service.
     pub(crate) fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
         self.shared.queue.push(Token(0), true, encode);
         let mut batch = Batch::default();
@@ -205,8 +210,8 @@ impl Writer {
         }
     }
 
-    /// Makes all that was written durable. A failure is final, even for want of space: the system may have dropped the pages, and a
-    /// second sync would succeed without them.
+    /// Makes all that was written durable. A failure is final, even for want of space: the system may have dropped the
+    /// pages, and a second sync would succeed without them.
     fn sync(&mut self) -> io::Result<()> {
         let begun = Instant::now();
         let fault = lock(&self.shared.faults).fsync;
@@ -322,7 +327,8 @@ mod tests {
         assert!(is_for_want_of_space(&error), "{error}");
     }
 
-    /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second commit.
+    /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second
+    /// commit.
     fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Spot) {
         let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
         commit();

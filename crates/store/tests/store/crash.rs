@@ -20,7 +20,8 @@ fn writes(run: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
     (0..20).map(move |number| (name(number), vec![round; 250 * number as usize]))
 }
 
-/// Takes a step for each byte of the parent, and answers it: first it opens the store, then it writes round after round.
+/// Takes a step for each byte of the parent, and answers it: first it opens the store, then it writes round after
+/// round.
 #[test]
 #[ignore = "the process that other tests start and kill"]
 fn child() {
@@ -97,7 +98,8 @@ fn acknowledged_commits_survive_a_kill() {
     check(&killed_after(&runs), &runs);
 }
 
-/// Has strace inject faults into the child's system calls, from its start or once the store is open. Returns the acknowledged rounds, or `None` if the store was not opened.
+/// Has strace inject faults into the child's system calls, from its start or once the store is open. Returns the
+/// acknowledged rounds, or `None` if the store was not opened.
 fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
     let (mut child, mut socket) = start(dir);
     assert!(from_start || exchange(&mut socket));
@@ -115,8 +117,9 @@ fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
     is_open.then_some(rounds as u8)
 }
 
-/// Each kind of system call fails, or the process is killed in it: during recovery, and while segments end, are flushed and used
-/// again. Nothing is lost, and no start calls it damage. An open store goes on, unless a sync of the log fails.
+/// Each kind of system call fails, or the process is killed in it: during recovery, and while segments end, are flushed
+/// and used again. Nothing is lost, and no start calls it damage. An open store goes on, unless a sync of the log
+/// fails.
 #[test]
 #[ignore = "minutes, and strace: `cargo xtask ci failing-calls`"]
 fn any_call_may_fail() {
@@ -151,8 +154,8 @@ fn any_call_may_fail() {
     std::thread::scope(|scope| calls.split(' ').for_each(|call| _ = scope.spawn(move || try_all(call))));
 }
 
-/// A kill comes after flushes, and before their segments are given up. The start flushes them again, so for a while tables hold old
-/// records over newer ones.
+/// A kill comes after flushes, and before their segments are given up. The start flushes them again, so for a while
+/// tables hold old records over newer ones.
 #[test]
 fn what_was_flushed_before_a_kill_is_flushed_again_and_nothing_old_comes_back() {
     let mut tested = Dir::new().open();

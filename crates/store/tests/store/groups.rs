@@ -81,7 +81,8 @@ fn entries_are_read_back_up_to_the_first_one_that_is_gone() {
     }
 }
 
-/// After a restart a leader knows no sizes of its applied entries, and may ask for more than a message between nodes can hold.
+/// After a restart a leader knows no sizes of its applied entries, and may ask for more than a message between nodes
+/// can hold.
 #[test]
 fn long_entries_are_read_back_one_batch_at_a_time() {
     let (mut tested, group) = (Dir::new().open(), GroupId(1));

@@ -1,4 +1,5 @@
-//! Tests of cache misses: reads that wait for the disk leave the node's thread, and never hide what was written meanwhile.
+//! Tests of cache misses: reads that wait for the disk leave the node's thread, and never hide what was written
+//! meanwhile.
 
 use std::time::{Duration, Instant};
 

@@ -30,7 +30,8 @@ fn a_flipped_byte_in_the_last_commit_is_damage_once_the_store_has_rested() {
     }
 }
 
-/// A client's value may look like batches of a later segment. When its file is recycled, a start must not take them for proof of damage.
+/// A client's value may look like batches of a later segment. When its file is recycled, a start must not take them for
+/// proof of damage.
 #[test]
 fn what_a_file_held_before_is_no_part_of_the_log_even_if_another_store_has_written_it() {
     let mut forger = Dir::new().open();
@@ -42,7 +43,8 @@ fn what_a_file_held_before_is_no_part_of_the_log_even_if_another_store_has_writt
     assert!(dir.open().boot.marker.is_some());
 }
 
-/// Commits of every size, over several segments: whoever opens the store after it was dropped finds what was acknowledged.
+/// Commits of every size, over several segments: whoever opens the store after it was dropped finds what was
+/// acknowledged.
 #[test]
 fn commits_of_all_sizes_are_kept_while_segments_end_are_flushed_and_used_again() {
     let dir = Dir::new();

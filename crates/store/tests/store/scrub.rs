@@ -94,7 +94,8 @@ fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once()
     assert!(refused < 12, "{refused} of 24: most are found while the node serves");
 }
 
-/// A repaired file system may leave files truncated or empty. That must count as damage, not as "invalid argument", or `--rebuild` would not help.
+/// A repaired file system may leave files truncated or empty. That must count as damage, not as "invalid argument", or
+/// `--rebuild` would not help.
 #[test]
 fn a_table_without_its_end_is_damage() {
     let dir = filled();
@@ -122,7 +123,8 @@ fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
     assert!(refused.len() > 5, "{refused:?}");
 }
 
-/// If a transient I/O error counted as damage, the file would be discarded, and later writes would replace the only copy.
+/// If a transient I/O error counted as damage, the file would be discarded, and later writes would replace the only
+/// copy.
 #[test]
 fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     let mut tested = filled().open();
@@ -143,7 +145,8 @@ fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     }
 }
 
-/// The readable records in a damaged file's range must survive. If another replica has just lost its disk, some may be the last copies of acknowledged writes.
+/// The readable records in a damaged file's range must survive. If another replica has just lost its disk, some may be
+/// the last copies of acknowledged writes.
 #[test]
 fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() {
     let mut tested = with_a_damaged_block();
@@ -188,7 +191,8 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     tested.until(|_| !table.exists());
 }
 
-/// If a start took the time of a clear from the partition's head, damage to the head would bring back all that FLUSHDB deleted.
+/// If a start took the time of a clear from the partition's head, damage to the head would bring back all that FLUSHDB
+/// deleted.
 #[test]
 fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
     let mut tested = Dir::new().open();

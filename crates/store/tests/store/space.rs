@@ -97,7 +97,8 @@ fn soon_after_a_large_delete_one_page_reaches_the_end() {
     }
 }
 
-/// A failed flush must not take the store out of service. And while facts can't be written, the records that came with them must not be rewritten again and again until the disk is full.
+/// A failed flush must not take the store out of service. And while facts can't be written, the records that came with
+/// them must not be rewritten again and again until the disk is full.
 #[test]
 fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
     let value = |number: u64| number.to_le_bytes().to_vec();

@@ -1,4 +1,5 @@
-//! Idempotent writes: the result of a write with a request id. It is stored as an answer, whose number is a fingerprint of the write.
+//! Idempotent writes: the result of a write with a request id. It is stored as an answer, whose number is a fingerprint
+//! of the write.
 //!
 //! ```text
 //! its replies:  '*' 2 | ':' (2 if it was done, else 0) | ':' revision * 2

@@ -1,6 +1,7 @@
 //! The transaction that a job runs in: it sees the latest records, with its own writes on top.
 //!
-//! Each `await` may yield a step to the driver. It may also be the job's last: an aborted job is dropped, and its writes are rolled back. So languages handle neither failed reads nor the limit on writes.
+//! Each `await` may yield a step to the driver. It may also be the job's last: an aborted job is dropped, and its
+//! writes are rolled back. So languages handle neither failed reads nor the limit on writes.
 
 mod heads;
 mod job;

@@ -1,5 +1,5 @@
-//! Levels loads towards shares by the fewest exchanges. An exchange takes one unit from one node and gives it to another
-//! within one partition; a chain of them leaves the nodes in between as they were.
+//! Levels loads towards shares by the fewest exchanges. An exchange takes one unit from one node and gives it to
+//! another within one partition; a chain of them leaves the nodes in between as they were.
 
 /// Something whose loads can be exchanged.
 pub trait Exchange {

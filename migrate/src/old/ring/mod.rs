@@ -1,5 +1,5 @@
-//! Where Torc 0.1.0 put each partition. It stored no placement, but computed it at each start: this is that computation. The
-//! core's has come from it and gives other results, so no part is shared.
+//! Where Torc 0.1.0 put each partition. It stored no placement, but computed it at each start: this is that
+//! computation. The core's has come from it and gives other results, so no part is shared.
 
 mod balance;
 mod placement;
@@ -21,8 +21,8 @@ pub struct PreferenceList {
 pub fn preference_lists(members: &[Member], partitions: u32, n: u8) -> Vec<PreferenceList> {
     let (topology, copies) = (Topology::new(members), usize::from(n).min(members.len()));
     let replicas = placement::replicas(&topology, partitions, copies);
-    // Fallbacks are the replicas of the following partitions. Going round backwards, each partition's replicas move to the front;
-    // twice round, so that the last partition knows the first.
+    // Fallbacks are the replicas of the following partitions. Going round backwards, each partition's replicas move to
+    // the front; twice round, so that the last partition knows the first.
     let mut met: Vec<u32> = topology.nodes.iter().map(|node| node.id).collect();
     let mut lists = Vec::new();
     for replicas in replicas.iter().chain(&replicas).rev() {

@@ -1,5 +1,5 @@
-//! How evenly a partition's replicas must be spread: over data centres, then over the racks of each, as far as there is room;
-//! what is left over goes one each to those that have room. A set is admitted if this flow can route it.
+//! How evenly a partition's replicas must be spread: over data centres, then over the racks of each, as far as there is
+//! room; what is left over goes one each to those that have room. A set is admitted if this flow can route it.
 //!
 //! ```text
 //! copies ─┬─ base of each rack ───────────────────────────→ rack ─→ nodes

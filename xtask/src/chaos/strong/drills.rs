@@ -1,4 +1,5 @@
-//! Strikes at the group of `strong` while the ring is at rest, and what they cost clients. Times are reported, not judged.
+//! Strikes at the group of `strong` while the ring is at rest, and what they cost clients. Times are reported, not
+//! judged.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -149,9 +150,9 @@ impl Results {
             return String::new();
         }
         format!(
-            "chaos: strong: pause at other nodes when the leader is killed: {} (goal: median under 500 ms); errors: {:?}\n\
-             chaos: strong: a minority answered none of {} commands\n\
-             chaos: strong: until writes go on when a majority is back: {} (goal: at most 3000 ms)\n",
+            "chaos: strong: pause at other nodes when the leader is killed: {} (goal: median under 500 ms); errors: \
+             {:?}\nchaos: strong: a minority answered none of {} commands\nchaos: strong: until writes go on when a \
+             majority is back: {} (goal: at most 3000 ms)\n",
             spread(&self.pauses_ms),
             self.errors,
             self.asked_of_minorities,

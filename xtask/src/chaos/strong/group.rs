@@ -25,7 +25,8 @@ pub fn leader(cluster: &Cluster) -> Option<String> {
     seen_by(cluster.contact()).ok()?.leader
 }
 
-/// Waits until the voters are the replicas and all are caught up: only then may the next disk be lost. The leader comes first.
+/// Waits until the voters are the replicas and all are caught up: only then may the next disk be lost. The leader comes
+/// first.
 pub fn await_rest(cluster: &Cluster) -> anyhow::Result<Vec<&Node>> {
     let look = || {
         let Group { leader, replicas, .. } = seen_by(cluster.contact())?;

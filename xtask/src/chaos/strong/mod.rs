@@ -1,5 +1,5 @@
-//! Clients of the consistent bucket `strong`. They share a register, a counter, a set and a lock, and note every command with
-//! its times and its answer. The program in `xtask/judge` judges that history.
+//! Clients of the consistent bucket `strong`. They share a register, a counter, a set and a lock, and note every
+//! command with its times and its answer. The program in `xtask/judge` judges that history.
 //!
 //! Keys rotate, so that each has a short history. At the end every key is read once more.
 

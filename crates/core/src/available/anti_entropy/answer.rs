@@ -1,4 +1,5 @@
-//! The responder's side of an anti-entropy exchange: reports which digests differ from its own, and sends the records that differ. It keeps no state between requests except the page being read.
+//! The responder's side of an anti-entropy exchange: reports which digests differ from its own, and sends the records
+//! that differ. It keeps no state between requests except the page being read.
 
 use std::collections::BTreeMap;
 

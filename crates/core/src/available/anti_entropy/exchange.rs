@@ -1,4 +1,6 @@
-//! The initiator's side of a Merkle tree exchange with one peer. Compares roots (twice, so that writes in flight can land), then blocks, leaves, and the records of differing leaves. Records are only ever merged, and only if that changes something.
+//! The initiator's side of a Merkle tree exchange with one peer. Compares roots (twice, so that writes in flight can
+//! land), then blocks, leaves, and the records of differing leaves. Records are only ever merged, and only if that
+//! changes something.
 //!
 //! ```text
 //! roots ──differ──▶ pause ──▶ roots ──differ──▶ blocks ──▶ leaves ──▶ list own leaf ──▶ keys ──▶ records: merge, send
@@ -26,17 +28,20 @@ use crate::site::local::Local;
 use crate::site::merkle::tree::{FANOUT, LEAVES, range_of_leaves};
 use crate::site::merkle::trees::TreeId;
 
-/// How long after roots were found to differ they are compared again, in milliseconds: writes in flight arrive meanwhile.
+/// How long after roots were found to differ they are compared again, in milliseconds: writes in flight arrive
+/// meanwhile.
 const PAUSE_MS: u64 = 500;
 /// The exchange ends if an answer takes this long, in milliseconds.
 const ANSWER_MS: u64 = 5_000;
-/// After a listing, the exchange pauses this many times as long as it took. That leaves most of both nodes' time to clients, and more the slower the nodes are.
+/// After a listing, the exchange pauses this many times as long as it took. That leaves most of both nodes' time to
+/// clients, and more the slower the nodes are.
 const REST_FACTOR: u64 = 5;
 /// The longest such pause, in milliseconds: on a long link most of the time is network latency.
 const REST_MS_MAX: u64 = 50;
 /// Differing leaves are listed together if at most this many equal leaves lie between them, however full those are.
 const GAP_LEAVES: usize = 3;
-/// Where most leaves are empty, differing ones are listed together if about this many records or fewer lie between them: listing those costs less than another round trip.
+/// Where most leaves are empty, differing ones are listed together if about this many records or fewer lie between
+/// them: listing those costs less than another round trip.
 const GAP_RECORDS: usize = 16;
 /// Most leaves listed together.
 const RUN_MAX: usize = 64;
@@ -349,7 +354,8 @@ impl Exchange {
         site.send(&[self.peer], Message::AntiEntropy(message));
     }
 
-    /// Queues the rest of the range, after the page that ends at `next`. Equal leaves are listed only if that costs no extra page, so the remainder of one is skipped: it may be a hash of a million fields.
+    /// Queues the rest of the range, after the page that ends at `next`. Equal leaves are listed only if that costs no
+    /// extra page, so the remainder of one is skipped: it may be a hash of a million fields.
     fn list_later(&mut self, range: &Range, next: Bytes, site: &Site) {
         let Some(listing) = &mut self.listing else { return };
         let place = (listing.partition, range.bucket);
@@ -416,7 +422,8 @@ impl Exchange {
         self.repair(here, there, session, site);
     }
 
-    /// Nobody waits for these writes, but they carry an operation id, since one replica's state must not replace a damaged record. Operations number their writes from 1, so the answers to number 0 are ignored.
+    /// Nobody waits for these writes, but they carry an operation id, since one replica's state must not replace a
+    /// damaged record. Operations number their writes from 1, so the answers to number 0 are ignored.
     fn repair(
         &mut self,
         here: Vec<(RecordKey, Arc<Record>)>,
@@ -466,7 +473,8 @@ pub(super) struct Answered {
     pub(super) failed: bool,
 }
 
-/// Groups the leaves that a peer reports as differing into runs, dropping those that don't exist. At most `gap` equal leaves lie between two neighbours in a run.
+/// Groups the leaves that a peer reports as differing into runs, dropping those that don't exist. At most `gap` equal
+/// leaves lie between two neighbours in a run.
 fn runs_of(mut leaves: Vec<u16>, gap: usize) -> Vec<Run> {
     leaves.retain(|&leaf| leaf < LEAVES);
     leaves.sort_unstable();

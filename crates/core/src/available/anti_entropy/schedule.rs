@@ -1,4 +1,6 @@
-//! Anti-entropy scheduling: when this node builds ("counts") its Merkle trees, and with whom it compares them. Ranges known to differ go first, then every peer and partition in turn, under a rate limit that operators can change (`Work::AntiEntropy`).
+//! Anti-entropy scheduling: when this node builds ("counts") its Merkle trees, and with whom it compares them. Ranges
+//! known to differ go first, then every peer and partition in turn, under a rate limit that operators can change
+//! (`Work::AntiEntropy`).
 //!
 //! ```text
 //! idle ──every 5 s, when a peer comes up, or asked for──▶ round: dirty ranges, then all peers ──one at a time──▶ idle
@@ -27,7 +29,8 @@ const UP_MS: u64 = 1_000;
 const ROOTS_MAX: usize = 512;
 /// The delay before a failed read of the store is retried, in milliseconds.
 const RETRY_MS: u64 = 5_000;
-/// A run gives up after this many passes in a row without progress: against a paused peer that never builds its trees, with contradictory replicas, or under continuous writes.
+/// A run gives up after this many passes in a row without progress: against a paused peer that never builds its trees,
+/// with contradictory replicas, or under continuous writes.
 const VAIN_PASSES_MAX: u8 = 12;
 /// Anti-entropy has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x656e_7472_6f70_7921;
@@ -87,7 +90,8 @@ impl AntiEntropy {
         }
     }
 
-    /// Marks a partition of a bucket as differing from a peer's, to be compared first. If this node only coordinated the write or holds a hint, the comparison is left to the replicas.
+    /// Marks a partition of a bucket as differing from a peer's, to be compared first. If this node only coordinated
+    /// the write or holds a hint, the comparison is left to the replicas.
     pub(crate) fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)
             && site.routing.is_replica(site.id, (partition, bucket))
@@ -164,7 +168,8 @@ impl AntiEntropy {
         let Some((range, group)) = site.trees.next_page() else {
             return;
         };
-        // A move's target builds a partition's tree as gently as it copies. Other builds go at full speed, or the one after a crash would take days.
+        // A move's target builds a partition's tree as gently as it copies. Other builds go at full speed, or the one
+        // after a crash would take days.
         let touched = site.routing.partitions().touched(&range);
         let change = touched.and_then(|(first, _)| site.routing.part((first, range.bucket))?.change);
         let is_target = change.is_some_and(|change| change.target == Some(site.id));
@@ -410,7 +415,8 @@ impl AntiEntropy {
     }
 }
 
-/// True if it is this side's turn to start the exchange for a partition. One exchange repairs both replicas, so two at once would send everything twice. Turns alternate each round, so that a paused node is still compared.
+/// True if it is this side's turn to start the exchange for a partition. One exchange repairs both replicas, so two at
+/// once would send everything twice. Turns alternate each round, so that a paused node is still compared.
 fn is_turn(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {
     partition.0.wrapping_add(rounds).is_multiple_of(2) == is_lower
 }

@@ -1,4 +1,6 @@
-//! Batches: several commands in one request, with no atomicity. Items on one key run in order, each after the previous one has its outcome. Items on different keys overlap, a few at a time, so that other requests to this node and its peers get a turn between them.
+//! Batches: several commands in one request, with no atomicity. Items on one key run in order, each after the previous
+//! one has its outcome. Items on different keys overlap, a few at a time, so that other requests to this node and its
+//! peers get a turn between them.
 
 use std::collections::VecDeque;
 
@@ -17,7 +19,8 @@ use crate::site::event::Event;
 use crate::site::local::Origin;
 use crate::site::memory_budget::Share;
 
-/// Most items that run at a time: enough for a disk to sync many at once, and about a millisecond of work for each node involved. Other requests queue behind them at every node they pass.
+/// Most items that run at a time: enough for a disk to sync many at once, and about a millisecond of work for each node
+/// involved. Other requests queue behind them at every node they pass.
 const ITEMS_MAX: usize = 32;
 /// Most partitions cleared at a time: the first clear of a partition reads its records at every replica.
 const CLEARS_MAX: usize = 8;
@@ -185,7 +188,8 @@ impl Batching {
         outcome
     }
 
-    /// One read did not fit the memory budget, so the other reads of this batch release their shares. If every batch kept its share and waited for more, they would deadlock.
+    /// One read did not fit the memory budget, so the other reads of this batch release their shares. If every batch
+    /// kept its share and waited for more, they would deadlock.
     fn release_memory(&mut self) -> Outcome {
         let refused = || Outcome::Failed(Failure::refused(Cause::NoMemory));
         self.no_more_reads = Some(Cause::NoMemory);
@@ -225,7 +229,8 @@ impl Batching {
     }
 }
 
-/// A bucket is cleared once every partition is; otherwise the first failure is reported. The clear is "not applied" only if it was applied nowhere: one partition that was or may have been cleared makes it unknown.
+/// A bucket is cleared once every partition is; otherwise the first failure is reported. The clear is "not applied"
+/// only if it was applied nowhere: one partition that was or may have been cleared makes it unknown.
 fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
     let mut least: Option<Answered> = None;
     let mut failed: Option<Failure> = None;

@@ -1,4 +1,5 @@
-//! Retry with exponential backoff for replicas that refused a write because their disk or connection is backlogged. They are retried while the write has no quorum: most often they can take it one sync later.
+//! Retry with exponential backoff for replicas that refused a write because their disk or connection is backlogged.
+//! They are retried while the write has no quorum: most often they can take it one sync later.
 
 use smallvec::SmallVec;
 

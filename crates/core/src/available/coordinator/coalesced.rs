@@ -1,5 +1,6 @@
-//! Coalesced updates: updates queued on a key join the one that holds its lock (the leader). They share one quorum read, one commit and one replication round, and each is applied to the result of the one before. A hot key thus pays one sync for all of them
-//! ([why that is safe](../../../../docs/decisions/0010-waiting-updates-share-a-sync.md)).
+//! Coalesced updates: updates queued on a key join the one that holds its lock (the leader). They share one quorum
+//! read, one commit and one replication round, and each is applied to the result of the one before. A hot key thus pays
+//! one sync for all of them ([why that is safe](../../../../docs/decisions/0010-waiting-updates-share-a-sync.md)).
 
 use bytes::Bytes;
 
@@ -125,13 +126,15 @@ impl CoalescedUpdates {
         want
     }
 
-    /// Drops the chosen updates after the shared read has failed, since one of them may be the cause. True if there were any.
+    /// Drops the chosen updates after the shared read has failed, since one of them may be the cause. True if there
+    /// were any.
     pub(crate) fn leave_behind(&mut self) -> bool {
         self.is_alone = true;
         !std::mem::take(&mut self.chosen).is_empty()
     }
 
-    /// Takes in the chosen updates that still wait; from now on they share the fate of this commit. Each may copy the string of `string_bytes` once more, so few join when it is long.
+    /// Takes in the chosen updates that still wait; from now on they share the fate of this commit. Each may copy the
+    /// string of `string_bytes` once more, so few join when it is long.
     pub(crate) fn coalesce(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
         let coalesced_max = COPIED_BYTES_MAX / string_bytes.max(1);
         for waiting in std::mem::take(&mut self.chosen).into_iter().take(coalesced_max) {

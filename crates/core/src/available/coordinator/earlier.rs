@@ -1,4 +1,7 @@
-//! Retries of an update that was outbid (a replica held a greater timestamp). Part of an earlier attempt may survive, at replicas that had nothing greater or in other records of the key. Recomputed on top of that, the update would take its own writes for another client's: HSET would find its fields present, APPEND would append twice. So its own writes are replaced by what it had read before them.
+//! Retries of an update that was outbid (a replica held a greater timestamp). Part of an earlier attempt may survive,
+//! at replicas that had nothing greater or in other records of the key. Recomputed on top of that, the update would
+//! take its own writes for another client's: HSET would find its fields present, APPEND would append twice. So its own
+//! writes are replaced by what it had read before them.
 
 use std::borrow::Cow;
 use std::sync::Arc;

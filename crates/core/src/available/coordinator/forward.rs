@@ -1,8 +1,11 @@
-//! Request forwarding: a replica coordinates a command for this node, which keeps the client's connection and deadline. The command is retried at another replica only if the first surely did not run it, or if a client request id makes the retry idempotent. Local quorums refer to this node's data centre, whoever coordinates.
+//! Request forwarding: a replica coordinates a command for this node, which keeps the client's connection and deadline.
+//! The command is retried at another replica only if the first surely did not run it, or if a client request id makes
+//! the retry idempotent. Local quorums refer to this node's data centre, whoever coordinates.
 //! ```text
 //! replicas that are up ──none would──▶ this node, a slow replica ──it is none──▶ fallbacks ──none would──▶ refused
 //! ```
-//! A replica that falls silent is given up within half a second ([`crate::site::silence`]): it may have run what it was sent, and later commands go elsewhere.
+//! A replica that falls silent is given up within half a second ([`crate::site::silence`]): it may have run what it was
+//! sent, and later commands go elsewhere.
 
 use std::collections::VecDeque;
 
@@ -59,7 +62,8 @@ impl Forwarding {
         fix_quorums(&mut command, site);
         let others = replicas.iter().filter(|replica| replica.node != site.id);
         let mut candidates: Vec<&Replica> = others.filter(|replica| site.peers.is_up(replica.node)).collect();
-        // Slow and silent replicas come last, in their order. Updates of a key are serialized at its primary replica, whichever node received them, so only puts prefer near replicas.
+        // Slow and silent replicas come last, in their order. Updates of a key are serialized at its primary replica,
+        // whichever node received them, so only puts prefer near replicas.
         let (own, is_put) = (site.routing.own_dc(), matches!(command, Command::Put(_)));
         candidates.sort_by_key(|replica| (drawback_of(replica.node, site), is_put && replica.dc != own));
         let candidates = candidates.into_iter().map(|replica| replica.node).collect();

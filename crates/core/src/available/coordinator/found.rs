@@ -1,4 +1,5 @@
-//! Read results: the visible versions of a record, its context, and the number of hidden tombstones. Expiry is applied here, after merging, and changes nothing that is stored.
+//! Read results: the visible versions of a record, its context, and the number of hidden tombstones. Expiry is applied
+//! here, after merging, and changes nothing that is stored.
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, LwwRecord, Payload, Record, Value};

@@ -7,7 +7,8 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::causality::ClientContext;
 use crate::model::command::{Put, PutAction, PutContext, Ttl};
 
-/// Hashes what a retry must repeat: the action, the value, the context, and the expiry as requested. A relative time to live ends later on a retry but counts as the same. The command's expiry must already be fixed.
+/// Hashes what a retry must repeat: the action, the value, the context, and the expiry as requested. A relative time to
+/// live ends later on a retry but counts as the same. The command's expiry must already be fixed.
 #[must_use]
 pub(crate) fn body_hash(command: &Put) -> u64 {
     if command.request.is_none() {

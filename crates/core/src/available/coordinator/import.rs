@@ -1,4 +1,7 @@
-//! Import: merges a whole exported record at w replicas. Its dots, context and expiry are kept, so importing is idempotent. In last-writer-wins buckets, what was deleted or cleared since is stamped anew, so that a backup restores what it holds. The record is untrusted input: none of its clocks may be in the future, and merged with the existing record it may not exceed the limits of a put.
+//! Import: merges a whole exported record at w replicas. Its dots, context and expiry are kept, so importing is
+//! idempotent. In last-writer-wins buckets, what was deleted or cleared since is stamped anew, so that a backup
+//! restores what it holds. The record is untrusted input: none of its clocks may be in the future, and merged with the
+//! existing record it may not exceed the limits of a put.
 
 use std::sync::Arc;
 
@@ -213,7 +216,8 @@ fn replication(
     replication
 }
 
-/// The record is of the bucket's kind, its values are no longer than the bucket allows, and it was not written in the future.
+/// The record is of the bucket's kind, its values are no longer than the bucket allows, and it was not written in the
+/// future.
 fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
     let check = |payload: &Payload| match payload {
         Payload::Value(value) => validate::value(value, bucket),
@@ -235,8 +239,8 @@ fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
     if ahead_ms > CLOCK_AHEAD_MS_MAX {
         let (ahead, most) = (ahead_ms / 1_000, CLOCK_AHEAD_MS_MAX / 1_000);
         return Err(Failure::refused(Cause::BadRequest(format!(
-            "the record was written {ahead} s from now by this node's clock, and may be {most} s ahead of it; set the clocks \
-             right, or import it after that moment"
+            "the record was written {ahead} s from now by this node's clock, and may be {most} s ahead of it; set the \
+             clocks right, or import it after that moment"
         ))));
     }
     Ok(())
@@ -280,7 +284,8 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
-    // More than a put may leave: concurrent puts at different replicas add up, and their backup must still be restorable.
+    // More than a put may leave: concurrent puts at different replicas add up, and their backup must still be
+    // restorable.
     let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
     if bytes > most.max(held.value_bytes()) {
         return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));

@@ -1,4 +1,6 @@
-//! Key scans: one page of a bucket's keys in ring order. Partitions with the same replicas are read as one range from r replicas, merged, then filtered. A range is cut where the shortest counted answer ends. A page ends when it is full or when enough was read for it, and says where the next one begins.
+//! Key scans: one page of a bucket's keys in ring order. Partitions with the same replicas are read as one range from r
+//! replicas, merged, then filtered. A range is cut where the shortest counted answer ends. A page ends when it is full
+//! or when enough was read for it, and says where the next one begins.
 
 use std::sync::Arc;
 
@@ -93,7 +95,8 @@ impl Walking {
         self.advance(state, site)
     }
 
-    /// Narrows a round to its first partition. A round over several can't follow a ring change, after which they may have different replicas, nor write back where their epochs differ.
+    /// Narrows a round to its first partition. A round over several can't follow a ring change, after which they may
+    /// have different replicas, nor write back where their epochs differ.
     fn narrow(&mut self, event: &Event, site: &mut Site) -> Result<(), Failure> {
         let (
             want @ ReadWant::Range {

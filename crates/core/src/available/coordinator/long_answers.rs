@@ -20,7 +20,8 @@ pub(crate) enum LongAnswers {
 }
 
 impl LongAnswers {
-    /// Many records make a long reply. If the budget has no memory for it, replicas send a short one: the beginning of a range, or the length of the named records.
+    /// Many records make a long reply. If the budget has no memory for it, replicas send a short one: the beginning of
+    /// a range, or the length of the named records.
     #[must_use]
     pub(crate) fn expected(want: &mut ReadWant, replicas: usize, site: &Site) -> Self {
         let short = site.memory_budget.short_bytes_max;
@@ -46,7 +47,8 @@ impl LongAnswers {
         *self = Self::Awaited(bytes, until, Time(0), site.memory_budget.wait((command, meta.id)));
     }
 
-    /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica may then send.
+    /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica
+    /// may then send.
     pub(crate) fn reserve(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
         let Self::Awaited(bytes, until, look_at, turn) = self else {
             return None;

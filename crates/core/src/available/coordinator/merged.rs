@@ -183,7 +183,8 @@ fn merge_into(mine: &mut Arc<Record>, theirs: &Arc<Record>) {
     if Arc::ptr_eq(mine, theirs) || mine == theirs {
         return;
     }
-    // Kinds differ only after corruption that checksums missed: keep the first, and leave it to the bucket's own checks.
+    // Kinds differ only after corruption that checksums missed: keep the first, and leave it to the bucket's own
+    // checks.
     let _ = Arc::make_mut(mine).merge(theirs);
 }
 

@@ -1,4 +1,5 @@
-//! Request coordination: the operations that a node runs for clients. Each is a state machine in one file that reads top to bottom: how it starts, how it handles each reply, how it ends.
+//! Request coordination: the operations that a node runs for clients. Each is a state machine in one file that reads
+//! top to bottom: how it starts, how it handles each reply, how it ends.
 
 use crate::base::id::OpId;
 use crate::base::time::Time;
@@ -52,7 +53,8 @@ pub(crate) enum Progress {
     Done,
 }
 
-/// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved around while they start.
+/// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved
+/// around while they start.
 #[derive(Debug)]
 pub(crate) enum Operation {
     /// Quorum reads.

@@ -1,4 +1,5 @@
-//! Quorum writes: a put or delete, coordinated by a replica of its key or a fallback. Stamps the new version, sends the whole record to the other replicas while the local commit syncs, and answers once w replicas hold it durably.
+//! Quorum writes: a put or delete, coordinated by a replica of its key or a fallback. Stamps the new version, sends the
+//! whole record to the other replicas while the local commit syncs, and answers once w replicas hold it durably.
 //!
 //! ```text
 //! (reads first: request ids, Redis SET on siblings) ─▶ stamping ─▶ spreading ─w durable─▶ answered
@@ -132,7 +133,8 @@ impl Putting {
             RunsAt::Fallback => replica_to_cover(&plan.replicas, site),
             RunsAt::Here | RunsAt::Anywhere => None,
         };
-        // Fix the expiry here and in what is handed to another replica, so that it is the same wherever the put is stamped. A retry with the same request id is recognized by what was asked for.
+        // Fix the expiry here and in what is handed to another replica, so that it is the same wherever the put is
+        // stamped. A retry with the same request id is recognized by what was asked for.
         let expires_at = match &mut command.action {
             PutAction::Value(_, ttl) => {
                 *ttl = ttl.fixed(plan.bucket.ttl_seconds, site.agreed_wall());
@@ -163,7 +165,8 @@ impl Putting {
         })
     }
 
-    /// True if a read must come first: another replica may have answered the client request id; a Redis SET on siblings replaces what a quorum holds; a partition's clear must be above all that a quorum holds there.
+    /// True if a read must come first: another replica may have answered the client request id; a Redis SET on siblings
+    /// replaces what a quorum holds; a partition's clear must be above all that a quorum holds there.
     fn reads_first(&self) -> bool {
         self.command.request.is_some() || self.is_read_first() || self.is_clear()
     }
@@ -186,7 +189,8 @@ impl Putting {
         let overlap = (n + 1).saturating_sub(w).max(1);
         let r = match self.plan.read_size(&self.command.options, site) {
             Ok(r) if self.command.request.is_none() => r,
-            // Enough to intersect any w replicas, or all that are reachable: a first attempt must not fail for lack of a lookup.
+            // Enough to intersect any w replicas, or all that are reachable: a first attempt must not fail for lack of
+            // a lookup.
             Ok(r) => {
                 let replicas = self.plan.replicas.iter();
                 let reachable = replicas.filter(|replica| site.is_reachable(replica.node)).count() as u8;
@@ -242,7 +246,8 @@ impl Putting {
         match state {
             RoundState::Pending => Progress::Continue,
             RoundState::Failed(cause) => self.fail(cause, site),
-            // No replica can say whether the request was answered before, so wait for the fallbacks that may hold hints.
+            // No replica can say whether the request was answered before, so wait for the fallbacks that may hold
+            // hints.
             RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => Progress::Continue,
             RoundState::Ready => {
                 let merged = round.merged();
@@ -399,7 +404,8 @@ impl Putting {
         Space::of_write(self.command.action.frees_space())
     }
 
-    /// The client's context plus the new dot. It must cover nothing unseen, which the client's next put would replace unread.
+    /// The client's context plus the new dot. It must cover nothing unseen, which the client's next put would replace
+    /// unread.
     fn context(&self) -> ClientContext {
         match (&self.stamped, self.plan.bucket.conflict) {
             (Stamped::Nothing, Conflict::Siblings) => ClientContext::Dots(crate::model::causality::Context::new()),
@@ -419,7 +425,8 @@ impl Putting {
         record
     }
 
-    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
+    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt
+    /// was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;
@@ -464,7 +471,8 @@ fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
         .map(|replica| replica.node)
 }
 
-/// True if a fallback may stamp the command. A read-modify-write needs the replicas that it reads, and `strict` counts only replicas.
+/// True if a fallback may stamp the command. A read-modify-write needs the replicas that it reads, and `strict` counts
+/// only replicas.
 #[must_use]
 pub(crate) fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)

@@ -1,4 +1,5 @@
-//! Single-replica fast path for puts: a stamped last-writer-wins put whose only replica is this node waits for its commit and nothing else. Its outcomes are the same as those of [`super::put`].
+//! Single-replica fast path for puts: a stamped last-writer-wins put whose only replica is this node waits for its
+//! commit and nothing else. Its outcomes are the same as those of [`super::put`].
 
 use crate::available::coordinator::Progress;
 use crate::available::coordinator::put::check;

@@ -1,4 +1,6 @@
-//! Repair of a corrupt local record: reads all replicas and, once every other one has answered, writes their merged state here, which may be nothing. A silent replica may have acknowledged a version that the corrupt record also held, so without its answer the record stays unknown and the repair is retried later.
+//! Repair of a corrupt local record: reads all replicas and, once every other one has answered, writes their merged
+//! state here, which may be nothing. A silent replica may have acknowledged a version that the corrupt record also
+//! held, so without its answer the record stays unknown and the repair is retried later.
 
 use crate::available::coordinator::read_round::ReadRound;
 use crate::available::coordinator::{Meta, Progress};

@@ -1,4 +1,6 @@
-//! Write replication with a sloppy quorum: sends one record, or a few of one key, to the other replicas in parallel with the local commit, until w hold them durably. A fallback takes a hint for each unreachable replica, unless the write is `strict`. After a ring change replicas refuse the records, and the coordinator plans anew.
+//! Write replication with a sloppy quorum: sends one record, or a few of one key, to the other replicas in parallel
+//! with the local commit, until w hold them durably. A fallback takes a hint for each unreachable replica, unless the
+//! write is `strict`. After a ring change replicas refuse the records, and the coordinator plans anew.
 
 use std::sync::Arc;
 
@@ -39,7 +41,8 @@ pub(crate) enum ReplicationState {
     Pending,
     /// w replicas hold it.
     Reached,
-    /// A replica holds a greater timestamp whose coordinator may not have seen this write. Stamp again above it, or a write acknowledged before this one began would win.
+    /// A replica holds a greater timestamp whose coordinator may not have seen this write. Stamp again above it, or a
+    /// write acknowledged before this one began would win.
     Outbid(Timestamp),
     /// The ring has changed since this was planned: what was acknowledged does not count any more.
     Outdated,
@@ -179,7 +182,8 @@ impl Replication {
         self.state()
     }
 
-    /// Sends the same records to the current replicas, this node included. No earlier acknowledgement counts: its sender may have left since and come back empty.
+    /// Sends the same records to the current replicas, this node included. No earlier acknowledgement counts: its
+    /// sender may have left since and come back empty.
     #[must_use]
     pub(crate) fn again(&self, attempt: u16, site: &mut Site) -> Self {
         let replicas = self.records.first().map(|(key, _)| site.routing.replicas_of(key));
@@ -214,7 +218,8 @@ impl Replication {
         place.is_some_and(|place| site.routing.epoch_at(place) != self.attempt.epoch)
     }
 
-    /// Accepts the greater timestamp: a replica that holds it counts like any other, since it holds something that has replaced this write.
+    /// Accepts the greater timestamp: a replica that holds it counts like any other, since it holds something that has
+    /// replaced this write.
     pub(crate) fn yield_to_winner(&mut self) -> ReplicationState {
         self.yields = true;
         self.state()
@@ -251,7 +256,8 @@ impl Replication {
         self.tally.waiting().any(|waiting| waiting == node)
     }
 
-    /// A node is too backlogged to take the records. The quorum may be reached without it, so anti-entropy is told in any case.
+    /// A node is too backlogged to take the records. The quorum may be reached without it, so anti-entropy is told in
+    /// any case.
     fn on_busy(&mut self, node: NodeId, site: &mut Site) {
         if !self.is_awaited(node) {
             return;

@@ -1,4 +1,5 @@
-//! Retries after a ring mismatch: a replica refused an operation because it or this node has yet to learn of a ring change. It is asked again as soon as it names a newer ring, or after a while.
+//! Retries after a ring mismatch: a replica refused an operation because it or this node has yet to learn of a ring
+//! change. It is asked again as soon as it names a newer ring, or after a while.
 
 use smallvec::SmallVec;
 

@@ -1,4 +1,6 @@
-//! Read-modify-write of a Redis key, at its first healthy replica: take the key's lock, read at quorum, compute, commit head and fields in one batch while replicating them, and answer once w replicas hold them durably. Updates of the same kind that wait for the lock are coalesced with it (`coalesced.rs`).
+//! Read-modify-write of a Redis key, at its first healthy replica: take the key's lock, read at quorum, compute, commit
+//! head and fields in one batch while replicating them, and answer once w replicas hold them durably. Updates of the
+//! same kind that wait for the lock are coalesced with it (`coalesced.rs`).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -284,7 +286,8 @@ impl Updating {
         let coalesced = self.coalesced.coalesce(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
         let floor = self.floor.max(gathering.gathered.highest());
-        // Writes of an earlier attempt that were not outbid are at fewer than w replicas: those not overwritten now are sent along.
+        // Writes of an earlier attempt that were not outbid are at fewer than w replicas: those not overwritten now are
+        // sent along.
         let mut standing = std::mem::take(&mut self.earlier.records);
         standing.retain(|(key, record)| gathering.gathered.shows(key, record));
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
@@ -376,7 +379,8 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
+    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt
+    /// was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.coalesced.are_tried() {
@@ -423,7 +427,8 @@ impl Updating {
         }
     }
 
-    /// True if the primary replica is the same since this was planned: then no other node has run an update of the key because of the ring.
+    /// True if the primary replica is the same since this was planned: then no other node has run an update of the key
+    /// because of the ring.
     fn may_go_on(&self, site: &Site) -> bool {
         let part = site.routing.part(site.routing.place_of(&self.plan.key));
         self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.replicas.epoch.0)

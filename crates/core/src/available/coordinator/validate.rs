@@ -59,7 +59,8 @@ pub(crate) fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> 
     match bucket.mode {
         Mode::Available => Ok(bucket),
         Mode::Consistent => Err(Failure::refused(Cause::WrongMode(format!(
-            "bucket '{}' is consistent, and has no contexts, siblings or copies that differ; use an available bucket for this",
+            "bucket '{}' is consistent, and has no contexts, siblings or copies that differ; use an available bucket \
+             for this",
             bucket.name
         )))),
     }
@@ -112,7 +113,8 @@ pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, sit
     reachable(plan, tally, strict, site)
 }
 
-/// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks count for replicas that are down.
+/// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks count for replicas that
+/// are down.
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
@@ -145,7 +147,8 @@ pub(crate) fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
     match bucket.conflict {
         Conflict::Lww => Ok(()),
         Conflict::Siblings => Err(Failure::refused(Cause::WrongMode(format!(
-            "{what} needs a last-writer-wins bucket; bucket '{}' keeps siblings: use GET, SET, DEL, TORC.GET and TORC.PUT",
+            "{what} needs a last-writer-wins bucket; bucket '{}' keeps siblings: use GET, SET, DEL, TORC.GET and \
+             TORC.PUT",
             bucket.name
         )))),
     }

@@ -177,7 +177,8 @@ impl Hints {
         self.due.insert(replica, now.plus_ms(rest_ms));
     }
 
-    /// Sends the next hints of one partition to their replica, and to as many other replicas as w requires. A replica that already holds them writes nothing.
+    /// Sends the next hints of one partition to their replica, and to as many other replicas as w requires. A replica
+    /// that already holds them writes nothing.
     fn deliver(&mut self, replica: NodeId, site: &mut Site) {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::new();
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
@@ -430,7 +431,8 @@ impl Hints {
     }
 }
 
-/// The replicas that hold a hint's record. What a replica said before the ring changed does not count: it may have left since.
+/// The replicas that hold a hint's record. What a replica said before the ring changed does not count: it may have left
+/// since.
 fn confirmed<'a>(key: &RecordKey, hint: &'a Hint, site: &Site) -> &'a [NodeId] {
     let (epoch, nodes) = &hint.confirmed;
     if *epoch == site.routing.epoch_at(site.routing.place_of(key)) {

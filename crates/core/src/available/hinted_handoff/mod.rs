@@ -3,7 +3,8 @@
 //! write ──merge, durable──▶ stored ──replica is up: send──▶ durable there and at w replicas, unchanged ──▶ deleted
 //!                             ▲── no answer, too few replicas, or a newer write was merged ──┘
 //! ```
-//! Hints are in no Merkle tree or listing, and are never evicted: a node at its limit refuses new ones. A hint that has waited too long is deleted once w other replicas hold it, and anti-entropy repairs its replica.
+//! Hints are in no Merkle tree or listing, and are never evicted: a node at its limit refuses new ones. A hint that has
+//! waited too long is deleted once w other replicas hold it, and anti-entropy repairs its replica.
 
 mod delivery;
 mod places;
@@ -56,7 +57,8 @@ const OVERHEAD_BYTES: usize = 96;
 pub struct HintLimits {
     /// Most bytes of all hints together.
     pub bytes_max: u64,
-    /// How long a hint waits for a replica that is away, in milliseconds, before it goes as soon as w other replicas hold it.
+    /// How long a hint waits for a replica that is away, in milliseconds, before it goes as soon as w other replicas
+    /// hold it.
     pub age_ms_max: u64,
 }
 
@@ -134,7 +136,8 @@ pub struct Hints {
     deliveries: BTreeMap<NodeId, Delivery>,
     /// When each replica may be sent hints again.
     due: BTreeMap<NodeId, Time>,
-    /// Where the last delivery to each replica ended: those that come after are sent first, so that none holds up the others.
+    /// Where the last delivery to each replica ended: those that come after are sent first, so that none holds up the
+    /// others.
     sent_up_to: BTreeMap<NodeId, RecordKey>,
     /// Removals on their way to the store: until they are durable, a restart brings those hints back.
     forgetting: BTreeMap<Token, (NodeId, RecordKey)>,
@@ -327,7 +330,8 @@ impl Hints {
         self.keeping.insert(token, keeping);
     }
 
-    /// Merges a record into the hint for this replica and key. Returns the result and its time; `None` if they can't be merged.
+    /// Merges a record into the hint for this replica and key. Returns the result and its time; `None` if they can't be
+    /// merged.
     fn merge(
         &mut self,
         replica: NodeId,

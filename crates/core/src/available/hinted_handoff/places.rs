@@ -24,7 +24,8 @@ impl Hints {
         firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
     }
 
-    /// True if there is no hint for a place and none in flight can still be accepted, because its session token has expired. Of hints sent before its restart a node knows only their minimum age.
+    /// True if there is no hint for a place and none in flight can still be accepted, because its session token has
+    /// expired. Of hints sent before its restart a node knows only their minimum age.
     #[must_use]
     pub fn is_clear(&self, place: Place, site: &Site) -> bool {
         let sent_at = self.sent_at.get(&place).copied().unwrap_or(self.started);
@@ -47,23 +48,27 @@ impl Hints {
         }
     }
 
-    /// This node runs on an older disk. Its hints may long since have been delivered, deleted and collected by all replicas, so it drops those of every place in which tombstone GC has collected anything.
+    /// This node runs on an older disk. Its hints may long since have been delivered, deleted and collected by all
+    /// replicas, so it drops those of every place in which tombstone GC has collected anything.
     pub(crate) fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
         self.drop_if(|place, hint| hint.is_old && is_collected(place), site);
     }
 
-    /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Either their bucket was dropped, or this node delivered them, said so, and now runs on an older disk.
+    /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Either their bucket
+    /// was dropped, or this node delivered them, said so, and now runs on an older disk.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
         let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
         let must_go = |place, hint: &Hint| {
             let Some(part) = ring.part(place) else { return true };
-            // Removed replicas never answer. Their successor may be this node after its cleanup; it will then read all the others.
+            // Removed replicas never answer. Their successor may be this node after its cleanup; it will then read all
+            // the others.
             let is_removed = |replica: &Replica| ring.member(replica.node).is_none();
             let (replicas, (epoch, confirmed)) = (ring.replicas(place), &hint.confirmed);
             let is_served = |replica: Replica| {
                 is_removed(&replica) || (*epoch == replicas.epoch && confirmed.contains(&replica.node))
             };
-            // Without a live replica the hint is the only copy: it waits as long as another node can become the successor.
+            // Without a live replica the hint is the only copy: it waits as long as another node can become the
+            // successor.
             let may_get_replica =
                 part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Requested { .. } | Phase::Aborted);
             let waits = may_get_replica

@@ -29,7 +29,8 @@ impl Asker {
         }
     }
 
-    /// Refuses without effect and asks for a new plan: usually one of the two nodes has seen a ring change that the other has not.
+    /// Refuses without effect and asks for a new plan: usually one of the two nodes has seen a ring change that the
+    /// other has not.
     pub(crate) fn refuse(self, site: &mut Site) {
         self.refuse_as(Refusal::WrongEpoch, site);
     }

@@ -1,4 +1,6 @@
-//! Backpressure at a replica whose disk is backlogged. Replicated writes are refused: the sender retries if it needs this replica, and anti-entropy brings the rest. Writes to be stamped here wait in order, because no other node has them yet.
+//! Backpressure at a replica whose disk is backlogged. Replicated writes are refused: the sender retries if it needs
+//! this replica, and anti-entropy brings the rest. Writes to be stamped here wait in order, because no other node has
+//! them yet.
 
 use crate::available::eligibility::is_fast_enough;
 use crate::available::replica::held::JobId;
@@ -21,7 +23,8 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Half of the time that is left. The other half is for the write itself, so that it does not begin only to time out.
+    /// Half of the time that is left. The other half is for the write itself, so that it does not begin only to time
+    /// out.
     #[must_use]
     pub(crate) fn of(now: Time, deadline: Time) -> Self {
         let half = now.0 + deadline.0.saturating_sub(now.0) / 2;
@@ -48,7 +51,8 @@ impl LocalReplica {
         self.may_commit(id, purpose, site) && (is_paced || !site.backlog.is_full(Account::Loading))
     }
 
-    /// True if a write may go to the store. Checked again once its records are loaded: a short value may make a long record.
+    /// True if a write may go to the store. Checked again once its records are loaded: a short value may make a long
+    /// record.
     pub(super) fn may_commit(&self, id: JobId, purpose: Purpose, site: &Site) -> bool {
         let has_capacity = !site.backlog.is_full(purpose.account());
         match purpose {
@@ -107,7 +111,8 @@ impl LocalReplica {
         self.unstamped_due = self.unstamped.values().map(|job| job.patience.until).min();
     }
 
-    /// Hands over waiting writes that a faster replica can stamp. A write that was stamped here before must finish here.
+    /// Hands over waiting writes that a faster replica can stamp. A write that was stamped here before must finish
+    /// here.
     pub(crate) fn hand_over_waiting(&mut self, site: &mut Site) {
         let is_better_elsewhere = |job: &WriteJob| {
             let replicas = job.changes.first().map(|(key, _)| site.routing.replicas_of(key));

@@ -1,4 +1,6 @@
-//! Partition clears (FLUSHDB). A clear hides every record of its partition up to its clock, so it must be stamped above every acknowledged write, whatever clock stamped that. The first clear since the boot therefore scans the partition for its highest clock; from then on every write updates that.
+//! Partition clears (FLUSHDB). A clear hides every record of its partition up to its clock, so it must be stamped above
+//! every acknowledged write, whatever clock stamped that. The first clear since the boot therefore scans the partition
+//! for its highest clock; from then on every write updates that.
 //!
 //! ```text
 //! unknown ──asked for──▶ counting ──last page──▶ known ──a record is written──▶ known
@@ -143,7 +145,8 @@ impl Cleared {
 }
 
 impl LocalReplica {
-    /// If a page's partition head is damaged, adds what this node knows of it. Otherwise a node that copies the partition would show cleared records.
+    /// If a page's partition head is damaged, adds what this node knows of it. Otherwise a node that copies the
+    /// partition would show cleared records.
     pub(crate) fn add_damaged_head(&self, page: &mut ScanPage) {
         let head = page.damaged.iter().find(|key| key.is_partition_head());
         if let Some(head) = head.filter(|head| self.cleared.at(head) > Hlc::ZERO) {
@@ -266,7 +269,8 @@ impl LocalReplica {
     }
 }
 
-/// Raises a put above the partition's clear, which would otherwise hide it. A repaired head is raised too: an older one would overwrite the clear noted on disk, and the other replicas would never learn of it.
+/// Raises a put above the partition's clear, which would otherwise hide it. A repaired head is raised too: an older one
+/// would overwrite the clear noted on disk, and the other replicas would never learn of it.
 pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
     if let Change::Put(put) = &mut change
         && let PutKind::Lww { floor, .. } = &mut put.kind

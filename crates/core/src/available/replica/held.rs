@@ -1,4 +1,5 @@
-//! Records pinned in memory by writes in flight: loaded once, changed by each write in turn, and held until the last commit that touches them is answered. A write therefore never works on a state that another has already replaced.
+//! Records pinned in memory by writes in flight: loaded once, changed by each write in turn, and held until the last
+//! commit that touches them is answered. A write therefore never works on a state that another has already replaced.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The local replica: reads return durable state, replicated writes are merged, and coordinated writes stamp new versions.
+//! The local replica: reads return durable state, replicated writes are merged, and coordinated writes stamp new
+//! versions.
 
 mod asker;
 mod backpressure;

@@ -1,4 +1,5 @@
-//! Replica reads, which return only durable state. A read that meets a commit in flight takes the state of that moment and answers once it is durable: whatever was shown must survive a crash.
+//! Replica reads, which return only durable state. A read that meets a commit in flight takes the state of that moment
+//! and answers once it is durable: whatever was shown must survive a crash.
 
 use std::sync::Arc;
 
@@ -151,7 +152,8 @@ impl LocalReplica {
         self.awaited.insert(token, Awaited::ReadRecord(id, key));
     }
 
-    /// The durable record, if it is available without waiting and the local replica is complete. While a write holds the record, only [`Self::read`] can tell which state is durable.
+    /// The durable record, if it is available without waiting and the local replica is complete. While a write holds
+    /// the record, only [`Self::read`] can tell which state is durable.
     pub(crate) fn at_hand<'a>(
         &self,
         key: &RecordKey,
@@ -211,7 +213,8 @@ impl LocalReplica {
         }
     }
 
-    /// A page comes from a snapshot but a single record does not, so the replica must still be complete once it has loaded.
+    /// A page comes from a snapshot but a single record does not, so the replica must still be complete once it has
+    /// loaded.
     pub(super) fn on_record(&mut self, id: JobId, key: RecordKey, reply: StoreReply, site: &mut Site) {
         let result = match reply {
             StoreReply::Record(record) => Ok(record),

@@ -1,4 +1,5 @@
-//! The replica's state machine: every read and write of this node's own records, for local operations and peers alike. It keeps two invariants: whatever it answers is durable, and a write works on the latest state, durable or not.
+//! The replica's state machine: every read and write of this node's own records, for local operations and peers alike.
+//! It keeps two invariants: whatever it answers is durable, and a write works on the latest state, durable or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -277,7 +278,8 @@ impl LocalReplica {
             if job.loading == 0
                 && let Some(Job::Write(mut job)) = self.jobs.remove(&id)
             {
-                // The ring may have changed meanwhile, and other nodes rely on no write of the old ring landing after that.
+                // The ring may have changed meanwhile, and other nodes rely on no write of the old ring landing after
+                // that.
                 let is_late = |asker: &Asker| !is_in_time(*asker, &job.changes, site) && !active(Mutant::CheckedOnce);
                 match job.asker.filter(is_late) {
                     Some(asker) => {
@@ -365,7 +367,8 @@ impl LocalReplica {
                     });
                     self.note_winner(&mut job, &key, sent, record);
                 }
-                // A record that other jobs still hold may have come from a file discarded since, and so be gone from the disk.
+                // A record that other jobs still hold may have come from a file discarded since, and so be gone from
+                // the disk.
                 Changed::Unchanged {
                     record: Some(record), ..
                 } if job.purpose == Purpose::Rebuild && held.users > 1 && held.last_commit == 0 => {
@@ -410,7 +413,8 @@ impl LocalReplica {
             }
         }
         if lost_dots {
-            // The other replicas may lack a dot of this actor epoch that never left this node, and no dot may be stamped twice.
+            // The other replicas may lack a dot of this actor epoch that never left this node, and no dot may be
+            // stamped twice.
             site.new_actor_epoch("a damaged record was replaced");
         }
         let refused = results.iter().any(|result| matches!(result.1, Changed::Refused(_)));

@@ -1,4 +1,5 @@
-//! Replica writes: load the records, change them, commit, and answer once the commit is durable (or applied, in buffered buckets).
+//! Replica writes: load the records, change them, commit, and answer once the commit is durable (or applied, in
+//! buffered buckets).
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -26,8 +27,8 @@ use crate::site::event::Event;
 /// What a write is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
-    /// A local operation stamps: it is told what was stamped before that is durable, so that it can send the record to the
-    /// other replicas in parallel.
+    /// A local operation stamps: it is told what was stamped before that is durable, so that it can send the record to
+    /// the other replicas in parallel.
     Stamp,
     /// Another replica's record, for an operation that counts it.
     Merge,
@@ -204,7 +205,8 @@ impl LocalReplica {
         Some(timestamp)
     }
 
-    /// An operation's changes are stamped whole or not at all. The clock may have jumped while their records were loaded.
+    /// An operation's changes are stamped whole or not at all. The clock may have jumped while their records were
+    /// loaded.
     pub(super) fn can_stamp(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
         site.is_clock_sound() && changes.iter().all(|change| self.can_change(change, site))
     }
@@ -235,7 +237,8 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
     is_unasked && place.is_some_and(|place| !site.routing.is_to_hold(place))
 }
 
-/// True for a hint that must replace a damaged record: no other replica is left to repair it, and a node can't clean up the partition before its hints are delivered.
+/// True for a hint that must replace a damaged record: no other replica is left to repair it, and a node can't clean up
+/// the partition before its hints are delivered.
 pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
     let part = site.routing.part(site.routing.place_of(key));
     let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());

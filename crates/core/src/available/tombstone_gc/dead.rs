@@ -7,7 +7,8 @@ use crate::model::key::RecordKey;
 /// An expired head hides its fields, but an earlier PERSIST may still be in flight for this long, in milliseconds.
 const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 
-/// True if a record is invisible for good, given its key's head and its partition's clear. A head is dead only if it has no fields, which its replicas check. A record stays while a request that it answered may be retried.
+/// True if a record is invisible for good, given its key's head and its partition's clear. A head is dead only if it
+/// has no fields, which its replicas check. A record stays while a request that it answered may be retried.
 #[must_use]
 pub(crate) fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>, cleared: Hlc, wall: Wall) -> bool {
     if key.is_partition_head() {

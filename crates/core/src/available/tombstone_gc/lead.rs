@@ -1,4 +1,5 @@
-//! The leader's side of tombstone GC, run by each partition's primary replica. It takes batches of dead records through the stages below and has them collected. The contexts of live records are folded through the same stages.
+//! The leader's side of tombstone GC, run by each partition's primary replica. It takes batches of dead records through
+//! the stages below and has them collected. The contexts of live records are folded through the same stages.
 //!
 //! ```text
 //! found ─all replicas agree─▶ aging ─185 s─▶ clearing ─no hints─▶ pinning ─all have pinned─▶ collected, or folded
@@ -112,7 +113,8 @@ impl Lead {
         self.batches.len() < BATCHES_MAX
     }
 
-    /// Removes candidates that are already in a batch. They and each batch's entries are sorted by name, since a place may have hundreds of thousands.
+    /// Removes candidates that are already in a batch. They and each batch's entries are sorted by name, since a place
+    /// may have hundreds of thousands.
     pub(super) fn leave_out_known(&self, place: Place, found: &mut Vec<Candidate>) {
         let (Some(first), Some(last)) = (found.first(), found.last()) else {
             return;
@@ -471,7 +473,8 @@ fn note_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeI
     };
 }
 
-/// Keeps the entries that have something to fold, given the actor epochs of all replicas and of the possible fallbacks heard so far.
+/// Keeps the entries that have something to fold, given the actor epochs of all replicas and of the possible fallbacks
+/// heard so far.
 fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, ActorEpoch>) {
     let actor_epochs: ActorEpochs = batch
         .actor_epochs

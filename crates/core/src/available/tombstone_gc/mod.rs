@@ -1,4 +1,6 @@
-//! Tombstone GC: a deleted or expired record is removed once every replica holds exactly that record and nothing older is outstanding anywhere. The same proof lets a live record drop the context entries of ended actor epochs (folding). Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`.
+//! Tombstone GC: a deleted or expired record is removed once every replica holds exactly that record and nothing older
+//! is outstanding anywhere. The same proof lets a live record drop the context entries of ended actor epochs (folding).
+//! Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`.
 
 mod dead;
 mod lead;
@@ -329,7 +331,8 @@ impl TombstoneGc {
     }
 }
 
-/// True if this node knows the place and the asker knows its last change. Otherwise the asker would leave out new replicas and fallbacks.
+/// True if this node knows the place and the asker knows its last change. Otherwise the asker would leave out new
+/// replicas and fallbacks.
 fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
     let part = site.routing.part(place);
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)

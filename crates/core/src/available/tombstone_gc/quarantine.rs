@@ -1,4 +1,6 @@
-//! Quarantine of a restored disk. It may hold records that were since deleted and collected everywhere, and merging them would resurrect them. So before it deals with any peer, the node learns the other replicas' GC generations, and removes its records of every place whose generation it had not reached.
+//! Quarantine of a restored disk. It may hold records that were since deleted and collected everywhere, and merging
+//! them would resurrect them. So before it deals with any peer, the node learns the other replicas' GC generations, and
+//! removes its records of every place whose generation it had not reached.
 //!
 //! ```text
 //! regressed ──for every place, a complete replica reported its generation──▶ known ──cleanup is done──▶ settled

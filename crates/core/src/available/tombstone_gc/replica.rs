@@ -1,4 +1,6 @@
-//! The participant's side of tombstone GC: each replica confirms that it holds exactly the given records, pins them, and removes them once all replicas have pinned. Its GC generations are durable, so a node whose generation is below one under which another replica has collected must be running on an older disk.
+//! The participant's side of tombstone GC: each replica confirms that it holds exactly the given records, pins them,
+//! and removes them once all replicas have pinned. Its GC generations are durable, so a node whose generation is below
+//! one under which another replica has collected must be running on an older disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,7 +147,8 @@ impl ReplicaSide {
         None
     }
 
-    /// Handles a store reply, or returns it if it is not for this. Also returns an answer that is now due, with its recipient.
+    /// Handles a store reply, or returns it if it is not for this. Also returns an answer that is now due, with its
+    /// recipient.
     pub(super) fn on_stored(
         &mut self,
         token: Token,
@@ -242,7 +245,8 @@ impl ReplicaSide {
         answer
     }
 
-    /// Reports that there are no hints for a place, but only once the generation is durable: a disk without that generation may hold hints.
+    /// Reports that there are no hints for a place, but only once the generation is durable: a disk without that
+    /// generation may hold hints.
     pub(super) fn on_clear(
         &mut self,
         asker: NodeId,
@@ -384,7 +388,8 @@ mod tests {
         effects.filter_map(token).collect()
     }
 
-    /// A second asker must not be answered while the first one's generation is being synced: a power loss would erase it.
+    /// A second asker must not be answered while the first one's generation is being synced: a power loss would erase
+    /// it.
     #[test]
     fn nothing_is_said_to_be_clear_before_the_generation_is_durable_whoever_asked_for_it() {
         let mut site = alone();

@@ -1,4 +1,5 @@
-//! The tombstone GC scan: pages through the partitions whose primary replica this node is, to find dead records and contexts worth folding.
+//! The tombstone GC scan: pages through the partitions whose primary replica this node is, to find dead records and
+//! contexts worth folding.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -94,7 +95,8 @@ impl Walk {
         self.reading.is_some() || self.range.is_some() || !self.left.is_empty()
     }
 
-    /// Asks for the next page; true if that begins a walk. Places with a replica down are skipped, since nothing of them could be collected, and are reported to `away`.
+    /// Asks for the next page; true if that begins a walk. Places with a replica down are skipped, since nothing of
+    /// them could be collected, and are reported to `away`.
     pub(super) fn go_on(&mut self, site: &mut Site, mut away: impl FnMut(NodeId)) -> bool {
         let now = site.now.time;
         if self.reading.is_some() || self.due() > now {

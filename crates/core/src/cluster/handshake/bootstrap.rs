@@ -1,8 +1,9 @@
-//! Bootstrap of a node that has no cluster. It calls all its seed addresses, round after round, until a member admits it or it may found a cluster.
+//! Bootstrap of a node that has no cluster. It calls all its seed addresses, round after round, until a member admits
+//! it or it may found a cluster.
 //!
-//! A node *follows* the process that answers at the first address of its list. A node founds only if it is that process itself
-//! and all others on its list follow it. So lists that differ never make two clusters with a common member, and a first node
-//! that has lost its disk founds nothing while another one knows the cluster or is silent.
+//! A node *follows* the process that answers at the first address of its list. A node founds only if it is that process
+//! itself and all others on its list follow it. So lists that differ never make two clusters with a common member, and
+//! a first node that has lost its disk founds nothing while another one knows the cluster or is silent.
 //!
 //! A member that looks for a peer at this address forbids founding too, and is asked like those of the list.
 
@@ -128,7 +129,11 @@ impl Bootstrap {
             return Err("it has no cluster yet".into());
         }
         if follows != self.follows {
-            return Err("it has not called this node as the first of its `join` yet (if that lasts, see that all have the same list)".into());
+            return Err(
+                "it has not called this node as the first of its `join` yet (if that lasts, see that all have \
+                the same list)"
+                    .into(),
+            );
         }
         if let Some(other) = founders.iter().find(|other| other.member.name == hello.member.name) {
             let Member { name, address, .. } = &other.member;

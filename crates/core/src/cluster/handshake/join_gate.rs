@@ -1,4 +1,5 @@
-//! The join gate: a member's side of the handshake. Of two members, the one with the smaller id opens the link. The other one dials too while there is none, to announce its current address and to learn whether it was removed.
+//! The join gate: a member's side of the handshake. Of two members, the one with the smaller id opens the link. The
+//! other one dials too while there is none, to announce its current address and to learn whether it was removed.
 
 use crate::base::id::NodeId;
 use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};

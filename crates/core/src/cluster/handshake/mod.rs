@@ -1,8 +1,9 @@
 //! The handshake on a connection between nodes. The caller sends a [`Hello`], and the other node sends one [`Reply`].
 //! Only after [`Reply::Linked`] does the connection stay open for messages.
 //!
-//! `join_gate.rs` decides what a member replies, and what a member believes of a reply. `bootstrap.rs` decides for a node that has no
-//! cluster yet. A caller never brings a snapshot, so a node learns of its own removal only from a node that it has called.
+//! `join_gate.rs` decides what a member replies, and what a member believes of a reply. `bootstrap.rs` decides for a
+//! node that has no cluster yet. A caller never brings a snapshot, so a node learns of its own removal only from a node
+//! that it has called.
 
 mod bootstrap;
 mod join_gate;
@@ -104,7 +105,8 @@ pub enum Rejection {
     OtherName(String),
     /// The names are equal, and the ids are not.
     #[error(
-        "the two nodes belong to different clusters of the same name; to move a node, start it with an empty directory and --join"
+        "the two nodes belong to different clusters of the same name; to move a node, start it with an empty directory \
+         and --join"
     )]
     OtherCluster,
     /// A joining node lacks the secret.
@@ -112,7 +114,8 @@ pub enum Rejection {
     OtherSecret,
     /// A member has this name, at this address.
     #[error(
-        "the name '{0}' is taken by the member with the base address {1}; choose another --name (a lost member's name is free after `torc cluster remove`)"
+        "the name '{0}' is taken by the member with the base address {1}; choose another --name (a lost member's name \
+         is free after `torc cluster remove`)"
     )]
     NameTaken(String, String),
     /// The caller lacks a protocol or a feature that is in use.
@@ -122,12 +125,14 @@ pub enum Rejection {
     TooOld,
     /// The node of this name advertises this address.
     #[error(
-        "node '{0}' advertises {1}, which other machines can't reach; start it with a --host or --advertise that they can reach"
+        "node '{0}' advertises {1}, which other machines can't reach; start it with a --host or --advertise that they \
+         can reach"
     )]
     Loopback(String, String),
     /// The cluster group would refuse the joining node.
     #[error(
-        "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc or rack is not valid"
+        "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc or rack is \
+         not valid"
     )]
     Unsound,
     /// The caller has an id that is not its own.
@@ -148,7 +153,8 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
     (!host.is_empty() && host.bytes().all(is_plain)).then_some((host, port.parse().ok()?))
 }
 
-/// True for 1 to 64 letters, digits, dots, hyphens or underscores. A node's name goes into file names, metrics and dots.
+/// True for 1 to 64 letters, digits, dots, hyphens or underscores. A node's name goes into file names, metrics and
+/// dots.
 #[must_use]
 pub fn is_node_name(name: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);

@@ -112,7 +112,8 @@ fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
     assert!(waits_for(&bootstrap.on_round(&[]), "'n2'"));
 }
 
-/// Otherwise a leaver that was removed by force would report that it had left, and its directory would be taken for worthless.
+/// Otherwise a leaver that was removed by force would report that it had left, and its directory would be taken for
+/// worthless.
 #[test]
 fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
     let mut cluster = snapshot(CLUSTER_ID, &[]).cluster;

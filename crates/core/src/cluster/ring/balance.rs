@@ -1,13 +1,16 @@
-//! Load balancing as a minimum-cost flow: brings loads to their fair shares by the fewest exchanges. An exchange moves one unit from one node to another within one partition; a chain of them leaves the nodes in between as they were.
+//! Load balancing as a minimum-cost flow: brings loads to their fair shares by the fewest exchanges. An exchange moves
+//! one unit from one node to another within one partition; a chain of them leaves the nodes in between as they were.
 //!
-//! First every load becomes its share, rounded down or up (`level`); then cancelling negative cycles saves moves (`save`). Where the possible loads are those of a flow, as they are for both users, no such cycle is left exactly when the moves are fewest (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.6).
+//! First every load becomes its share, rounded down or up (`level`); then cancelling negative cycles saves moves
+//! (`save`). Where the possible loads are those of a flow, as they are for both users, no such cycle is left exactly
+//! when the moves are fewest (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.6).
 
 /// Something whose loads can be exchanged.
 pub(super) trait Exchange {
     /// The load of each node.
     fn loads(&self) -> &[u32];
-    /// Calls `visit(to, partition, merit)` for every exchange that takes a unit from `from`. Of exchanges between the same
-    /// two nodes the one of greater merit is taken.
+    /// Calls `visit(to, partition, merit)` for every exchange that takes a unit from `from`. Of exchanges between the
+    /// same two nodes the one of greater merit is taken.
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8));
     fn exchange(&mut self, partition: usize, from: usize, to: usize);
 }
@@ -80,7 +83,8 @@ pub(super) fn level(state: &mut impl Exchange, shares: &[f64]) {
     }
 }
 
-/// Applies cycles of exchanges that save moves, as long as there are any. A cycle may lead through `anybody`: there a load that was rounded down is rounded up, and another one down.
+/// Applies cycles of exchanges that save moves, as long as there are any. A cycle may lead through `anybody`: there a
+/// load that was rounded down is rounded up, and another one down.
 pub(super) fn save(state: &mut impl Exchange, shares: &[f64]) {
     let ranges: Vec<Range> = shares.iter().copied().map(Range::of).collect();
     while let Some(circle) = circle(state, &ranges) {
@@ -168,7 +172,8 @@ impl Search {
     }
 }
 
-/// The shortest chain from `from` to a target; of several, the one that ends furthest below its share. A shortest chain never needs the same free slot of a partition twice, so its exchanges don't disturb one another.
+/// The shortest chain from `from` to a target; of several, the one that ends furthest below its share. A shortest chain
+/// never needs the same free slot of a partition twice, so its exchanges don't disturb one another.
 fn shortest_chain(
     state: &impl Exchange,
     excess: &[f64],

@@ -1,4 +1,6 @@
-//! Choice of fallbacks, the nodes that take hints for unreachable replicas. A weighted hash of partition and node decides, as in rendezvous hashing: a node that comes or goes changes the fallbacks of few partitions, and a lost node's share is spread over all.
+//! Choice of fallbacks, the nodes that take hints for unreachable replicas. A weighted hash of partition and node
+//! decides, as in rendezvous hashing: a node that comes or goes changes the fallbacks of few partitions, and a lost
+//! node's share is spread over all.
 
 use smallvec::SmallVec;
 
@@ -8,8 +10,8 @@ use crate::cluster::ring::spread::{Balance, Located, Topology};
 /// Indices of nodes, the first one to ask first.
 pub(super) type Fallbacks = SmallVec<[u16; 3]>;
 
-/// As many as there are replicas, if there are so many other nodes. Each is where the fewest are so far: in another data centre,
-/// else another rack.
+/// As many as there are replicas, if there are so many other nodes. Each is where the fewest are so far: in another
+/// data centre, else another rack.
 pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, replicas: &[u16]) -> Fallbacks {
     let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(replicas);
     let place = |node: u16| &topology.nodes[usize::from(node)];

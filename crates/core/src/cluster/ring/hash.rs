@@ -1,4 +1,5 @@
-//! The placement hash of a key: XXH3-64, seed 0, of `bucket name ‖ 00 ‖ partition key`, frozen for ever. Changing one bit here would move every key of every cluster.
+//! The placement hash of a key: XXH3-64, seed 0, of `bucket name ‖ 00 ‖ partition key`, frozen for ever. Changing one
+//! bit here would move every key of every cluster.
 
 use smallvec::SmallVec;
 use twox_hash::XxHash3_64;

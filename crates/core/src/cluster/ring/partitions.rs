@@ -1,4 +1,5 @@
-//! Partitioning: the hash space, cut into equal contiguous slices. Record keys begin with bucket and hash, so a partition's records of one bucket lie together on disk, whatever the number of partitions.
+//! Partitioning: the hash space, cut into equal contiguous slices. Record keys begin with bucket and hash, so a
+//! partition's records of one bucket lie together on disk, whatever the number of partitions.
 
 use crate::base::id::{PartitionId, Place};
 use crate::model::key::{RecordKey, after_prefix};
@@ -66,8 +67,8 @@ impl Partitions {
         (u128::from(partition.0) << 64).div_ceil(u128::from(self.0)) as u64
     }
 
-    /// The name of the partition's own record in a bucket, which holds what concerns all of it (`cleared_at` of FLUSHDB). It
-    /// is the first of the partition's names.
+    /// The name of the partition's own record in a bucket, which holds what concerns all of it (`cleared_at` of
+    /// FLUSHDB). It is the first of the partition's names.
     #[must_use]
     pub fn head(self, (partition, bucket): Place) -> RecordKey {
         RecordKey::new(bucket, self.first_hash(partition), &[], &[])
@@ -100,8 +101,8 @@ impl Partitions {
         partitions.map(|partition| (PartitionId(partition), range.bucket))
     }
 
-    /// The first and the last partition that a range touches: that which it begins in, and the last whose head it goes beyond.
-    /// `None` if there is none between.
+    /// The first and the last partition that a range touches: that which it begins in, and the last whose head it goes
+    /// beyond. `None` if there is none between.
     #[must_use]
     pub(crate) fn touched(self, range: &Range) -> Option<(PartitionId, PartitionId)> {
         let bucket = range.bucket;

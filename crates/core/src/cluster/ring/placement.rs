@@ -1,4 +1,6 @@
-//! Replica placement. For one `n`, every partition gets replicas on distinct nodes, spread over data centres, then racks, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share rounded up or down (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
+//! Replica placement. For one `n`, every partition gets replicas on distinct nodes, spread over data centres, then
+//! racks, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share rounded up or down
+//! (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
 //!
 //! Pure and deterministic: whole numbers and the four basic operations of IEEE 754, no transcendental function, so that
 //! a plan is the same on whichever machine it is made.
@@ -42,8 +44,8 @@ impl Placement {
         Self::after(&vec![Before::default(); partitions as usize], members, wanted)
     }
 
-    /// The placement for these members that copies the least. Balance and spread are those of a new placement, except where
-    /// nodes are barred. One of them is a replica only if there is nobody else.
+    /// The placement for these members that copies the least. Balance and spread are those of a new placement, except
+    /// where nodes are barred. One of them is a replica only if there is nobody else.
     ///
     /// # Panics
     /// If there are no members, or two with one id: the cluster refuses both.
@@ -135,8 +137,8 @@ impl Draft {
         }
     }
 
-    /// Takes over those who have a copy and are still members, as far as the spread and their shares allow: primary replicas first,
-    /// so that no partition changes all of its replicas if it can keep one.
+    /// Takes over those who have a copy and are still members, as far as the spread and their shares allow: primary
+    /// replicas first, so that no partition changes all of its replicas if it can keep one.
     fn keep(&mut self) {
         let holders = self.kept.iter().map(Vec::len).max().unwrap_or(0);
         for at in 0..holders {

@@ -1,4 +1,6 @@
-//! Fair shares: how many replicas each node should hold. Proportional to capacity among data centres, then among the racks of each, then among the nodes of each rack, within what the spread allows at every step: a small rack must take a replica of every partition if there are no more racks than replicas, whatever its capacity.
+//! Fair shares: how many replicas each node should hold. Proportional to capacity among data centres, then among the
+//! racks of each, then among the nodes of each rack, within what the spread allows at every step: a small rack must
+//! take a replica of every partition if there are no more racks than replicas, whatever its capacity.
 
 use crate::cluster::ring::spread::{Balance, Topology};
 
@@ -73,8 +75,8 @@ struct Claim {
     most: f64,
 }
 
-/// Divides `total` in proportion to the weights, within the bounds. Rounds of fixing those that are out of bounds on the
-/// side that is out by more, as CSS flexible boxes are sized (CSS Flexbox 1, §9.7).
+/// Divides `total` in proportion to the weights, within the bounds. Rounds of fixing those that are out of bounds on
+/// the side that is out by more, as CSS flexible boxes are sized (CSS Flexbox 1, §9.7).
 fn divide(total: f64, claims: &[Claim]) -> Vec<f64> {
     let mut fixed: Vec<Option<f64>> = vec![None; claims.len()];
     loop {

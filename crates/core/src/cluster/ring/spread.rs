@@ -1,4 +1,5 @@
-//! Failure-domain constraints: replicas are spread evenly over data centres, then racks, as far as these have nodes. The remainder goes one each to those with a node to spare. A set is admitted if this flow can route it.
+//! Failure-domain constraints: replicas are spread evenly over data centres, then racks, as far as these have nodes.
+//! The remainder goes one each to those with a node to spare. A set is admitted if this flow can route it.
 //!
 //! ```text
 //! copies ─┬─ base of each rack ───────────────────────────→ rack ─→ nodes
@@ -87,7 +88,8 @@ impl Topology {
     }
 }
 
-/// `copies` spread over failure domains: every one takes `level` if it has the nodes, and `extras` of those with nodes to spare take one more.
+/// `copies` spread over failure domains: every one takes `level` if it has the nodes, and `extras` of those with nodes
+/// to spare take one more.
 #[derive(Clone, Debug)]
 pub struct Layer {
     /// Replicas that each domain takes in any case.

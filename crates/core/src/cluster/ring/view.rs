@@ -1,5 +1,5 @@
-//! The ring as the rest of the core sees it: members, replicas of each partition, preference lists. Everything a request
-//! asks is looked up in arrays made once.
+//! The ring as the rest of the core sees it: members, replicas of each partition, preference lists. Everything a
+//! request asks is looked up in arrays made once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +46,8 @@ pub struct PreferenceList {
     pub fallbacks: SmallVec<[NodeId; 4]>,
 }
 
-/// One state of the cluster, indexed for fast lookup. Clients and peers may name partitions or buckets that don't exist: those have no replicas.
+/// One state of the cluster, indexed for fast lookup. Clients and peers may name partitions or buckets that don't
+/// exist: those have no replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ring {
     cluster: Arc<Cluster>,
@@ -226,7 +227,8 @@ impl Ring {
     }
 }
 
-/// The ring's version, with a hash of the ring and the buckets: two nodes that disagree about either refuse one another.
+/// The ring's version, with a hash of the ring and the buckets: two nodes that disagree about either refuse one
+/// another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RingEpoch {
     /// Rises with each change.

@@ -8,7 +8,8 @@ use crate::cluster::scaling::{Limits, Times};
 
 /// A longer gap between samples leaves the load in between unknown, in milliseconds.
 const GAP_MS_MAX: u64 = 60_000;
-/// The window for scaling out has at most so many samples. Each is the mean of the reports since the one before, so one busy second keeps no node.
+/// The window for scaling out has at most so many samples. Each is the mean of the reports since the one before, so one
+/// busy second keeps no node.
 const SAMPLES_TO_GROW: u64 = 18;
 
 /// One node's report, as fractions of 1.
@@ -61,7 +62,8 @@ impl History {
         }
     }
 
-    /// Adds the nodes' current reports. `is_calm`: none is unreachable, and no partition moves. Otherwise the history starts afresh.
+    /// Adds the nodes' current reports. `is_calm`: none is unreachable, and no partition moves. Otherwise the history
+    /// starts afresh.
     pub fn add(&mut self, at: Time, loads: &[Load], is_calm: bool) {
         let period_ms = self.times.grow_after_ms / SAMPLES_TO_GROW;
         let since_last = self.samples.back().map(|last| last.at.ms_until(at));

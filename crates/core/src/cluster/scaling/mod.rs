@@ -95,7 +95,8 @@ pub enum Decision {
     Scale(usize),
 }
 
-/// A caller that follows the decision starts a new history: the load before a change is no measure of the load after it.
+/// A caller that follows the decision starts a new history: the load before a change is no measure of the load after
+/// it.
 #[must_use]
 pub fn decide(history: &History, limits: &Limits) -> Decision {
     if !history.has_rested() {

@@ -1,5 +1,6 @@
-//! The autoscaler. It runs at every node, and acts at the leader of the cluster group. A decision goes into the log as a change request
-//! before any machine is touched, and the executor's order is read from the log. So a new leader goes on where the last stopped.
+//! The autoscaler. It runs at every node, and acts at the leader of the cluster group. A decision goes into the log as
+//! a change request before any machine is touched, and the executor's order is read from the log. So a new leader goes
+//! on where the last stopped.
 //!
 //! ```text
 //! out: change request "wait for N nodes" ──▶ order N ──nodes join, partitions move──▶ settled
@@ -17,8 +18,8 @@ use crate::cluster::{ChangeRequest, Cluster, Command, Obstacle, Phase, Survey};
 
 /// An order that failed is given again after so long, in milliseconds.
 const AGAIN_MS: u64 = 10_000;
-/// A new leader does nothing for so long, in milliseconds: it may not have applied its whole log. After a pause of that length a
-/// leader counts as new: it may have been replaced.
+/// A new leader does nothing for so long, in milliseconds: it may not have applied its whole log. After a pause of that
+/// length a leader counts as new: it may have been replaced.
 const NEW_LEADER_MS: u64 = 3_000;
 
 /// What becomes of a decision.
@@ -63,7 +64,8 @@ pub struct Order {
 pub enum Action {
     /// Propose this to the cluster group. If it gets lost, it comes again.
     Propose(Command),
-    /// Try this with [`ChangeRequest::preview`], and propose it if there is a plan for it. It comes again only after another quiet time.
+    /// Try this with [`ChangeRequest::preview`], and propose it if there is a plan for it. It comes again only after
+    /// another quiet time.
     Drain(ChangeRequest),
     /// Tell the executor, and call [`Scaler::on_executed`] if that succeeds.
     Execute(Order),
@@ -260,7 +262,8 @@ fn growth(nodes: usize, cluster: &Cluster) -> Command {
     }
 }
 
-/// One change request for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
+/// One change request for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without
+/// ordinals, the newest.
 fn shrinkage(nodes: usize, cluster: &Cluster) -> ChangeRequest {
     let mut members: Vec<_> = cluster.living().collect();
     members.sort_by_key(|(id, member)| (ordinal(&member.name), *id));

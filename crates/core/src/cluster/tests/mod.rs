@@ -342,7 +342,8 @@ fn a_feature_is_on_when_the_last_member_that_lacks_it_is_removed() {
     assert_eq!(group.cluster.features(), 3);
 }
 
-/// If the rescue removed them one after another, the first removal would call the goal off, since the other replicas would still seem alive.
+/// If the rescue removed them one after another, the first removal would call the goal off, since the other replicas
+/// would still seem alive.
 #[test]
 fn a_rescue_that_removes_all_replicas_leaves_the_target_its_copy() {
     let mut group = Group::new(1);

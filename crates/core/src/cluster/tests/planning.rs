@@ -266,7 +266,8 @@ fn a_plan_waits_five_minutes_for_nodes_that_were_announced() {
     assert_eq!(world.settle(), [12; 4]);
 }
 
-/// If the leave stood although it no longer fits, there would be no plan at all, and half of the keys would lack a quorum.
+/// If the leave stood although it no longer fits, there would be no plan at all, and half of the keys would lack a
+/// quorum.
 #[test]
 fn a_leaver_stays_if_a_rescue_leaves_too_few_nodes() {
     let mut world = World::new(4, 1);
@@ -333,7 +334,8 @@ fn a_replaced_node_hands_its_share_to_its_successor_alone() {
     assert_eq!((world.settle(), world.copied), (vec![12; 4], 12));
 }
 
-/// A node that restarts between the plan and its confirmation must not be removed for good if the plan lets it hand over.
+/// A node that restarts between the plan and its confirmation must not be removed for good if the plan lets it hand
+/// over.
 #[test]
 fn only_a_dead_node_is_removed_and_only_if_that_was_agreed() {
     let mut world = World::new(4, 1);
@@ -369,7 +371,8 @@ fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
     assert_eq!((world.settle(), world.copied), (vec![16; 3], 32));
 }
 
-/// If the plan counted the leaver as staying and the command did not, the cluster would wait for a node that nobody has announced.
+/// If the plan counted the leaver as staying and the command did not, the cluster would wait for a node that nobody has
+/// announced.
 #[test]
 fn a_replacement_during_a_leave_waits_for_one_node() {
     let mut world = World::new(4, 1);
@@ -408,7 +411,8 @@ fn a_dead_node_is_removed_even_if_its_copies_find_no_room() {
     ));
 }
 
-/// One bucket has all its replicas in a data centre that is lost. The other buckets must still get a plan, and their replicas back.
+/// One bucket has all its replicas in a data centre that is lost. The other buckets must still get a plan, and their
+/// replicas back.
 #[test]
 fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
     let mut world = World::new(3, 1);

@@ -1,4 +1,5 @@
-//! Log compaction and backpressure: keeps a Raft log within its share of the node's memory budget. The log accepts entries no faster than the disk stores them, and drops those that are stored.
+//! Log compaction and backpressure: keeps a Raft log within its share of the node's memory budget. The log accepts
+//! entries no faster than the disk stores them, and drops those that are stored.
 
 use crate::base::limits::GROUP_LOG_DISK_PARTS;
 use crate::base::mutants::{Mutant, active};
@@ -26,7 +27,8 @@ impl Journal {
     /// True if a follower wants no further entries for now.
     pub(super) fn is_crowded(&self) -> bool {
         let held = self.held();
-        // Only the end of the snapshot transfer shortens the log. Finishing it may take the entries that its pages reflect, and a term's first one.
+        // Only the end of the snapshot transfer shortens the log. Finishing it may take the entries that its pages
+        // reflect, and a term's first one.
         let last = self.raft.last();
         let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
         let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);
@@ -52,7 +54,9 @@ impl Journal {
         }
     }
 
-    /// Drops stored entries, except those that a member lacks. The disk keeps fewer of those than memory does, because the store rewrites them with each of its segments. Entries that a snapshot transfer needs stay however large they are, but only on disk.
+    /// Drops stored entries, except those that a member lacks. The disk keeps fewer of those than memory does, because
+    /// the store rewrites them with each of its segments. Entries that a snapshot transfer needs stay however large
+    /// they are, but only on disk.
     pub(super) fn trim(&mut self) {
         self.raft.on_held(self.raft.held());
         let mut shared = self.raft.shared().unwrap_or(self.shared).max(self.unreadable);

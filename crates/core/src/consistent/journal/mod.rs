@@ -1,6 +1,8 @@
 //! Raft storage and the apply loop: persists a member's log, and applies committed entries to the bucket's records.
 //!
-//! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in batches, each as one store commit. The log's head records which entries are applied, and how far the next batch may reach. A restart applies that batch again, which is harmless because entries hold complete records.
+//! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in
+//! batches, each as one store commit. The log's head records which entries are applied, and how far the next batch may
+//! reach. A restart applies that batch again, which is harmless because entries hold complete records.
 
 mod apply;
 mod compaction;
@@ -23,11 +25,14 @@ use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Sa
 use crate::site::Site;
 
 const VERSION: u8 = 2;
-/// Committed entries are batched for this many milliseconds before they are applied. A record that several of them write is stored once.
+/// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
+/// write is stored once.
 const GATHER_MS: u64 = 10;
 /// After so long they get a sync of their own, if no save has come to share one with.
 const APPLY_MS: u64 = 50;
-/// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one that has missed it can't be elected with an older time. So a leader change, or a restart of all members, delays expiries by about this much at most.
+/// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
+/// that has missed it can't be elected with an older time. So a leader change, or a restart of all members, delays
+/// expiries by about this much at most.
 const NOTE_TIME_MS: u64 = 10_000;
 /// No group gets this old, in milliseconds.
 const TIME_MS_MAX: u64 = 1 << 48;
@@ -39,7 +44,8 @@ pub(crate) struct Lack {
     pub end: Bytes,
     /// Records below this name have been transferred.
     pub next: Bytes,
-    /// The transferred pages reflect entries up to this one. They are consistent with the other records once it is applied.
+    /// The transferred pages reflect entries up to this one. They are consistent with the other records once it is
+    /// applied.
     pub upto: u64,
     /// The log began anew, so every record may be old. Otherwise some are damaged, and the rest is sound.
     pub is_refill: bool,
@@ -178,7 +184,8 @@ impl Journal {
         })
     }
 
-    /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the descriptor's voters.
+    /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the
+    /// descriptor's voters.
     pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let (term, vote) = (self.head.ballot.term + 1, None);
         // A rescue takes the records as they are: there are no others.
@@ -187,7 +194,8 @@ impl Journal {
         self.begin_anew(&[Entry { term, content }], site);
     }
 
-    /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised nothing.
+    /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised
+    /// nothing.
     pub(crate) fn change_member_id(&mut self, site: &mut Site) {
         (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
         self.begin_anew(&[], site);

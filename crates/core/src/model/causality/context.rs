@@ -1,4 +1,5 @@
-//! Causal contexts: the set of dots seen, as a version vector plus single dots. A context is exact: a dot joins the vector only when every counter below it is known, so a context never claims an unseen write.
+//! Causal contexts: the set of dots seen, as a version vector plus single dots. A context is exact: a dot joins the
+//! vector only when every counter below it is known, so a context never claims an unseen write.
 
 use crate::base::id::ActorId;
 use crate::base::mutants::{Mutant, active};
@@ -34,7 +35,8 @@ impl Context {
         context
     }
 
-    /// A context from canonical parts; `None` unless they are sorted and unique, with no counter of 0 and no single dot that the vector covers or could absorb.
+    /// A context from canonical parts; `None` unless they are sorted and unique, with no counter of 0 and no single dot
+    /// that the vector covers or could absorb.
     #[must_use]
     pub(crate) fn from_canonical(vector: Vec<(ActorId, u64)>, dots: Vec<Dot>) -> Option<Self> {
         let vector_is_sorted = vector.is_sorted_by(|a, b| a.0 < b.0) && vector.iter().all(|entry| entry.1 > 0);

@@ -1,4 +1,5 @@
-//! Growth times: when each entry of a long context last grew, which decides what pruning drops. Short contexts have none. A merge takes each actor's later time, independently of the rest of the record, so that replicas converge.
+//! Growth times: when each entry of a long context last grew, which decides what pruning drops. Short contexts have
+//! none. A merge takes each actor's later time, independently of the rest of the record, so that replicas converge.
 
 use crate::base::id::ActorId;
 use crate::base::time::Wall;

@@ -1,4 +1,5 @@
-//! Last-writer-wins records (`conflict = "lww"`): three registers, each merged by its own clock, and no version vector. A value is never merged in parts; of concurrent writes, the one with the greatest timestamp wins.
+//! Last-writer-wins records (`conflict = "lww"`): three registers, each merged by its own clock, and no version vector.
+//! A value is never merged in parts; of concurrent writes, the one with the greatest timestamp wins.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -29,8 +30,8 @@ impl Timestamp {
     };
 }
 
-/// The expiry register: counts only if its timestamp is at or above the value's. A clock alone would not do: of two writes
-/// in one millisecond at two nodes, the time to live of one would count for the value of the other.
+/// The expiry register: counts only if its timestamp is at or above the value's. A clock alone would not do: of two
+/// writes in one millisecond at two nodes, the time to live of one would count for the value of the other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Expiry {
     /// When and by which write it was set.
@@ -76,8 +77,8 @@ impl Default for LwwRecord {
 }
 
 impl LwwRecord {
-    /// Merges register by register; nothing but clocks decides (the payload itself only where timestamps are equal, which no
-    /// two writes are).
+    /// Merges register by register; nothing but clocks decides (the payload itself only where timestamps are equal,
+    /// which no two writes are).
     pub fn merge(&mut self, other: &Self) {
         let is_tie = active(Mutant::TieBreakDiffers) && other.timestamp.hlc == self.timestamp.hlc;
         if (other.timestamp, &other.payload) > (self.timestamp, &self.payload) && !is_tie {
@@ -120,7 +121,8 @@ impl LwwRecord {
             && !self.is_expired(wall)
     }
 
-    /// Lowers impossibly high clocks, which forged contexts can cause, to where writes can follow: nothing could be written above such a record, or be visible after such a clear. Request ids stamped at such clocks are forgotten.
+    /// Lowers impossibly high clocks, which forged contexts can cause, to where writes can follow: nothing could be
+    /// written above such a record, or be visible after such a clear. Request ids stamped at such clocks are forgotten.
     #[must_use]
     pub fn healed(mut self) -> Self {
         self.timestamp.hlc = self.timestamp.hlc.possible();
@@ -183,7 +185,8 @@ mod tests {
         assert_eq!(healed.clone().healed(), healed);
     }
 
-    /// Two nodes write one key in the same millisecond, one with a time to live, and the other's value wins by its actor. That value must not expire, and the clock alone can't tell whose expiry it is.
+    /// Two nodes write one key in the same millisecond, one with a time to live, and the other's value wins by its
+    /// actor. That value must not expire, and the clock alone can't tell whose expiry it is.
     #[test]
     fn a_time_to_live_counts_for_the_value_it_came_with() {
         let lasting = LwwRecord {
@@ -206,7 +209,8 @@ mod tests {
         assert_eq!(record.expires_at(), None);
     }
 
-    /// As `docs/internals/versions.md` says of retries. The register can't revert to a value that it has replaced and no longer holds, or the result would depend on the order of merges.
+    /// As `docs/internals/versions.md` says of retries. The register can't revert to a value that it has replaced and
+    /// no longer holds, or the result would depend on the order of merges.
     #[test]
     fn a_request_stamped_by_a_fast_clock_wins_over_a_delete_of_its_repeat_within_that_lead() {
         let write = |ms: u64, node: u32, payload: Payload| {

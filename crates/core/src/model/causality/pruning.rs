@@ -1,4 +1,7 @@
-//! Bounds on version vectors. Folding removes the entries of actors that will never stamp again, once it is proven that nothing older is left anywhere. Pruning is the last resort, and only client puts do it: it drops the entries that grew longest ago, so versions that they had replaced may come back. Folding needs every replica, so only pruning bounds a context while one is down. Neither touches an actor with a live sibling.
+//! Bounds on version vectors. Folding removes the entries of actors that will never stamp again, once it is proven that
+//! nothing older is left anywhere. Pruning is the last resort, and only client puts do it: it drops the entries that
+//! grew longest ago, so versions that they had replaced may come back. Folding needs every replica, so only pruning
+//! bounds a context while one is down. Neither touches an actor with a live sibling.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::{
@@ -36,7 +39,8 @@ impl Default for ContextLimits {
 pub(crate) type ActorEpochs = Vec<(NodeId, ActorEpoch)>;
 
 impl SiblingsRecord {
-    /// Records `at` as the growth time of every entry that is new or higher than in `before`. Entries without a time get it too, since they grew no later.
+    /// Records `at` as the growth time of every entry that is new or higher than in `before`. Entries without a time
+    /// get it too, since they grew no later.
     pub(crate) fn note_growth(&mut self, before: &Context, at: Wall) {
         for actor in actors_of(&self.seen) {
             if self.growth.of(actor).is_none() || self.seen.highest(actor) > before.highest(actor) {
@@ -53,9 +57,10 @@ impl SiblingsRecord {
         actors
     }
 
-    /// Drops the oldest entries of a context that is too long; gives their actors. Entries of live siblings stay, and so do
-    /// `fresh` ones: those of siblings that were just replaced, which other replicas still hold until they hear of it, and those
-    /// that this replica had not heard of, which may be of siblings elsewhere. So the rest may stay longer than the limit says.
+    /// Drops the oldest entries of a context that is too long; gives their actors. Entries of live siblings stay, and
+    /// so do `fresh` ones: those of siblings that were just replaced, which other replicas still hold until they hear
+    /// of it, and those that this replica had not heard of, which may be of siblings elsewhere. So the rest may stay
+    /// longer than the limit says.
     pub(crate) fn prune(&mut self, limits: &ContextLimits, fresh: &[ActorId]) -> Vec<ActorId> {
         if self.seen.entries() <= limits.entries_max {
             return Vec::new();
@@ -90,7 +95,8 @@ impl SiblingsRecord {
         actors
     }
 
-    /// This record without the entries of ended actor epochs; `None` if there are none. The result is the same on every replica, since it depends only on the record and `actor_epochs`.
+    /// This record without the entries of ended actor epochs; `None` if there are none. The result is the same on every
+    /// replica, since it depends only on the record and `actor_epochs`.
     #[must_use]
     pub fn folded(&self, actor_epochs: &[(NodeId, ActorEpoch)], limits: &ContextLimits) -> Option<Self> {
         let mut dead = self.idle_actors();

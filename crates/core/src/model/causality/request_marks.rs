@@ -1,4 +1,6 @@
-//! Request deduplication: a record carries a mark for each client request id that it has answered, and the marks replicate with it. So a retried put is answered rather than applied twice, and versions that one request left at replicas that had not heard from each other are recognized as one write with several dots (its "names").
+//! Request deduplication: a record carries a mark for each client request id that it has answered, and the marks
+//! replicate with it. So a retried put is answered rather than applied twice, and versions that one request left at
+//! replicas that had not heard from each other are recognized as one write with several dots (its "names").
 
 use smallvec::{SmallVec, smallvec};
 use twox_hash::XxHash3_64;
@@ -11,8 +13,8 @@ use crate::model::causality::Dot;
 /// One answered request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RequestMark {
-    /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so that marks
-    /// sort by it. In an lww record the clock of the write's timestamp, which answers a repeat.
+    /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so
+    /// that marks sort by it. In an lww record the clock of the write's timestamp, which answers a repeat.
     pub order: Hlc,
     /// By how much `order` was ahead of the clock of the replica that stamped, in milliseconds.
     pub ahead_ms: u64,
@@ -85,7 +87,8 @@ pub(crate) struct Stampings {
     pub is_replaced: bool,
 }
 
-/// The last [`REQUEST_MARKS_MAX`] marks and those of live writes; older ones shrink to a [`ReplacedRequest`]. Most records have none and pay one machine word, since the lists are allocated only when not empty.
+/// The last [`REQUEST_MARKS_MAX`] marks and those of live writes; older ones shrink to a [`ReplacedRequest`]. Most
+/// records have none and pay one machine word, since the lists are allocated only when not empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RequestMarks(Option<Box<Lists>>);
 
@@ -103,7 +106,8 @@ impl RequestMarks {
         Self(None)
     }
 
-    /// Marks and replaced requests that are already sorted and unique, the latter within their bound; `None` if they are not.
+    /// Marks and replaced requests that are already sorted and unique, the latter within their bound; `None` if they
+    /// are not.
     #[must_use]
     pub(crate) fn from_sorted(marks: Vec<RequestMark>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
         let fits = replaced.len() <= REPLACED_REQUESTS_MAX;
@@ -232,7 +236,9 @@ impl RequestMarks {
         self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))
     }
 
-    /// Trims the excess: the oldest marks shrink to replaced requests unless their write is live, and the oldest replaced requests are dropped. Whatever a subset of the marks drops, their union would drop too, so merging stays associative.
+    /// Trims the excess: the oldest marks shrink to replaced requests unless their write is live, and the oldest
+    /// replaced requests are dropped. Whatever a subset of the marks drops, their union would drop too, so merging
+    /// stays associative.
     pub fn trim(&mut self, stands: impl Fn(Dot) -> bool) {
         let Some(lists) = &mut self.0 else { return };
         let mut surplus = lists.marks.len().saturating_sub(REQUEST_MARKS_MAX);

@@ -1,4 +1,6 @@
-//! Dotted version vector sets (Preguiça et al., "Dotted Version Vectors", 2010): the record of a `conflict = "siblings"` bucket. It holds concurrent versions, each with its own dot, and the context of all writes that the replica has seen.
+//! Dotted version vector sets (Preguiça et al., "Dotted Version Vectors", 2010): the record of a
+//! `conflict = "siblings"` bucket. It holds concurrent versions, each with its own dot, and the context of all writes
+//! that the replica has seen.
 
 use smallvec::SmallVec;
 
@@ -26,8 +28,8 @@ impl Version {
     }
 }
 
-/// `seen` covers the dot of every sibling and of everything they replaced. A request that replicas stamped without hearing of
-/// one another is one write under several dots: whatever replaces it under one replaces it under all.
+/// `seen` covers the dot of every sibling and of everything they replaced. A request that replicas stamped without
+/// hearing of one another is one write under several dots: whatever replaces it under one replaces it under all.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SiblingsRecord {
     /// All writes this record knows of.
@@ -77,7 +79,8 @@ impl SiblingsRecord {
             .sum()
     }
 
-    /// Merges a replica's record. A sibling stays unless one side has seen it, under any of its dots, and no longer holds it. If the sides hold one write under different dots, the version with the smallest stays.
+    /// Merges a replica's record. A sibling stays unless one side has seen it, under any of its dots, and no longer
+    /// holds it. If the sides hold one write under different dots, the version with the smallest stays.
     pub fn merge(&mut self, other: &Self) {
         // Judge each side by its own marks: it may learn only in this merge that two dots are one write.
         let (mine, theirs) = (self.names(), other.names());
@@ -117,7 +120,8 @@ impl SiblingsRecord {
         &self.seen
     }
 
-    /// Extends the context to cover every sibling. A forged import can leave one that no context covers, and that no put could replace.
+    /// Extends the context to cover every sibling. A forged import can leave one that no context covers, and that no
+    /// put could replace.
     #[must_use]
     pub fn healed(mut self) -> Self {
         for (dot, _) in &self.siblings {
@@ -313,7 +317,8 @@ mod tests {
         }
     }
 
-    /// A replica whose clock is 300 ms ahead has answered sixteen requests. If marks were sorted by time, the next request, answered by another replica, would be evicted first.
+    /// A replica whose clock is 300 ms ahead has answered sixteen requests. If marks were sorted by time, the next
+    /// request, answered by another replica, would be evicted first.
     #[test]
     fn the_request_that_was_answered_last_is_remembered_whatever_clocks_say() {
         let id = |number: u64| ClientRequestId::parse(&format!("r{number}")).expect("legal");
@@ -356,7 +361,8 @@ mod tests {
         assert_eq!(record.marks.find(&slow, 7, Wall(10_200)), Some(Earlier::Replaced));
     }
 
-    /// Merging two lists of replaced requests must not give one too long for the stored form, or the record would be written and never be readable again.
+    /// Merging two lists of replaced requests must not give one too long for the stored form, or the record would be
+    /// written and never be readable again.
     #[test]
     fn a_first_attempt_that_turns_up_late_leaves_a_record_that_can_be_read() {
         let mut heard = SiblingsRecord::default();
@@ -417,8 +423,8 @@ mod tests {
         assert_eq!(dots(&record), [dot(SX, 2)]);
     }
 
-    /// An id may be used again once it is forgotten. Taken for a repeat, the new version would be dropped in favour of one
-    /// that was replaced long ago: the key would be empty.
+    /// An id may be used again once it is forgotten. Taken for a repeat, the new version would be dropped in favour of
+    /// one that was replaced long ago: the key would be empty.
     #[test]
     fn a_request_id_used_again_after_its_time_makes_a_new_version() {
         let mut record = SiblingsRecord::default();

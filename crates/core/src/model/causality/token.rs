@@ -1,4 +1,5 @@
-//! Context tokens: the opaque, versioned and sealed form in which a context travels to clients and back. Between nodes a context has a separate form, in checksummed frames.
+//! Context tokens: the opaque, versioned and sealed form in which a context travels to clients and back. Between nodes
+//! a context has a separate form, in checksummed frames.
 
 // Numbers are little-endian; `dots` are actors and single dots as in `codec::v1`.
 // to clients, base64url: | form u8: 0x20 dots, 0x21 clock | dots or hlc u64 | seal, 8 bytes |
@@ -64,8 +65,8 @@ impl From<Malformed> for TokenError {
     }
 }
 
-/// True if [`decode`] takes the token of this context, also after a few more actors have stamped. No put and no import lets the
-/// context of a record grow beyond that.
+/// True if [`decode`] takes the token of this context, also after a few more actors have stamped. No put and no import
+/// lets the context of a record grow beyond that.
 #[must_use]
 pub fn fits(context: &Context) -> bool {
     const SPARE_BYTES: usize = 512;
@@ -91,7 +92,8 @@ pub fn encode_into(context: &ClientContext, seal: &Seal, out: &mut String) {
     URL_SAFE_NO_PAD.encode_string(raw, out);
 }
 
-/// Reads a token that a client sends back with a write of the record that `seal` is for. Without a cluster secret a clock may be forged, so it counts only up to a minute ahead, and an unsealed token is as good as a sealed one.
+/// Reads a token that a client sends back with a write of the record that `seal` is for. Without a cluster secret a
+/// clock may be forged, so it counts only up to a minute ahead, and an unsealed token is as good as a sealed one.
 ///
 /// # Errors
 /// [`TokenError`], by cause.
@@ -330,7 +332,11 @@ mod tests {
         }
 
         #[test]
-        fn one_changed_character_never_gives_another_context(context in client_context(), at: prop::sample::Index, to in "[A-Za-z0-9_-]") {
+        fn one_changed_character_never_gives_another_context(
+            context in client_context(),
+            at: prop::sample::Index,
+            to in "[A-Za-z0-9_-]",
+        ) {
             let token = encode(&context, &seal());
             let at = at.index(token.len());
             let mut changed = token.clone();
@@ -345,7 +351,10 @@ mod tests {
         }
 
         #[test]
-        fn no_sealed_bytes_panic_and_each_context_has_one_token(raw in prop::collection::vec(prop_oneof![0_u8..4, any::<u8>()], 0..80), kind in 0_u8..3) {
+        fn no_sealed_bytes_panic_and_each_context_has_one_token(
+            raw in prop::collection::vec(prop_oneof![0_u8..4, any::<u8>()], 0..80),
+            kind in 0_u8..3,
+        ) {
             let mut bytes = vec![VERSION << 4 | kind];
             bytes.extend_from_slice(&raw);
             let token = sealed(&bytes);

@@ -11,7 +11,8 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Update, UpdateReply, Want, apply, want_of};
 use crate::model::outcome::Cause;
 
-/// True if two updates may share a read: they are of the same kind, and so need the same part of the key. A second read ([`crate::model::keyspace::look_again`]) for one then serves both.
+/// True if two updates may share a read: they are of the same kind, and so need the same part of the key. A second read
+/// ([`crate::model::keyspace::look_again`]) for one then serves both.
 #[must_use]
 pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
     let wants = (want_of(one), want_of(other));

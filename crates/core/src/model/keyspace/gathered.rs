@@ -1,4 +1,6 @@
-//! Read planning for Redis keys: which records to read, and when that is enough. A field means nothing without the key's head, so every read includes the head. Deciding whether a hash exists takes one visible field, or the end of the key.
+//! Read planning for Redis keys: which records to read, and when that is enough. A field means nothing without the
+//! key's head, so every read includes the head. Deciding whether a hash exists takes one visible field, or the end of
+//! the key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,8 +50,8 @@ impl Gathered {
         }
     }
 
-    /// Merges a record that one replica holds under `key`. Records that are neither head nor field, or of the other kind of
-    /// bucket, say nothing about a Redis key.
+    /// Merges a record that one replica holds under `key`. Records that are neither head nor field, or of the other
+    /// kind of bucket, say nothing about a Redis key.
     pub(crate) fn absorb(&mut self, key: &RecordKey, record: &Record) {
         let Record::Lww(record) = record else { return };
         let sort_key = key.sort_key();
@@ -69,7 +71,8 @@ impl Gathered {
         }
     }
 
-    /// Forgets the fields read so far, none of which is visible, before more are read. The head hides any field without a clock above the one returned.
+    /// Forgets the fields read so far, none of which is visible, before more are read. The head hides any field without
+    /// a clock above the one returned.
     pub fn pass_over(&mut self) -> Hlc {
         self.passed = self.highest();
         self.fields.clear();
@@ -123,8 +126,8 @@ pub(crate) fn field_sort_key(field: &[u8]) -> Option<Bytes> {
     Some(Bytes::from(bytes))
 }
 
-/// What to read for a view. A range is read page by page until [`decides`] says that it is enough; at its end the reader
-/// sets [`Gathered::whole`].
+/// What to read for a view. A range is read page by page until [`decides`] says that it is enough; at its end the
+/// reader sets [`Gathered::whole`].
 #[must_use]
 pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
     let whole_key = |position: &Position, records_max, bytes_max: usize| {
@@ -203,9 +206,9 @@ pub(crate) fn want_of(update: &Update) -> Want {
     }
 }
 
-/// What else to read before [`crate::model::keyspace::apply`]: HSET on a hash with an expiry must know whether the hash still
-/// exists. If its last field is gone the key is gone, and its expiry must not come back with the new field. Rare: nothing
-/// to read if there is no expiry or one of the named fields shows.
+/// What else to read before [`crate::model::keyspace::apply`]: HSET on a hash with an expiry must know whether the hash
+/// still exists. If its last field is gone the key is gone, and its expiry must not come back with the new field. Rare:
+/// nothing to read if there is no expiry or one of the named fields shows.
 #[must_use]
 pub(crate) fn look_again(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
     match update {

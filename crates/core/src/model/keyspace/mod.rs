@@ -1,4 +1,5 @@
-//! The Redis keyspace over last-writer-wins records: a key's head lives under the empty sort key, field `f` of a hash under `01 ‖ f`. Pure functions decide what a key looks like, and what an update writes.
+//! The Redis keyspace over last-writer-wins records: a key's head lives under the empty sort key, field `f` of a hash
+//! under `01 ‖ f`. Pure functions decide what a key looks like, and what an update writes.
 
 use std::sync::Arc;
 
@@ -82,7 +83,8 @@ impl Position {
         Self { first_field, ..self }
     }
 
-    /// About how many bytes the next part may have. The first is short, since the total size is not known yet, nor whether it fits the memory budget. Each later part may be four times as long.
+    /// About how many bytes the next part may have. The first is short, since the total size is not known yet, nor
+    /// whether it fits the memory budget. Each later part may be four times as long.
     #[must_use]
     pub fn part_bytes_max(&self) -> usize {
         SHORT_ANSWER_BYTES_MAX
@@ -105,8 +107,8 @@ pub enum KeyView {
     },
     /// A hash.
     Hash {
-        /// For `Want::Fields`: one per field asked for, in that order. For `Want::AllFields`: the visible fields of this
-        /// part, by name; there may be none. For `Want::Head`: empty.
+        /// For `Want::Fields`: one per field asked for, in that order. For `Want::AllFields`: the visible fields of
+        /// this part, by name; there may be none. For `Want::Head`: empty.
         fields: Vec<(Bytes, Option<Bytes>)>,
         /// For `Want::AllFields`: where the next part begins; `None`: this is the last.
         next: Option<Position>,

@@ -1,4 +1,5 @@
-//! A reference model of one key on a single Redis 7 server, without clocks or registers. This crate's tests and the simulator check nodes against it; no node uses it.
+//! A reference model of one key on a single Redis 7 server, without clocks or registers. This crate's tests and the
+//! simulator check nodes against it; no node uses it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Updates of a Redis key: what to write, given the records that a quorum holds. Writes are registers to merge, never whole records, so an update sends only what it means to change.
+//! Updates of a Redis key: what to write, given the records that a quorum holds. Writes are registers to merge, never
+//! whole records, so an update sends only what it means to change.
 
 use std::collections::BTreeMap;
 
@@ -303,8 +304,8 @@ impl Key<'_> {
                 self.write_head(hash_head(timestamp, None));
             }
             Kind::Expired => {
-                // The new timestamp ends the expiry that hides the old fields: they must go by clock. The fields' own timestamps
-                // are stamped after this one.
+                // The new timestamp ends the expiry that hides the old fields: they must go by clock. The fields' own
+                // timestamps are stamped after this one.
                 let timestamp = self.timestamps.stamp();
                 self.write_head(LwwRecord {
                     cleared_at: timestamp.hlc,
@@ -320,7 +321,8 @@ impl Key<'_> {
         Ok(UpdateReply::Integer(added))
     }
 
-    /// True if the head's expiry is that of a hash whose last field is gone (see [`crate::model::keyspace::look_again`]).
+    /// True if the head's expiry is that of a hash whose last field is gone (see
+    /// [`crate::model::keyspace::look_again`]).
     fn is_surely_gone(&self) -> bool {
         self.head.expires_at.is_some() && self.gathered.whole && !self.exists
     }

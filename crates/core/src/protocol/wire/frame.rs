@@ -20,7 +20,8 @@ pub const HEADER_BYTES: usize = 8;
 /// Longest frame that a peer may send before it has said who it is.
 pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 
-/// Shorter frames are copied out of the connection's buffer. A slice of one would keep the whole buffer for as long as its write waits.
+/// Shorter frames are copied out of the connection's buffer. A slice of one would keep the whole buffer for as long as
+/// its write waits.
 const COPIED_BYTES_MAX: usize = 16 << 10;
 
 /// What a frame holds.
@@ -118,8 +119,8 @@ impl FrameDecoder {
         }
     }
 
-    /// The next whole frame, whose bytes leave `buffer`; `None` if more must be read first. Values in the frame are slices
-    /// of the bytes that were taken.
+    /// The next whole frame, whose bytes leave `buffer`; `None` if more must be read first. Values in the frame are
+    /// slices of the bytes that were taken.
     ///
     /// # Errors
     /// [`WireError`]: each says whether the stream may be read further.

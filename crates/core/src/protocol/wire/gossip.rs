@@ -1,8 +1,9 @@
-//! Wire format of gossip messages. Lists are single fields, as in `lists`; variable-length integers are LEB128, since digests are most of an idle node's traffic:
+//! Wire format of gossip messages. Lists are single fields, as in `lists`; variable-length integers are LEB128, since
+//! digests are most of an idle node's traffic:
 //!
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
-//! state:    version | operations | full + slow × 2 + measured × 4, u8 | usage if measured | if dead: first u32 | second u32
+//! state:    version | operations | full + slow × 2 + measured × 4, u8 | usage if measured | if dead: two nodes, u32
 //! usage:    busy u8 | disk u8 | ready u8 | data bytes | free bytes | copied bytes a second
 //! ```
 

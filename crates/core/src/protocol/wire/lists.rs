@@ -1,4 +1,6 @@
-//! Wire format of lists: each is a single bytes field, little-endian. A repeated prost field would let a frame of a few megabytes ask for gigabytes of empty items; here every item costs its length, and the first malformed one ends the reading.
+//! Wire format of lists: each is a single bytes field, little-endian. A repeated prost field would let a frame of a few
+//! megabytes ask for gigabytes of empty items; here every item costs its length, and the first malformed one ends the
+//! reading.
 //!
 //! ```text
 //! keys, fields:  (length u32, bytes)*            cleared:   (partition u16, bucket u32, hlc u64)*

@@ -1,4 +1,7 @@
-//! The wire format between nodes: Protocol Buffers (prost) in checksummed frames. Unknown fields are skipped, so versions can be mixed during a rolling upgrade. Records travel in their stored form, and every list is one field with a layout of its own (`lists`), so a frame never takes much more memory than its bytes. Keys and values are slices of the frame.
+//! The wire format between nodes: Protocol Buffers (prost) in checksummed frames. Unknown fields are skipped, so
+//! versions can be mixed during a rolling upgrade. Records travel in their stored form, and every list is one field
+//! with a layout of its own (`lists`), so a frame never takes much more memory than its bytes. Keys and values are
+//! slices of the frame.
 
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
@@ -27,7 +30,8 @@ mod v1;
 pub(crate) use frame::HELLO_BYTES_MAX;
 pub use frame::{Frame, FrameDecoder, HEADER_BYTES, VERSION, encode_frame, encode_hello_frame, encode_reply_frame};
 
-/// Checks a counter, such as a boot number or a GC generation. None gets past the limit by counting, and a higher value would be the last for ever, since numbers are never reused.
+/// Checks a counter, such as a boot number or a GC generation. None gets past the limit by counting, and a higher value
+/// would be the last for ever, since numbers are never reused.
 fn counted(number: u64) -> Result<u64, WireError> {
     const COUNTED_MAX: u64 = 1 << 62;
     if number <= COUNTED_MAX {
@@ -63,7 +67,8 @@ pub enum WireError {
     /// The checksum matches, but this is no message. Close the connection: the peer has a bug.
     #[error("a message is malformed")]
     Malformed,
-    /// A kind of message that this version does not know, from a newer peer. The frame was skipped, the stream is in step.
+    /// A kind of message that this version does not know, from a newer peer. The frame was skipped, the stream is in
+    /// step.
     #[error("a message is of a kind that this node does not know")]
     UnknownMessage,
 }

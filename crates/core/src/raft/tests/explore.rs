@@ -1,4 +1,6 @@
-//! Bounded model checking: every order of events among three members, any of which may start an election, write, read, crash or finish a save at any time. A message may arrive now, later, often or never, in any order. The world checks each step.
+//! Bounded model checking: every order of events among three members, any of which may start an election, write, read,
+//! crash or finish a save at any time. A message may arrive now, later, often or never, in any order. The world checks
+//! each step.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -165,7 +167,8 @@ impl State {
         }
     }
 
-    /// Whether a follower refuses only because the leader's earlier appends have not reached it yet. Resending them in other batches brings nothing new.
+    /// Whether a follower refuses only because the leader's earlier appends have not reached it yet. Resending them in
+    /// other batches brings nothing new.
     fn is_overtaken(&self, refusal: &Message) -> bool {
         let log = &self.world.hosts[refusal.from.node.0 as usize].raft.log;
         self.said.values().any(|message| {

@@ -114,7 +114,8 @@ fn no_change_begins_that_a_majority_could_not_commit() {
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0), new]);
 }
 
-/// Nodes 0 and 1 have ten entries and have trimmed most of them. Node 2 has missed that, and begins a snapshot transfer.
+/// Nodes 0 and 1 have ten entries and have trimmed most of them. Node 2 has missed that, and begins a snapshot
+/// transfer.
 fn copying() -> (World, u64) {
     let mut world = settled();
     for _ in 0..8 {
@@ -137,7 +138,8 @@ fn copying() -> (World, u64) {
     (world, 9)
 }
 
-/// If a disk is lost meanwhile, the records that are being copied may be on one disk only. The log after them must not be.
+/// If a disk is lost meanwhile, the records that are being copied may be on one disk only. The log after them must not
+/// be.
 #[test]
 pub(crate) fn nobody_trims_what_a_copy_needs() {
     let (mut world, needed) = copying();
@@ -317,7 +319,8 @@ fn a_member_that_loses_its_disk_before_it_joins_is_replaced_too() {
     assert_eq!(world.replaced.pop(), Some(world.hosts[3].member_id));
 }
 
-/// If the old member id stayed until every other voter had answered, it would count for ever beside one dead node, as a second one.
+/// If the old member id stayed until every other voter had answered, it would count for ever beside one dead node, as a
+/// second one.
 #[test]
 fn the_member_id_of_a_lost_disk_goes_although_another_voter_is_down() {
     let mut world = World::new(5, 5);
@@ -338,7 +341,8 @@ fn the_member_id_of_a_lost_disk_goes_although_another_voter_is_down() {
     assert_eq!(world.hosts[0].raft.voters(), wanted);
 }
 
-/// If the new member id were added first and its node took yet another one just then, two of four voters would be gone for good.
+/// If the new member id were added first and its node took yet another one just then, two of four voters would be gone
+/// for good.
 #[test]
 fn a_node_never_has_two_member_ids_among_three_copies() {
     let mut world = settled();
@@ -355,7 +359,8 @@ fn a_node_never_has_two_member_ids_among_three_copies() {
     assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
 }
 
-/// A membership entry would leave the transfer target's log short. It would end the term and lose its election, and the others would wait 1.5 s.
+/// A membership entry would leave the transfer target's log short. It would end the term and lose its election, and the
+/// others would wait 1.5 s.
 #[test]
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);

@@ -1,4 +1,5 @@
-//! Tests of Raft's guarantees, in three ways: bounded model checking, long randomized runs, and the known pitfalls one by one.
+//! Tests of Raft's guarantees, in three ways: bounded model checking, long randomized runs, and the known pitfalls one
+//! by one.
 
 mod claims;
 mod explore;

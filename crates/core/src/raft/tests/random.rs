@@ -1,4 +1,6 @@
-//! Randomized runs of up to five nodes under faults: messages late, lost and repeated, links cut one way or both, nodes down, disks slow or lost, membership changes, log trimming and snapshot transfers, all at once. Then the faults stop, and the group must serve again, with the membership that was requested last.
+//! Randomized runs of up to five nodes under faults: messages late, lost and repeated, links cut one way or both, nodes
+//! down, disks slow or lost, membership changes, log trimming and snapshot transfers, all at once. Then the faults
+//! stop, and the group must serve again, with the membership that was requested last.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -254,8 +256,8 @@ impl Weather {
         self.world.change(node, &goal);
     }
 
-    /// Whether a disk may be lost for good: three or more voters know one another and have all their disks. Then the others
-    /// must have all that is committed, and one of them all records.
+    /// Whether a disk may be lost for good: three or more voters know one another and have all their disks. Then the
+    /// others must have all that is committed, and one of them all records.
     fn bears_loss_of(&self, node: usize) -> bool {
         let hosts = &self.world.hosts;
         let lost = hosts[node].member_id;

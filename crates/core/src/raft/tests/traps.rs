@@ -168,7 +168,8 @@ fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_term() {
     assert!(read.index >= 3, "{read:?}");
 }
 
-/// A member that hears the leader refuses to vote, and the one that is ahead can't go back: without a message about the newer term nothing would ever change.
+/// A member that hears the leader refuses to vote, and the one that is ahead can't go back: without a message about the
+/// newer term nothing would ever change.
 #[test]
 fn a_member_with_a_newer_term_finds_back_to_the_others() {
     let mut world = settled();
@@ -259,7 +260,8 @@ fn a_leader_that_stood_still_reads_its_answers_before_it_gives_up() {
     assert_eq!(world.leader(), Some(0));
 }
 
-/// Of five members, two candidates have two votes each. Left to their timeouts, both would wait for up to three seconds.
+/// Of five members, two candidates have two votes each. Left to their timeouts, both would wait for up to three
+/// seconds.
 #[test]
 fn a_split_vote_is_repeated_soon_and_by_one_candidate() {
     let mut world = World::new(5, 5);

@@ -1,4 +1,6 @@
-//! Test harness for one Raft group: messages, saves and crashes happen only when a test says so. After every step it checks Raft's safety properties (Ongaro, Ousterhout 2014, figure 3), and that no read misses what was committed before it.
+//! Test harness for one Raft group: messages, saves and crashes happen only when a test says so. After every step it
+//! checks Raft's safety properties (Ongaro, Ousterhout 2014, figure 3), and that no read misses what was committed
+//! before it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;

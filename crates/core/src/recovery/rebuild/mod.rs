@@ -1,4 +1,6 @@
-//! Rebuilds: streaming a partition from other replicas, after data loss or for a move. Each request carries fingerprints of the records that the node already has, so only what it lacks is sent, and a repeated or restarted rebuild is cheap.
+//! Rebuilds: streaming a partition from other replicas, after data loss or for a move. Each request carries
+//! fingerprints of the records that the node already has, so only what it lacks is sent, and a repeated or restarted
+//! rebuild is cheap.
 //!
 //! ```text
 //! read a local page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas read──▶ pulled
@@ -35,7 +37,8 @@ const MERGE_MS: u64 = 2;
 /// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
 
-/// Under client traffic, the gap between two pages is this many times as long as the last page took, so busy nodes get fewer pages.
+/// Under client traffic, the gap between two pages is this many times as long as the last page took, so busy nodes get
+/// fewer pages.
 const GAP_FACTOR: u64 = 8;
 /// No gap is shorter, in microseconds.
 const GAP_US_MIN: u64 = 2_000;
@@ -374,7 +377,8 @@ impl Rebuild {
     }
 }
 
-/// A move's target inherits the replicas' GC promises for the partition. A replica that has lost data must find out what it lost.
+/// A move's target inherits the replicas' GC promises for the partition. A replica that has lost data must find out
+/// what it lost.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
     let is_target =

@@ -8,13 +8,15 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::site::Site;
 
-/// A leaving replica that fails to read a page this many times in a row has a damaged disk: the others are read instead.
+/// A leaving replica that fails to read a page this many times in a row has a damaged disk: the others are read
+/// instead.
 const FAILURES_MAX: u8 = 12;
 
 /// Why a place is read from other replicas, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Aim {
-    /// The replicas change, and this node must have every acknowledged write. The leaving replica's complete copy is enough. Without one, all replicas are read, which also proves that each knows of the change.
+    /// The replicas change, and this node must have every acknowledged write. The leaving replica's complete copy is
+    /// enough. Without one, all replicas are read, which also proves that each knows of the change.
     CatchUp,
     /// A replica may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
     Restore,

@@ -1,4 +1,7 @@
-//! A Merkle tree over one partition. Each of its 4,096 leaves is the XOR of the record hashes in one slice of placement hashes; blocks and root are XORs too, so a write costs three and a lookup none. A record's hash covers its key, so no two leaves are equal. A slice is contiguous on disk, so listing a leaf is one short scan per bucket; the price is that a key's sort keys share a leaf.
+//! A Merkle tree over one partition. Each of its 4,096 leaves is the XOR of the record hashes in one slice of placement
+//! hashes; blocks and root are XORs too, so a write costs three and a lookup none. A record's hash covers its key, so
+//! no two leaves are equal. A slice is contiguous on disk, so listing a leaf is one short scan per bucket; the price is
+//! that a key's sort keys share a leaf.
 //!
 //! ```text
 //! root ── 64 blocks ── 64 leaves each        leaf = fraction of the hash within its partition × 4,096
@@ -133,7 +136,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_record_lies_between_the_names_of_its_leaf(hash: u64, partitions in (1_u32..=16_384).prop_map(Partitions::new)) {
+        fn a_record_lies_between_the_names_of_its_leaf(
+            hash: u64,
+            partitions in (1_u32..=16_384).prop_map(Partitions::new),
+        ) {
             let key = RecordKey::new(BucketId(3), hash, b"k", b"s");
             let leaf = leaf_of(&key, partitions);
             prop_assert!(leaf < LEAVES);

@@ -1,4 +1,6 @@
-//! This node's Merkle trees, updated by each durable commit. A tree is rebuilt ("counted") from the store after a boot, a repair or a discarded file. The scan runs page by page beside writes and is exact: a record written while its page is read counts in the state it has when the page arrives.
+//! This node's Merkle trees, updated by each durable commit. A tree is rebuilt ("counted") from the store after a boot,
+//! a repair or a discarded file. The scan runs page by page beside writes and is exact: a record written while its page
+//! is read counts in the state it has when the page arrives.
 //!
 //! ```text
 //! uncounted ──scan, page by page──▶ counted ──commit durable: leaf ^= h(old) ^ h(new)──▶ counted
@@ -94,7 +96,8 @@ impl Trees {
             .iter()
             .filter_map(|bucket| Some((bucket.id, group_of(bucket, ring)?)));
         let before = std::mem::replace(&mut self.groups, groups.collect());
-        // A bucket that leaves a group takes its records out of the trees. One that enters a group with trees is new, and empty.
+        // A bucket that leaves a group takes its records out of the trees. One that enters a group with trees is new,
+        // and empty.
         let left = before
             .into_iter()
             .filter(|(bucket, group)| self.group(*bucket) != Some(*group));

@@ -24,7 +24,8 @@ impl Cluster {
     }
 }
 
-/// Guards against a leader that keeps sending heartbeats for three seconds, so that the others' election timeouts start only then.
+/// Guards against a leader that keeps sending heartbeats for three seconds, so that the others' election timeouts start
+/// only then.
 #[test]
 fn a_leader_that_hears_nothing_is_replaced_in_less_than_three_seconds() {
     let (mut cluster, [leader, other, _]) = Cluster::counting();

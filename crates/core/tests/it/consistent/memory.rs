@@ -150,7 +150,8 @@ fn writes_go_on_while_one_follower_is_down_and_the_other_receives_a_snapshot() {
     cluster.until_equal(copying, leader);
 }
 
-/// Only the member that receives the snapshot has those writes then. It serves nobody, and sends them to the other from its disk.
+/// Only the member that receives the snapshot has those writes then. It serves nobody, and sends them to the other from
+/// its disk.
 #[test]
 fn writes_during_a_snapshot_transfer_outlast_the_loss_of_the_leader() {
     let (mut cluster, [leader, copying, down]) = writing_during_a_snapshot_transfer();

@@ -1,4 +1,6 @@
-//! A minimum-cost flow oracle for the fewest copies that a change needs, independent of the placement's own algorithm. Replicas flow from the partitions through data centres and racks to the nodes (the picture in `spread.rs`) along the cheapest paths (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.7).
+//! A minimum-cost flow oracle for the fewest copies that a change needs, independent of the placement's own algorithm.
+//! Replicas flow from the partitions through data centres and racks to the nodes (the picture in `spread.rs`) along the
+//! cheapest paths (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.7).
 
 use std::collections::VecDeque;
 
@@ -62,8 +64,8 @@ impl Network {
     }
 }
 
-/// How many nodes must get a copy that they don't have, if every partition is to be spread and every node to have its share,
-/// rounded up or down.
+/// How many nodes must get a copy that they don't have, if every partition is to be spread and every node to have its
+/// share, rounded up or down.
 pub(super) fn least_moves(before: &[Before], members: &[RingNode], wanted: &Wanted) -> u32 {
     let topology = Topology::new(members);
     let spread = Balance::new(&topology, wanted);

@@ -204,7 +204,11 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if cfg!(debug_assertions) { 96 } else { 1_500 }))]
 
     #[test]
-    fn a_new_placement_is_distinct_spread_and_balanced(members in clusters(false), partitions in partition_counts(), n in 1..=9_u8) {
+    fn a_new_placement_is_distinct_spread_and_balanced(
+        members in clusters(false),
+        partitions in partition_counts(),
+        n in 1..=9_u8,
+    ) {
         check(&Placement::new(&members, partitions, &Wanted::Copies(n)), &members, partitions, n)?;
     }
 
@@ -215,18 +219,27 @@ proptest! {
         for at in (1..shuffled.len()).rev() {
             shuffled.swap(at, random.below(at as u64 + 1) as usize);
         }
-        prop_assert_eq!(Placement::new(&members, 64, &Wanted::Copies(n)), Placement::new(&shuffled, 64, &Wanted::Copies(n)));
+        prop_assert_eq!(Placement::new(&members, 64, &Wanted::Copies(n)),
+            Placement::new(&shuffled, 64, &Wanted::Copies(n)));
     }
 
     #[test]
-    fn a_change_copies_no_more_than_it_must(mut members in clusters(false), partitions in 1..=8_u32, n in 1..=9_u8, other_n in 1..=9_u8,
-                                            change in 0..4_u8, at in any::<proptest::sample::Index>(), joiners in clusters(false)) {
+    fn a_change_copies_no_more_than_it_must(
+        mut members in clusters(false),
+        partitions in 1..=8_u32,
+        n in 1..=9_u8,
+        other_n in 1..=9_u8,
+        change in 0..4_u8,
+        at in any::<proptest::sample::Index>(),
+        joiners in clusters(false),
+    ) {
         let before = held(&Placement::new(&members, partitions, &Wanted::Copies(n)));
         let at = at.index(members.len());
         match change {
             0 if members.len() > 1 => drop(members.remove(at)),
             1 => members[at].capacity = joiners[0].capacity,
-            _ => members.extend(joiners.into_iter().take(if change == 3 { 4 } else { 1 }).enumerate().map(|(i, joiner)| RingNode {
+            _ => members.extend(joiners.into_iter().take(if change == 3 { 4 } else { 1 }).enumerate().map(|(i,
+                joiner)| RingNode {
                 id: NodeId(i as u32),
                 ..joiner
             })),

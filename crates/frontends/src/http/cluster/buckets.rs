@@ -1,4 +1,5 @@
-//! Creating and changing buckets, `PUT /v1/buckets/{bucket}`: the body names the settings that differ from the current ones or the defaults.
+//! Creating and changing buckets, `PUT /v1/buckets/{bucket}`: the body names the settings that differ from the current
+//! ones or the defaults.
 
 use std::collections::BTreeMap;
 
@@ -98,7 +99,8 @@ impl BucketChange {
         })
     }
 
-    /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's thread.
+    /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's
+    /// thread.
     ///
     /// # Errors
     /// What is wrong with the request. The cluster group validates the bucket itself.

@@ -136,7 +136,10 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
                 if let QuorumSize::Count(count) = size
                     && count > copies
                 {
-                    warnings.push(format!("Until then its {quorum} = {count} can't be met, and requests fail. `torc bucket set` lowers it."));
+                    warnings.push(format!(
+                        "Until then its {quorum} = {count} can't be met, and requests fail. `torc \
+                        bucket set` lowers it."
+                    ));
                 }
             }
         }
@@ -153,7 +156,8 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
     }
     if awaited > 0 {
         warnings.push(format!(
-            "Moves begin when the new nodes have joined ({awaited} more), or in five minutes without them. Start them with `torc serve --join`."
+            "Moves begin when the new nodes have joined ({awaited} more), or in five minutes without them. Start them \
+             with `torc serve --join`."
         ));
     }
     if waiting > 0 {
@@ -173,11 +177,13 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     let names = names_of(cluster, removed).join(", ");
     let losses = cluster.losses(removed, &[]);
     let mut lines = vec![format!(
-        "This removes {names} for good. A removed node that still runs behind a cut may serve old values and take writes that are lost, until it hears of this."
+        "This removes {names} for good. A removed node that still runs behind a cut may serve old values and take \
+         writes that are lost, until it hears of this."
     )];
     if let Some(copies) = losses.iter().map(|loss| loss.copies_max).max() {
         lines.push(format!(
-            "Writes that only {names} held are lost. That can concern writes with w = {copies} or less, and hints that were not delivered."
+            "Writes that only {names} held are lost. That can concern writes with w = {copies} or less, and hints that \
+             were not delivered."
         ));
     }
     for Loss {
@@ -209,8 +215,8 @@ fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey
     let buckets = Vec::from_iter(worse.map(|loss| format!("'{}' (w = {} or less)", loss.bucket, loss.copies_max)));
     (!buckets.is_empty()).then(|| {
         format!(
-            "DATA LOSS is possible: {} may be rebuilding; `torc cluster status` says why a node is not ready. If so, writes to these buckets can be lost: {}. \
-             If you can, start {} and let the rebuild end first.",
+            "DATA LOSS is possible: {} may be rebuilding; `torc cluster status` says why a node is not ready. If so, \
+             writes to these buckets can be lost: {}. If you can, start {} and let the rebuild end first.",
             names_of(cluster, &unready).join(", "),
             buckets.join(", "),
             names_of(cluster, removed).join(", "),
@@ -232,7 +238,8 @@ fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Opti
             "DATA LOSS: bucket '{name}' has no other copy. `torc cluster rescue` starts it empty."
         )),
         left if left * 2 <= replicas.len() => Some(format!(
-            "DATA LOSS is possible: bucket '{name}' loses its majority for good. It answers nothing until `torc cluster rescue`."
+            "DATA LOSS is possible: bucket '{name}' loses its majority for good. It answers nothing until `torc \
+             cluster rescue`."
         )),
         _ => None,
     }
@@ -269,7 +276,8 @@ impl RescueView {
         };
         self.buckets.push(bucket.into());
         self.warnings.push(format!(
-            "Bucket '{bucket}' goes on with {from}. Acknowledged writes may be missing: counters may go back, and locks that are held may be given again. New tokens are greater than all old ones."
+            "Bucket '{bucket}' goes on with {from}. Acknowledged writes may be missing: counters may go back, and \
+             locks that are held may be given again. New tokens are greater than all old ones."
         ));
     }
 

@@ -36,10 +36,12 @@ impl Problem {
             ),
             Objection::NamedTwice(name) => Self::bad_request(format!("the change names {name} twice; name it once")),
             Objection::Running(name) => Self::change_refused(format!(
-                "{name} is running, and removing it could lose writes; `torc cluster leave {name}` hands its data over first"
+                "{name} is running, and removing it could lose writes; `torc cluster leave {name}` hands its data over \
+                 first"
             )),
             Objection::Away(name) => Self::change_refused(format!(
-                "{name} does not answer, so it can neither give nor take copies; start it, or if it is lost: torc cluster remove {name}"
+                "{name} does not answer, so it can neither give nor take copies; start it, or if it is lost: torc \
+                 cluster remove {name}"
             )),
             Objection::InDoubt(name) => Self::change_refused(format!(
                 "{name} does not answer this node, but is not known to be dead; ask again later, or ask another node"

@@ -1,4 +1,5 @@
-//! The cluster's status, `GET /v1/cluster`: the members as one node sees them, the progress of their moves, and what blocks them. `docs/reference/http.md` explains the fields.
+//! The cluster's status, `GET /v1/cluster`: the members as one node sees them, the progress of their moves, and what
+//! blocks them. `docs/reference/http.md` explains the fields.
 
 use std::collections::BTreeMap;
 

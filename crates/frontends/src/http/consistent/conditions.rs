@@ -35,7 +35,8 @@ impl Conditions {
     }
 }
 
-/// A revision may lack its quotes, which shells take away. No key has the revision 0, so that stands for a tag that can't match.
+/// A revision may lack its quotes, which shells take away. No key has the revision 0, so that stands for a tag that
+/// can't match.
 fn condition<'a>(name: &HeaderName, lines: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<u8>, Problem> {
     let is_revision = |tag: &[u8]| !tag.is_empty() && tag.iter().all(u8::is_ascii_digit);
     let mut revisions = Vec::new();

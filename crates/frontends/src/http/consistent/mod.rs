@@ -205,7 +205,8 @@ fn cursor<'a>(seal: &Seal, query: &'a Query) -> Result<Option<&'a [u8]>, Problem
 
 fn no_sort_keys(bucket: &Bucket) -> Problem {
     let text = format!(
-        "bucket '{}' is consistent, and has no sort keys; make the sort key a part of the key, or use a hash or a sorted set at the Redis port",
+        "bucket '{}' is consistent, and has no sort keys; make the sort key a part of the key, or use a hash or a \
+         sorted set at the Redis port",
         bucket.name
     );
     Problem::new(Code::WrongMode, text)

@@ -218,7 +218,8 @@ fn failed(failure: Failure) -> Problem {
         let advice = match problem.certainty {
             Certainty::NotApplied => "nothing was changed; ask another node, or see `torc cluster status`",
             Certainty::Unknown => {
-                "the write may still appear: read the key, or repeat the write with the same Torc-Request-Id or lock owner"
+                "the write may still appear: read the key, or repeat the write with the same Torc-Request-Id or lock \
+                 owner"
             }
         };
         problem.message = format!(

@@ -44,8 +44,8 @@ pub(crate) fn document() -> Value {
             "title": "Torc",
             "version": env!("CARGO_PKG_VERSION"),
             "summary": "A distributed key-value store.",
-            "description": "Keys in paths and queries are percent-encoded bytes, decoded once; '+' is literal, and a key \
-                may hold slashes. HEAD is answered wherever GET is.",
+            "description": "Keys in paths and queries are percent-encoded bytes, decoded once; '+' is literal, and a \
+                key may hold slashes. HEAD is answered wherever GET is.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "/" }],
@@ -56,7 +56,10 @@ pub(crate) fn document() -> Value {
 
 fn of_operation(resource: &Resource, operation: &Operation) -> Value {
     let mut parameters: Vec<Value> = Vec::new();
-    let in_path = |name: &str, about: &str| json!({ "name": name, "in": "path", "required": true, "description": about, "schema": { "type": "string" } });
+    let in_path = |name: &str, about: &str| {
+        json!({ "name": name, "in": "path", "required": true, "description": about,
+        "schema": { "type": "string" } })
+    };
     match resource.tail {
         Tail::Nothing => {}
         Tail::Bucket => parameters.push(in_path("bucket", "The bucket's name.")),
@@ -170,7 +173,8 @@ fn content(content: Content) -> Value {
         Content::RawOr(name) => json!({
             "*/*": {},
             "application/json": { "schema": {
-                "description": "The JSON form if it was asked for; else the value itself, which was written as application/json.",
+                "description": "The JSON form if it was asked for; else the value itself, which was written as \
+                    application/json.",
                 "anyOf": [schemas::reference(name), {}],
             } },
         }),

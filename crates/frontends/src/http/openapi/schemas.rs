@@ -32,10 +32,12 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
             json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TTL_SECONDS_MAX })
         }
         Parameter::TimeoutMs => {
-            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TIMEOUT_MS_MAX, "default": 5_000 })
+            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TIMEOUT_MS_MAX,
+                "default": 5_000 })
         }
         Parameter::Limit => {
-            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::PAGE_ITEMS_MAX, "default": 100 })
+            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::PAGE_ITEMS_MAX,
+                "default": 100 })
         }
     }
 }
@@ -452,7 +454,8 @@ fn faults() -> Value {
             ("drop", json!({ "type": "number", "minimum": 0, "maximum": 1 })),
             (
                 "delay_ms",
-                json!({ "type": "array", "items": { "type": "integer", "minimum": 0, "maximum": 60_000 }, "minItems": 2, "maxItems": 2 }),
+                json!({ "type": "array", "items": { "type": "integer", "minimum": 0, "maximum": 60_000 }, "minItems": 2,
+                    "maxItems": 2 }),
             ),
             ("fsync", one_of(&["ok", "fail", "lie", "slow"])),
             ("fsync_ms", whole()),

@@ -144,7 +144,8 @@ pub(super) const RESCUE: Resource = Resource {
         order(
             Method::POST,
             Endpoint::Rescue,
-            "Founds the cluster group anew, without the members that are out of reach, and the buckets that the body names.",
+            "Founds the cluster group anew, without the members that are out of reach, and the buckets that the body \
+             names.",
             Content::Json("Rescue"),
             RESCUED,
             CHANGE_ERRORS,

@@ -1,4 +1,5 @@
-//! The route table: paths, methods, parameters, headers, replies and errors. Requests are matched against it and the OpenAPI document is generated from it, so the two can't disagree.
+//! The route table: paths, methods, parameters, headers, replies and errors. Requests are matched against it and the
+//! OpenAPI document is generated from it, so the two can't disagree.
 
 mod cluster;
 mod errors;
@@ -292,8 +293,8 @@ impl Resource {
     }
 }
 
-/// The resource of a path, with the bucket and key still percent-encoded. The bucket ends at the first `/`; all after it
-/// is the key.
+/// The resource of a path, with the bucket and key still percent-encoded. The bucket ends at the first `/`; all after
+/// it is the key.
 #[must_use]
 pub(crate) fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
     for resource in RESOURCES {

@@ -355,7 +355,8 @@ pub(crate) static RESOURCES: &[Resource] = &[
         operations: &pace(
             Work::TombstoneGc,
             "How the forgetting of deleted records goes at this node.",
-            "Pauses the forgetting of deleted records at this node, bounds the rate at which they are looked for, or looks at once.",
+            "Pauses the forgetting of deleted records at this node, bounds the rate at which they are looked for, or \
+             looks at once.",
         ),
     },
     Resource {

@@ -21,7 +21,8 @@ fn ask(server: &mut Server, body: &Value) -> Value {
 fn operations_on_one_key_run_in_order_and_each_has_its_result() {
     let mut server = Server::new();
     let body = json!({ "operations": [
-        { "op": "put", "bucket": "default", "key": "a%20b", "sort": "%00", "value": "aGk=", "content_type": "text/plain", "ttl": 60 },
+        { "op": "put", "bucket": "default", "key": "a%20b", "sort": "%00", "value": "aGk=",
+            "content_type": "text/plain", "ttl": 60 },
         { "op": "get", "bucket": "default", "key": "a%20b", "sort": "%00" },
         { "op": "get", "bucket": "default", "key": "absent" },
         { "op": "put", "bucket": "default", "key": "a%20b", "sort": "%00", "value": "" },

@@ -1,4 +1,5 @@
-//! Tests of the HTTP frontend, over the real core with an in-memory disk. Every reply is checked against the route table and the OpenAPI document: an undocumented status, header or field fails the test that met it.
+//! Tests of the HTTP frontend, over the real core with an in-memory disk. Every reply is checked against the route
+//! table and the OpenAPI document: an undocumented status, header or field fails the test that met it.
 
 mod batch;
 mod cluster;

@@ -78,8 +78,11 @@ fn survive(bytes: &[u8]) {
 
 proptest! {
     #[test]
-    fn keys_and_values_of_any_bytes_come_back(key in prop::collection::vec(any::<u8>(), 1..60), sort in prop::collection::vec(any::<u8>(), 0..20),
-                                              value in prop::collection::vec(any::<u8>(), 0..60)) {
+    fn keys_and_values_of_any_bytes_come_back(
+        key in prop::collection::vec(any::<u8>(), 1..60),
+        sort in prop::collection::vec(any::<u8>(), 0..20),
+        value in prop::collection::vec(any::<u8>(), 0..60),
+    ) {
         let mut server = Server::new();
         let target = format!("/v1/kv/default/{}?sort={}", encoded(&key), encoded(&sort));
         prop_assert_eq!(server.put(&target, &value).status.as_u16(), 204);
@@ -100,15 +103,22 @@ proptest! {
     #[test]
     fn no_target_panics(method in "(GET|PUT|DELETE|POST|HEAD|PATCH)",
                         path in "/(v1/(kv|keys|batch|buckets|inspect|ring|faults)|healthz)?[/a-z%0-9]{0,30}",
-                        query in "(\\?((key|sort|r|w|ttl|limit|start|strict|context|bucket|blind|consistency|timeout_ms|x)=[%0-9a-zA-Z+]{0,12}&?){0,4})?",
+                        query in "(\\?((key|sort|r|w|ttl|limit|start|strict|context|bucket|\
+                            blind|consistency|timeout_ms|x)=[%0-9a-zA-Z+]{0,12}&?){0,4})?",
                         header in "(torc-context|torc-request-id|accept|content-type|if-match): ?[ -~]{0,20}",
                         body in "\\PC{0,60}") {
         survive(format!("{method} {path}{query}\n{header}\n\n{body}").as_bytes());
     }
 
     #[test]
-    fn no_batch_panics(op in "(put|get|delete|x)", bucket in "(default|redis|strong|none)", key in "\\PC{0,10}", value in "[A-Za-z0-9+/=]{0,12}",
-                       ttl in any::<i64>(), r in any::<u8>()) {
+    fn no_batch_panics(
+        op in "(put|get|delete|x)",
+        bucket in "(default|redis|strong|none)",
+        key in "\\PC{0,10}",
+        value in "[A-Za-z0-9+/=]{0,12}",
+        ttl in any::<i64>(),
+        r in any::<u8>(),
+    ) {
         let item = serde_json::json!({ "op": op, "bucket": bucket, "key": key, "value": value, "ttl": ttl });
         let body = serde_json::json!({ "operations": [item], "r": r });
         survive(format!("POST /v1/batch\n\n{body}").as_bytes());

@@ -1,4 +1,5 @@
-//! Checks docs/reference/http.md against the route table and the schemas: it covers everything, and its examples are valid.
+//! Checks docs/reference/http.md against the route table and the schemas: it covers everything, and its examples are
+//! valid.
 
 use serde_json::{Value, json};
 

@@ -125,7 +125,8 @@ fn every_row_is_routed_to_what_it_says() {
                 Endpoint::OpenApi => assert!(matches!(route, Route::Answer(reply) if reply.status == 200)),
                 Endpoint::SetPace(work) => {
                     let route = server.route(&operation.method, &target, &[], b"{\"run_now\":true}");
-                    let wanted = matches!(&route, Route::Node(NodeRequest::SetPace(set, change)) if *set == work && change.run_now);
+                    let wanted = matches!(&route,
+                        Route::Node(NodeRequest::SetPace(set, change)) if *set == work && change.run_now);
                     assert!(wanted, "{route:?}");
                     for bad in [&b"{\"speed\":1}"[..], b"{\"bytes_per_second\":0}", b"", b"{"] {
                         let route = server.route(&operation.method, &target, &[], bad);

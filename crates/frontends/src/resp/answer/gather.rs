@@ -1,4 +1,5 @@
-//! Multi-key and multi-field commands: run in parts, each after the previous one is done, and answered as one. So no node, here or at the keys' replicas, has more than a part to do at a time, and other clients get a turn in between.
+//! Multi-key and multi-field commands: run in parts, each after the previous one is done, and answered as one. So no
+//! node, here or at the keys' replicas, has more than a part to do at a time, and other clients get a turn in between.
 
 use std::borrow::Cow;
 use std::ops::Range;

@@ -67,7 +67,8 @@ pub(crate) struct AllFields {
     scope: Scope,
     key: Bytes,
     fields: Fields,
-    /// Several times what the current part may add to the reply. So if many clients want more than the budget, most are refused early and some get everything.
+    /// Several times what the current part may add to the reply. So if many clients want more than the budget, most are
+    /// refused early and some get everything.
     part_bytes: usize,
 }
 

@@ -1,8 +1,8 @@
 //! HSCAN. Fields are walked in the order of their names, and a page reads little more than it shows.
 //!
-//! A cursor is a number and can't hold a name, so it is a hash of the next field's name. The node that gave it remembers the name
-//! (`hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted by then, the walk begins again:
-//! fields may be shown twice, as in Redis, and none is missed.
+//! A cursor is a number and can't hold a name, so it is a hash of the next field's name. The node that gave it
+//! remembers the name (`hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted by
+//! then, the walk begins again: fields may be shown twice, as in Redis, and none is missed.
 
 use std::borrow::Cow;
 
@@ -123,8 +123,8 @@ impl HashScan {
         (page + 1).saturating_sub(self.found.len())
     }
 
-    /// What the fields hold that are to be shown. A few short ones may be there whatever others hold: nobody knows yet whether they
-    /// are shown.
+    /// What the fields hold that are to be shown. A few short ones may be there whatever others hold: nobody knows yet
+    /// whether they are shown.
     pub(crate) fn held_bytes(&self) -> usize {
         if self.is_small { 0 } else { self.found_bytes }
     }

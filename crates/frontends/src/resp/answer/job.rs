@@ -9,7 +9,8 @@ use torc_redis::{Job, JobBuilder};
 
 use crate::resp::args::{Args, OwnedArgs};
 
-/// With less time than this a job is not sent, in milliseconds. Its client learns that it was not applied, instead of that it may be.
+/// With less time than this a job is not sent, in milliseconds. Its client learns that it was not applied, instead of
+/// that it may be.
 const LEFT_MS_MIN: u64 = 200;
 
 /// A job that has not been answered yet.
@@ -80,13 +81,14 @@ impl Run {
         })
     }
 
-    /// True if its next attempt may block. One that has reserved memory for a long reply does not: it would hold that memory for ever.
+    /// True if its next attempt may block. One that has reserved memory for a long reply does not: it would hold that
+    /// memory for ever.
     pub(crate) fn may_wait(&self) -> bool {
         self.wait_ms > 0 && self.reply_bytes_min == 0
     }
 
-    /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a whole pipeline
-    /// as much time as one command, and then sends all of it again.
+    /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a
+    /// whole pipeline as much time as one command, and then sends all of it again.
     pub(crate) fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
         let came_at = self.came_at.filter(|_| follows_timeout && self.wait_ms == 0);
         let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));

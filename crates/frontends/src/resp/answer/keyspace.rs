@@ -1,8 +1,9 @@
 //! The section `Keyspace` of INFO: a line for each database that has keys.
 //!
-//! Clients ask for INFO when they connect and during a failover. So a bucket that does not answer soon keeps its last count, unless
-//! the client has named the section. A consistent bucket knows its count. An available one is walked for a while. If that does not reach its end, the
-//! count follows from the share of the ring that was walked: keys lie in the order of their hashes.
+//! Clients ask for INFO when they connect and during a failover. So a bucket that does not answer soon keeps its last
+//! count, unless the client has named the section. A consistent bucket knows its count. An available one is walked for
+//! a while. If that does not reach its end, the count follows from the share of the ring that was walked: keys lie in
+//! the order of their hashes.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -24,9 +25,11 @@ use crate::resp::refused;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
-/// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has other replicas.
+/// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has
+/// other replicas.
 const PAGES_MAX: u32 = 20;
-/// How long such an INFO reuses an available bucket's count, in milliseconds: if the count took one page, and if it took more.
+/// How long such an INFO reuses an available bucket's count, in milliseconds: if the count took one page, and if it
+/// took more.
 const KEPT_MS: [u64; 2] = [1_000, 5_000];
 
 #[derive(Clone, Copy, Debug, Default)]

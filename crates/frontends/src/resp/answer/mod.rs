@@ -1,4 +1,5 @@
-//! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
+//! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further
+//! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
 
 mod gather;
 mod hash;

@@ -14,8 +14,9 @@ use crate::resp::answer::{Answer, Next, TtlForm, Turn};
 use crate::resp::matcher::keep_matching;
 use crate::resp::scope::Scope;
 
-/// Clients keep cursors in doubles or signed integers. So a cursor is the high bits of a hash, below this bit. Any other number is a whole
-/// hash, as release 0.2 gives them. To that release so small a number is the beginning of the walk, so it misses no key either.
+/// Clients keep cursors in doubles or signed integers. So a cursor is the high bits of a hash, below this bit. Any
+/// other number is a whole hash, as release 0.2 gives them. To that release so small a number is the beginning of the
+/// walk, so it misses no key either.
 const SHORT_CURSOR: u64 = 1 << (u64::BITS - CURSOR_DROPPED_BITS);
 
 /// SCAN: how many keys a page has, and which of them are shown.

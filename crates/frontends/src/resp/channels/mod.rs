@@ -1,4 +1,6 @@
-//! Pub/sub within one node: the subscriptions of all connections, shared by all threads. A publisher puts its message into each subscriber's inbox, and learns how far ahead of them it is. Unread messages are bounded per inbox and in total.
+//! Pub/sub within one node: the subscriptions of all connections, shared by all threads. A publisher puts its message
+//! into each subscriber's inbox, and learns how far ahead of them it is. Unread messages are bounded per inbox and in
+//! total.
 
 mod subscriber;
 
@@ -77,7 +79,8 @@ struct Table {
 }
 
 impl Channels {
-    /// The channels of a node whose clients may hold `in_flight_bytes_max`. Subscriptions may hold a quarter of that. Unread messages may hold all of it, plus what one subscriber may be behind.
+    /// The channels of a node whose clients may hold `in_flight_bytes_max`. Subscriptions may hold a quarter of that.
+    /// Unread messages may hold all of it, plus what one subscriber may be behind.
     #[must_use]
     pub fn new(in_flight_bytes_max: usize) -> Self {
         Self {
@@ -105,8 +108,8 @@ impl Channels {
         self.deliver_within(channel, text, &mut { usize::MAX })
     }
 
-    /// Gives them one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an application that
-    /// listens to `*` may not expect it.
+    /// Gives them one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an
+    /// application that listens to `*` may not expect it.
     pub(super) fn deliver_event(&self, channel: &[u8], text: &[u8]) {
         let mut steps = if self.roster.has_sentinel_clients() {
             usize::MAX
@@ -165,7 +168,8 @@ impl Channels {
         }
     }
 
-    /// If all messages hold too much, the subscribers of the oldest lose theirs. A prompt reader has only new ones, however long.
+    /// If all messages hold too much, the subscribers of the oldest lose theirs. A prompt reader has only new ones,
+    /// however long.
     fn make_room(&self, table: &Table) {
         let bytes_max = self.unread_bytes_max.load(Ordering::Relaxed);
         if self.unread_bytes() > bytes_max.saturating_add(UNREAD_BYTES_SLACK) {
@@ -209,14 +213,16 @@ impl Channels {
         let mut table = self.table();
         if table.bytes + held_by(name) > self.bytes_max {
             return Err(Refused::of(format!(
-                "BUSY subscriptions at this node may hold {} bytes (a quarter of limits.in_flight_bytes_max); use another node",
+                "BUSY subscriptions at this node may hold {} bytes (a quarter of limits.in_flight_bytes_max); use \
+                 another node",
                 self.bytes_max
             )));
         }
         if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
             if table.patterns_weight + pattern_steps(name) > MATCH_STEPS_MAX {
                 return Err(Refused::of(format!(
-                    "BUSY the patterns at this node may take {MATCH_STEPS_MAX} steps for a message; use fewer patterns, fewer stars, or SUBSCRIBE"
+                    "BUSY the patterns at this node may take {MATCH_STEPS_MAX} steps for a message; use fewer \
+                     patterns, fewer stars, or SUBSCRIBE"
                 )));
             }
             table.patterns_weight += pattern_steps(name);

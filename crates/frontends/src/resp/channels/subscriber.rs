@@ -58,7 +58,8 @@ impl Message {
     }
 }
 
-/// Where publishers of any thread leave messages for one connection. They stay shared until the client is about to read them.
+/// Where publishers of any thread leave messages for one connection. They stay shared until the client is about to read
+/// them.
 #[derive(Debug, Default)]
 pub(super) struct Inbox(Mutex<Mail>);
 

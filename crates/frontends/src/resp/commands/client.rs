@@ -204,8 +204,8 @@ fn own_line(call: &Call<'_>) -> String {
             .map_or(0, |subscriber| subscriber.names(kind).len())
     };
     format!(
-        "id={} addr={} laddr= fd=0 name={} age=0 idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 events=r \
-         cmd={} user=default resp={} lib-name={} lib-ver={}\n",
+        "id={} addr={} laddr= fd=0 name={} age=0 idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 \
+         events=r cmd={} user=default resp={} lib-name={} lib-ver={}\n",
         session.id,
         session.address,
         session.name,

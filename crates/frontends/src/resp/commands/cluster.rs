@@ -1,4 +1,6 @@
-//! Redis Cluster emulation. With `redis_cluster`, every node answers as a node of a Redis Cluster with one shard, whose primary has all slots. So clients learn every address, and count nothing twice. An unreachable node is left out: Lettuce keeps commands for a node as long as it is listed.
+//! Redis Cluster emulation. With `redis_cluster`, every node answers as a node of a Redis Cluster with one shard, whose
+//! primary has all slots. So clients learn every address, and count nothing twice. An unreachable node is left out:
+//! Lettuce keeps commands for a node as long as it is listed.
 
 use std::sync::Arc;
 
@@ -17,8 +19,8 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
         return Ok(discovery);
     }
     Err(Refused::of(format!(
-        "ERR {} is not supported: Torc has no replication or cluster in the way of Redis, but the ring, on which any node takes any \
-         command: clients connect as to a single Redis",
+        "ERR {} is not supported: Torc has no replication or cluster in the way of Redis, but the ring, on which any \
+         node takes any command: clients connect as to a single Redis",
         call.spec.name.to_uppercase()
     )))
 }
@@ -74,7 +76,8 @@ fn info(discovery: &Discovery) -> String {
     let (state, ok) = discovery.primary().map_or(("fail", 0), |_| ("ok", SLOTS));
     format!(
         "cluster_state:{state}\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{ok}\r\ncluster_slots_pfail:0\r\n\
-         cluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\ncluster_size:1\r\ncluster_current_epoch:1\r\ncluster_my_epoch:1\r\n",
+         cluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\ncluster_size:1\r\ncluster_current_epoch:1\r\n\
+         cluster_my_epoch:1\r\n",
         SLOTS - ok,
         discovery.nodes.len()
     )
@@ -137,7 +140,8 @@ fn lines_of(nodes: &[RedisNode]) -> String {
     nodes.iter().enumerate().map(line).collect()
 }
 
-/// The hash slot, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between its first braces.
+/// The hash slot, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between its
+/// first braces.
 fn slot_of(key: &[u8]) -> u16 {
     let after_brace = key.splitn(2, |byte| *byte == b'{').nth(1);
     let tag = after_brace.and_then(|rest| Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]));

@@ -114,7 +114,8 @@ fn write(call: &mut Call<'_>) -> Result<(), Refused> {
             Some(parameter) if parameter.1.as_bytes().eq_ignore_ascii_case(value) => {}
             Some(_) => {
                 return Err(Refused::of(format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{shown}') - the node is configured by torc.toml"
+                    "ERR CONFIG SET failed (possibly related to argument '{shown}') - the node is configured by \
+                     torc.toml"
                 )));
             }
             None => {

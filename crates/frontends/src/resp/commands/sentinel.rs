@@ -119,7 +119,8 @@ fn write_node(name: &str, node: &RedisNode, flags: &str, more: &[(&str, &str)], 
     }
 }
 
-/// `ROLE`: every node takes writes. So a client believes the Sentinel that has sent it here, even if this node names another primary.
+/// `ROLE`: every node takes writes. So a client believes the Sentinel that has sent it here, even if this node names
+/// another primary.
 pub(crate) fn role(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.reply.array(3);
     call.reply.bulk(b"master");

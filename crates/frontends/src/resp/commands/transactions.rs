@@ -1,5 +1,5 @@
-//! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands are one job: atomic and isolated. In an available
-//! bucket they run as a pipeline does, and other clients may read and write in between.
+//! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands are one job: atomic and isolated. In an
+//! available bucket they run as a pipeline does, and other clients may read and write in between.
 
 use std::collections::LinkedList;
 
@@ -17,7 +17,8 @@ use crate::resp::session::{Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI};
 use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
 
-/// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction runs again.
+/// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction
+/// runs again.
 const REPLY_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`

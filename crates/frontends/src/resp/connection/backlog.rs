@@ -1,4 +1,5 @@
-//! The backlog: what must run before any further input. That is a transaction after its EXEC, a command that waits for its turn, and what was read together with them.
+//! The backlog: what must run before any further input. That is a transaction after its EXEC, a command that waits for
+//! its turn, and what was read together with them.
 
 use std::collections::VecDeque;
 

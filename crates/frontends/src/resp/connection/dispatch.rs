@@ -31,7 +31,8 @@ impl Connection {
         self.session.steps > TURN_STEPS_MAX
     }
 
-    /// Tells the node which keys a pipeline will name. Most commands have their key first, and a wrong guess costs one look-up.
+    /// Tells the node which keys a pipeline will name. Most commands have their key first, and a wrong guess costs one
+    /// look-up.
     pub(super) fn look_ahead<'a>(&mut self, commands: impl Iterator<Item = Args<'a>>, host: &dyn Host) {
         if let Ok(bucket) = self.session.bucket(host.catalog())
             && bucket.mode == Mode::Available
@@ -85,7 +86,8 @@ impl Connection {
         }
         if self.session.only_listens() && !spec.has(SUBSCRIBED) {
             return Err(Refused::of(format!(
-                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
+                 this context",
                 spec.name
             )));
         }

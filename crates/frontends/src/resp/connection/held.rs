@@ -10,8 +10,8 @@ use crate::resp::writer::Writer;
 
 /// Most commands of one connection that wait for their reply.
 const SLOTS_MAX: usize = 1_024;
-/// Most of them whose reply may be as long as what is stored. What is expected of their length is a guess from the replies
-/// before them: this many of the longest values are in memory at once when it is wrong.
+/// Most of them whose reply may be as long as what is stored. What is expected of their length is a guess from the
+/// replies before them: this many of the longest values are in memory at once when it is wrong.
 const AWAITED_MAX: usize = 64;
 /// Most bytes that they, their replies and replies that are not yet sent hold, or may be expected to hold, before the
 /// connection takes no more input. It is less while all connections together hold much.
@@ -20,7 +20,8 @@ const HELD_BYTES_MAX: usize = 16 << 20;
 pub(super) const SHORT_REPLY_BYTES: usize = 16 << 10;
 
 impl Connection {
-    /// How much the connection may hold from now on. It starts less at a time if that is little, and long replies must fit.
+    /// How much the connection may hold from now on. It starts less at a time if that is little, and long replies must
+    /// fit.
     pub fn may_hold(&mut self, bytes: usize) {
         self.held_bytes_max = bytes;
     }
@@ -40,7 +41,8 @@ impl Connection {
         of_bytes.min(of_awaited).min(SLOTS_MAX.saturating_sub(self.slots.len()))
     }
 
-    /// What it holds: commands without a reply, replies and messages that are not sent, and subscriptions. The input is the caller's.
+    /// What it holds: commands without a reply, replies and messages that are not sent, and subscriptions. The input is
+    /// the caller's.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         let commands = self.slots.bytes() + self.gathered_bytes() + self.queued_bytes() + self.parser.held_bytes();
@@ -92,7 +94,8 @@ impl Connection {
         *out = BytesMut::from(&out[..start]);
         let protocol = self.session.protocol;
         let words = if has_changed {
-            "UNKNOWN the command was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long"
+            "UNKNOWN the command was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and \
+             the answer is long"
                 .into()
         } else {
             of_failure(&Failure::refused(Cause::NoMemory))
@@ -111,10 +114,12 @@ impl Connection {
         queued + self.session.watches.bytes() + self.backlog.bytes()
     }
 
-    /// Refuses partial input whose rest exceeds the memory budget, when nothing in flight would free any. A command at the front of `input` is refused and its rest skipped; a transaction is dropped, and its EXEC will be refused.
+    /// Refuses partial input whose rest exceeds the memory budget, when nothing in flight would free any. A command at
+    /// the front of `input` is refused and its rest skipped; a transaction is dropped, and its EXEC will be refused.
     pub fn refuse_begun(&mut self, input: &[u8]) {
         let refused = Refused::of(
-            "BUSY clients hold as many bytes as they may (limits.in_flight_bytes_max); send the command again in a moment",
+            "BUSY clients hold as many bytes as they may (limits.in_flight_bytes_max); send the command again in a \
+             moment",
         );
         if let Some(transaction) = &mut self.session.transaction {
             transaction.give_up();

@@ -1,6 +1,10 @@
-//! Pipelining for consistent buckets: batches a connection's commands into jobs. At most one job is in flight, and commands that arrive meanwhile form the next. Each job is a barrier among the connection's slots, so its replies go straight to the output.
+//! Pipelining for consistent buckets: batches a connection's commands into jobs. At most one job is in flight, and
+//! commands that arrive meanwhile form the next. Each job is a barrier among the connection's slots, so its replies go
+//! straight to the output.
 //!
-//! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or refused if the memory budget has none.
+//! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the
+//! leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or
+//! refused if the memory budget has none.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -25,7 +29,8 @@ const GATHERED_BYTES_MAX: usize = 256 << 10;
 const GATHERED_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
-/// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and of a large job.
+/// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and
+/// of a large job.
 const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
 const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
 
@@ -45,8 +50,8 @@ impl Connection {
         matches!(self.front_job(), Some((State::Running, run)) if run.may_wait())
     }
 
-    /// The caller abandons the blocking command. If it has taken no element, the connection ends there without a reply: workers
-    /// end on an error that they don't know, but connect again after a close.
+    /// The caller abandons the blocking command. If it has taken no element, the connection ends there without a reply:
+    /// workers end on an error that they don't know, but connect again after a close.
     pub fn give_up_wait(&mut self) {
         self.has_given_up = true;
     }

@@ -1,6 +1,8 @@
-//! Pipeline overflow: a pipeline too long for the node's memory, from a client that reads nothing before it has sent all of it.
+//! Pipeline overflow: a pipeline too long for the node's memory, from a client that reads nothing before it has sent
+//! all of it.
 //!
-//! Each further command is counted and dropped, so that the client gets to read. Then each gets an error reply, and the connection is closed. A mere close would tell the client nothing, and some would send the whole pipeline again.
+//! Each further command is counted and dropped, so that the client gets to read. Then each gets an error reply, and the
+//! connection is closed. A mere close would tell the client nothing, and some would send the whole pipeline again.
 
 use bytes::{Buf, BytesMut};
 
@@ -32,8 +34,8 @@ impl Connection {
     /// Runs no command that is still in the input, or comes later. `bytes_max` is what the connection could hold.
     pub fn refuse_rest(&mut self, bytes_max: usize) {
         let words = format!(
-            "TOOLARGE this command was not run: its pipeline and the unread replies exceed the {bytes_max} bytes that are free for it \
-             (memory_max, limits.in_flight_bytes_max); send shorter pipelines"
+            "TOOLARGE this command was not run: its pipeline and the unread replies exceed the {bytes_max} bytes that \
+             are free for it (memory_max, limits.in_flight_bytes_max); send shorter pipelines"
         );
         // The rest of a transaction may be in the backlog, and must not run by itself.
         if let Some(transaction) = &mut self.session.transaction {

@@ -146,7 +146,8 @@ fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not(
     assert_eq!(heard(&mut listener), "");
 }
 
-/// Messages that wait for their subscriber's turn, or for the end of its EXEC, count for no client. When there are too many, those who hold them must be closed, not every subscriber that falls 16 KiB behind.
+/// Messages that wait for their subscriber's turn, or for the end of its EXEC, count for no client. When there are too
+/// many, those who hold them must be closed, not every subscriber that falls 16 KiB behind.
 #[test]
 fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_closed() {
     let (channels, [mut stuck, mut prompt]) = two_clients(1 << 20);

@@ -116,7 +116,9 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
          WATCH a => -ERR WATCH inside MULTI is not allowed
          INCR a => +QUEUED
          GET a => +QUEUED
-         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket 'strong': send SELECT 1. In a cluster that is founded with `--redis consistent`, all databases are consistent|$1|9",
+         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket \
+             'strong': send SELECT 1. In a cluster that is founded with `--redis consistent`, all databases are \
+                 consistent|$1|9",
     );
 }
 

@@ -165,7 +165,8 @@ fn a_hash_that_expires_between_two_parts_is_answered_as_none() {
     }
 }
 
-/// If a part had 512 fields however long their values, replicas could not send it, and these commands would always fail.
+/// If a part had 512 fields however long their values, replicas could not send it, and these commands would always
+/// fail.
 #[test]
 fn fields_with_long_values_are_read_and_written_a_few_at_a_time() {
     const FIELDS: usize = 70;

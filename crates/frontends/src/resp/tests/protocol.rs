@@ -1,4 +1,5 @@
-//! Tests of the wire protocol, in both versions: input that is split anywhere or malformed, and the commands that clients send first.
+//! Tests of the wire protocol, in both versions: input that is split anywhere or malformed, and the commands that
+//! clients send first.
 
 use bytes::BytesMut;
 use proptest::prelude::*;
@@ -87,7 +88,8 @@ fn clients_are_answered_what_they_ask_first() {
          HELLO 9 => -NOPROTO unsupported protocol version
          HELLO x => -ERR Protocol version is not an integer or out of range
          HELLO 2 WHAT => -ERR Syntax error in HELLO option 'WHAT'
-         HELLO 2 AUTH default x SETNAME you => *14|$6|server|$5|redis|$7|version|$6|7.0.15|$5|proto|:2|$2|id|:2|$4|mode|$10|standalone|$4|role|$6|master|$7|modules|*0
+         HELLO 2 AUTH default x SETNAME you => *14|$6|server|$5|redis|$7|version|$6|7.0.15|$5|proto|:2|$2|id|:2|$4|\
+             mode|$10|standalone|$4|role|$6|master|$7|modules|*0
          CLIENT GETNAME => $3|you
          COMMAND COUNT EXTRA => -ERR wrong number of arguments for 'command|count' command
          COMMAND INFO get nosuch => *2|*10|$3|get|:2|*2|+readonly|+fast|:1|:1|:1|*0|*0|*0|*0|*-1
@@ -158,13 +160,15 @@ proptest! {
     #[test]
     fn no_words_panic_and_every_command_is_answered(commands in proptest::collection::vec(
         (any::<prop::sample::Index>(), proptest::collection::vec(prop_oneof![
-            Just("k"), Just("h"), Just("0"), Just("-1"), Just("9223372036854775807"), Just("EX"), Just("GET"), Just("MATCH"),
+            Just("k"), Just("h"), Just("0"), Just("-1"), Just("9223372036854775807"), Just("EX"), Just("GET"),
+            Just("MATCH"),
             Just("COUNT"), Just("WITHVALUES"), Just(""), Just("SET"), Just("*[")
         ], 0..5)), 1..20), split in any::<prop::sample::Index>(), database in 0..2) {
         let mut stream = Vec::new();
         let mut expected = 0;
         // These wait for ever, or have no one reply in RESP2.
-        let is_left_out = |spec: &CommandSpec| spec.has(BLOCKING) || spec.has(NO_MULTI) || matches!(spec.name, "quit" | "hello");
+        let is_left_out = |spec: &CommandSpec| spec.has(BLOCKING) || spec.has(NO_MULTI) || matches!(spec.name,
+            "quit" | "hello");
         let is_there = |spec: &CommandSpec| database == 1 || spec.handler.is_some();
         let specs: Vec<_> = COMMANDS.iter().filter(|spec| is_there(spec) && !is_left_out(spec)).collect();
         for (index, words) in &commands {
@@ -270,7 +274,8 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
          TORC.USE loose => +OK
          CONFIG GET append* => *4|$11|appendfsync|$8|everysec|$10|appendonly|$3|yes
          CONFIG SET appendfsync everysec => +OK
-         CONFIG SET appendfsync always => -ERR CONFIG SET failed (possibly related to argument 'appendfsync') - the node is configured by torc.toml
+         CONFIG SET appendfsync always => -ERR CONFIG SET failed (possibly related to argument 'appendfsync') - the \
+             node is configured by torc.toml
          TORC.USE cache => +OK
          CONFIG GET append* => *4|$11|appendfsync|$2|no|$10|appendonly|$2|no
          TORC.USE default => +OK

@@ -59,11 +59,13 @@ fn buckets_and_quorums_are_the_connections_own() {
     client.script(
         "TORC.USE nothing => -NOBUCKET there is no bucket 'nothing'
          SELECT 16 => -ERR DB index is out of range
-         SELECT 2 => -ERR DB index is out of range; upgrade all nodes, or give database 2 a bucket with `torc cluster set-database 2 BUCKET`
+         SELECT 2 => -ERR DB index is out of range; upgrade all nodes, or give database 2 a bucket with `torc cluster \
+             set-database 2 BUCKET`
          SELECT x => -ERR value is not an integer or out of range
          TORC.QUORUM one all => +OK
          TORC.QUORUM 1 1 => +OK
-         TORC.QUORUM 0 1 => -ERR '0' is no quorum; use 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum or default
+         TORC.QUORUM 0 1 => -ERR '0' is no quorum; use 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum \
+             or default
          SET k v => +OK
          WAIT 0 100 => :0
          TORC.QUORUM 3 1 => +OK

@@ -157,7 +157,8 @@ pub(crate) fn check_waited(keys: &[Bytes]) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(format!(
-        "TOOLARGE a blocking command may name {WAITED_KEYS_MAX} keys, and this one names {}; wait on several connections",
+        "TOOLARGE a blocking command may name {WAITED_KEYS_MAX} keys, and this one names {}; wait on several \
+         connections",
         keys.len()
     )))
 }

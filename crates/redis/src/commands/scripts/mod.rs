@@ -1,4 +1,5 @@
-//! Scripts and functions (`docs/guide/scripts.md`). Their texts are records that FLUSHDB spares, so every leader has them.
+//! Scripts and functions (`docs/guide/scripts.md`). Their texts are records that FLUSHDB spares, so every leader has
+//! them.
 
 mod eval;
 mod functions;

@@ -1,4 +1,5 @@
-//! The script cache. Texts are kept in two separate pools (shelves), so a flood of EVALs evicts nothing that SCRIPT LOAD has stored.
+//! The script cache. Texts are kept in two separate pools (shelves), so a flood of EVALs evicts nothing that SCRIPT
+//! LOAD has stored.
 //!
 //! ```text
 //! s sha           shelf, text

@@ -143,9 +143,9 @@ pub fn shared_buckets(cluster: &Value, number: u8) -> Option<String> {
     let others: Vec<String> = others.map(|(other, _)| format!("database {other}")).collect();
     (!others.is_empty()).then(|| {
         format!(
-            "database {number} and {} are now one bucket: they share their keys, and FLUSHDB in one of them, such as the clearing of a \
-             cache, empties all; to keep them apart, run `torc bucket create app --mode consistent` and `torc cluster set-database \
-             {number} app`",
+            "database {number} and {} are now one bucket: they share their keys, and FLUSHDB in one of them, such as \
+             the clearing of a cache, empties all; to keep them apart, run `torc bucket create app --mode consistent` \
+             and `torc cluster set-database {number} app`",
             others.join(" and ")
         )
     })
@@ -166,7 +166,11 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
     )?;
     let news = items(&done["warnings"]).filter(|warning| !items(&plan["warnings"]).any(|known| known == *warning));
     let mut lines = Vec::from_iter(news.map(shown));
-    lines.push("The rescue has ended; `torc cluster status` shows what serves. Start new nodes with --join in place of the lost ones.".into());
+    lines.push(
+        "The rescue has ended; `torc cluster status` shows what serves. Start new nodes with --join in place of \
+        the lost ones."
+            .into(),
+    );
     session.tell(&done, &lines.join("\n"));
     // A bucket that was left out may have found a leader by itself.
     for bucket in items(&plan["buckets"]).filter(|bucket| !items(&done["buckets"]).any(|rescued| rescued == *bucket)) {

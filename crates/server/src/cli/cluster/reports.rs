@@ -1,4 +1,5 @@
-//! Status reports from each member. The node that describes the cluster knows only its own links, so some reasons why a change is blocked can be found only here.
+//! Status reports from each member. The node that describes the cluster knows only its own links, so some reasons why a
+//! change is blocked can be found only here.
 
 use serde_json::Value;
 
@@ -62,7 +63,8 @@ impl<'a> Reports<'a> {
         let full = names(|store| store["full"] == true && store["slow"] != true);
         if !full.is_empty() {
             lines.push(format!(
-                "FULL {full}: no values are stored there; free space or add nodes (`torc status` there says what is lacking)"
+                "FULL {full}: no values are stored there; free space or add nodes (`torc status` there says what is \
+                 lacking)"
             ));
         }
         let slow = names(|store| store["slow"] == true && store["out_of_service"] != true);
@@ -92,8 +94,8 @@ impl<'a> Reports<'a> {
         if report.has_failed() {
             let votes = node["voter"] == true && self.is_changing;
             blocks.extend((takes || gives || clears || votes).then(|| format!(
-                "{name} neither moves partitions nor votes while its store is out of service: restart it, or if its disk is broken, stop it, then \
-                 replace it: torc cluster replace {name} (or remove {name})"
+                "{name} neither moves partitions nor votes while its store is out of service: restart it, or if its \
+                 disk is broken, stop it, then replace it: torc cluster replace {name} (or remove {name})"
             )));
             return blocks;
         }
@@ -108,8 +110,8 @@ impl<'a> Reports<'a> {
                 ));
             } else if let Some(kept) = kept {
                 blocks.push(format!(
-                    "{name} keeps {} records for {other}, which is away: start {other}, or if it is lost: torc cluster replace \
-                     {other} (or remove {other})",
+                    "{name} keeps {} records for {other}, which is away: start {other}, or if it is lost: torc cluster \
+                     replace {other} (or remove {other})",
                     kept["records"]
                 ));
             }

@@ -105,7 +105,8 @@ pub(super) fn work(cluster: &Value, reports: &Reports<'_>) -> Vec<String> {
     let mut lines = Vec::from_iter(items(&cluster["nodes"]).filter_map(|node| progress(node, reports.is_paused(node))));
     if let awaited @ 1.. = number(&cluster["nodes_awaited"]) {
         lines.push(format!(
-            "the plan waits up to five minutes for nodes to join ({awaited} more); to begin without them, run `torc cluster apply`"
+            "the plan waits up to five minutes for nodes to join ({awaited} more); to begin without them, run `torc \
+             cluster apply`"
         ));
     }
     for block in items(&cluster["blocked"]) {

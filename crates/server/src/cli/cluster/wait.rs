@@ -101,7 +101,8 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // By id: a new node may take a name as soon as it is free.
     let named = members(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
     let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
-    // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off the list.
+    // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off
+    // the list.
     let mut lost: Vec<Value> = Vec::new();
     loop {
         let cluster = watch
@@ -113,7 +114,8 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
         if let Some(node) = lost.iter().chain(&lost_now).find(|node| !is_member(node)) {
             let name = shown(&node["name"]);
             let message = format!(
-                "{name} was lost before it had handed over, and is removed now; keep its directory, which may hold the only copy of some records"
+                "{name} was lost before it had handed over, and is removed now; keep its directory, which may hold the \
+                 only copy of some records"
             );
             return Err(Failure::local("removed", message));
         }
@@ -266,7 +268,8 @@ impl Progress {
         Self { bar, most: 0, due }
     }
 
-    /// Shows that `count` replicas or records are left. `what` may ask the members, so it is called only when a line is due.
+    /// Shows that `count` replicas or records are left. `what` may ask the members, so it is called only when a line is
+    /// due.
     fn show(&mut self, count: u64, what: impl FnOnce() -> String) {
         self.most = self.most.max(count);
         let what = (Instant::now() >= self.due).then(what);

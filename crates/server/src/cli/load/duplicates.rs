@@ -1,4 +1,5 @@
-//! Duplicate detection: finds the keys that a file has more than once. Rows are written concurrently, so only one row per key may be sent.
+//! Duplicate detection: finds the keys that a file has more than once. Rows are written concurrently, so only one row
+//! per key may be sent.
 //!
 //! Each row leaves 24 bytes in a temporary file. That is read once for each share of the keys that fits into memory.
 

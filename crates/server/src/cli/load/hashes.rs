@@ -1,4 +1,5 @@
-//! Loading rows as Redis hashes, which only the Redis port can write: a pipeline of DEL, HSET and EXPIRE for each batch. A row replaces its whole key, so a batch may be retried.
+//! Loading rows as Redis hashes, which only the Redis port can write: a pipeline of DEL, HSET and EXPIRE for each
+//! batch. A row replaces its whole key, so a batch may be retried.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};

@@ -1,4 +1,5 @@
-//! `torc load`: a user's own CSV, TSV or JSON into a bucket. The file is read twice: first all of it is checked, then it is written.
+//! `torc load`: a user's own CSV, TSV or JSON into a bucket. The file is read twice: first all of it is checked, then
+//! it is written.
 
 mod duplicates;
 mod hashes;
@@ -28,7 +29,8 @@ use crate::config::home;
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
 
-/// The most rows and bytes that one connection sends at a time. All connections together then stay below a node's limit on concurrent operations, and a batch stays below its size limit even if every byte of its keys is percent-encoded.
+/// The most rows and bytes that one connection sends at a time. All connections together then stay below a node's limit
+/// on concurrent operations, and a batch stays below its size limit even if every byte of its keys is percent-encoded.
 const BATCH_ROWS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 /// The overhead that a node counts for each argument in a transaction, rounded up.
@@ -42,7 +44,8 @@ pub struct LoadArgs {
     /// CSV or TSV with a header, JSON lines, or a JSON array of objects; `-` is standard input
     #[arg(value_parser = home::parser())]
     file: PathBuf,
-    /// The column of the keys; the rest of the row becomes a JSON object [default: the columns `key`, `value` and, if there is one, `ttl`]
+    /// The column of the keys; the rest of the row becomes a JSON object [default: the columns `key`, `value` and, if
+    /// there is one, `ttl`]
     #[arg(long, value_name = "COLUMN")]
     key: Option<String>,
     /// Load only this column as the value
@@ -200,7 +203,8 @@ impl Bucket {
         let has_siblings = !is_consistent && settings["conflict"] == "siblings";
         if has_siblings && args.hash {
             let text = format!(
-                "bucket '{}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket such as `redis`",
+                "bucket '{}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket \
+                 such as `redis`",
                 args.bucket
             );
             return Err(Failure::local("wrong_mode", text));
@@ -310,7 +314,8 @@ impl<'a> Input<'a> {
                 return Ok(());
             }
             let why = format!(
-                "the key {} stands in line {earlier_line} too, with something else; --duplicates first or --duplicates last chooses",
+                "the key {} stands in line {earlier_line} too, with something else; --duplicates first or --duplicates \
+                 last chooses",
                 quoted(&key)
             );
             Err(self.refuse(Flaw { line, why }))

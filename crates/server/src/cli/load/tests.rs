@@ -1,4 +1,5 @@
-//! Tests of the row parser: files as people save them give the rows of the clean file, or a flaw with its line and cause.
+//! Tests of the row parser: files as people save them give the rows of the clean file, or a flaw with its line and
+//! cause.
 
 use clap::Parser;
 

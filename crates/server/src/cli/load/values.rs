@@ -1,4 +1,5 @@
-//! Loading rows that have one value each, in batches over HTTP. A row replaces what its key holds, so a batch may be retried.
+//! Loading rows that have one value each, in batches over HTTP. A row replaces what its key holds, so a batch may be
+//! retried.
 
 use std::fmt::Write;
 

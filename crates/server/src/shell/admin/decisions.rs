@@ -31,7 +31,8 @@ type Verdict = Result<Answer, Refusal>;
 #[derive(Debug, Default)]
 pub struct Decisions {
     awaited: Vec<(Command, oneshot::Sender<Verdict>)>,
-    /// Buckets that were created since the last look, which follows each change of the ring. They may be gone again by then.
+    /// Buckets that were created since the last look, which follows each change of the ring. They may be gone again by
+    /// then.
     created: Vec<(BucketId, Arc<str>)>,
 }
 

@@ -1,4 +1,5 @@
-//! Buckets listed in the configuration: creates them, and maintains `DIR/buckets`, the [`BucketHistory`] that says which of them are new. A node without a list maintains the file too, since it may be given one later.
+//! Buckets listed in the configuration: creates them, and maintains `DIR/buckets`, the [`BucketHistory`] that says
+//! which of them are new. A node without a list maintains the file too, since it may be given one later.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -92,7 +93,8 @@ fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> 
         NameUse::Current if cluster.buckets().any(|(other, _)| is_as_listed(other)) => {}
         NameUse::Current => tracing::warn!(
             bucket,
-            "the bucket exists with other settings than [[buckets]] lists, and keeps them: `torc bucket set` changes them"
+            "the bucket exists with other settings than [[buckets]] lists, and keeps them: `torc bucket set` changes \
+             them"
         ),
         NameUse::Dropped => tracing::info!(
             bucket,
@@ -100,8 +102,8 @@ fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> 
         ),
         NameUse::Unknown => tracing::warn!(
             bucket,
-            "this node does not create a bucket of [[buckets]], since it can't tell whether that was dropped: if no other node \
-             does and it is wanted, run `torc bucket create`"
+            "this node does not create a bucket of [[buckets]], since it can't tell whether that was dropped: if no \
+             other node does and it is wanted, run `torc bucket create`"
         ),
     }
     false

@@ -1,4 +1,5 @@
-//! Operators' orders: each becomes a command against this node's view of the cluster, and is proposed to the cluster group.
+//! Operators' orders: each becomes a command against this node's view of the cluster, and is proposed to the cluster
+//! group.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -24,7 +24,8 @@ const CENSUS_TIME_MAX: Duration = Duration::from_secs(5);
 /// The members that a rescue of the cluster group removes, if it needs one, and what the operator is shown.
 pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueView), Problem> {
     let is_clear = |node: &Node| {
-        // Voters that have lost their disks answer too. So a voter waits until it knows a leader, or that there is none.
+        // Voters that have lost their disks answer too. So a voter waits until it knows a leader, or that there is
+        // none.
         let (survey, knows_leader) = (node.survey(), node.group().leader().is_some());
         node.rescue_plan().is_ok() || (survey.can_decide() && (knows_leader || !survey.voters.contains(&node.id())))
     };
@@ -63,7 +64,8 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
     for (bucket, verdict) in stopped_buckets(shell).await {
         match verdict {
             Ok(rescue) if agreed.buckets.iter().any(|name| **name == *bucket) => {
-                tracing::warn!(%bucket, rescue.last, rescue.is_whole = rescue.is_caught_up, "an operator rescues a bucket");
+                tracing::warn!(%bucket, rescue.last, rescue.is_whole = rescue.is_caught_up,
+                    "an operator rescues a bucket");
                 match decide(shell, rescue.command.clone()).await {
                     Ok(_) => done.add(&bucket, Some(&rescue), shell.common.ring().cluster()),
                     Err(problem) if !has_removed && done.buckets.is_empty() => return Err(problem),

@@ -1,4 +1,5 @@
-//! Admin and status endpoints, which the node answers itself: documents about the cluster and this node, readiness, metrics and fault injection.
+//! Admin and status endpoints, which the node answers itself: documents about the cluster and this node, readiness,
+//! metrics and fault injection.
 
 use std::collections::BTreeMap;
 
@@ -182,7 +183,8 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
         None => why,
     };
     shell.engine.borrow().node().readiness().map_err(with_reason)?;
-    // The Redis port would learn of it a moment later. A client that has waited for readiness must find a primary there.
+    // The Redis port would learn of it a moment later. A client that has waited for readiness must find a primary
+    // there.
     if shell.common.discovery().waits_for().is_some() {
         shell.engine.borrow_mut().look_at_clients();
     }
@@ -365,15 +367,16 @@ fn warnings(shell: &Shell) -> Vec<String> {
     let store = engine.store().stats();
     if store.read_errors > 0 || store.damaged_segments > 0 {
         warnings.push(format!(
-            "since the start, {} reads of this node's disk have failed with an I/O error and {} segments of the log were damaged; \
-             {} files can't be read now: check the disk",
+            "since the start, {} reads of this node's disk have failed with an I/O error and {} segments of the log \
+             were damaged; {} files can't be read now: check the disk",
             store.read_errors, store.damaged_segments, store.unreadable_files
         ));
     }
     let damaged = engine.node().damaged_records();
     if damaged > 0 {
         warnings.push(format!(
-            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other replicas"
+            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other \
+             replicas"
         ));
     }
     if let Some(long) = engine.node().long_context() {
@@ -381,8 +384,8 @@ fn warnings(shell: &Shell) -> Vec<String> {
         percent_encode_into(&long.key.partition_key(), &mut key);
         let bucket = ring.catalog().bucket(long.key.bucket());
         warnings.push(format!(
-            "the context of key '{key}' of bucket '{}' had {} entries, more than {CONTEXT_ENTRIES_MAX}: the oldest are dropped, \
-             and what they had replaced may come back",
+            "the context of key '{key}' of bucket '{}' had {} entries, more than {CONTEXT_ENTRIES_MAX}: the oldest are \
+             dropped, and what they had replaced may come back",
             bucket.map_or("", |bucket| &bucket.name),
             long.entries
         ));

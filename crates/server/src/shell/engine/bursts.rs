@@ -1,4 +1,6 @@
-//! Batching: inputs that follow one another without a pause form a burst. Their messages and commits go out together when it ends, with one write per peer and one sync. A lightly loaded node never waits for more input; a busy one spreads those costs over many clients.
+//! Batching: inputs that follow one another without a pause form a burst. Their messages and commits go out together
+//! when it ends, with one write per peer and one sync. A lightly loaded node never waits for more input; a busy one
+//! spreads those costs over many clients.
 
 use std::cell::Cell;
 use std::pin::pin;

@@ -1,4 +1,5 @@
-//! The engine: feeds inputs to the core and carries out its effects. Everything here runs on the node's thread, which is that of the first shard.
+//! The engine: feeds inputs to the core and carries out its effects. Everything here runs on the node's thread, which
+//! is that of the first shard.
 
 pub mod bursts;
 pub mod clock;
@@ -79,8 +80,8 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer than
-    /// `slow_ms` are logged; 0 logs none.
+    /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer
+    /// than `slow_ms` are logged; 0 logs none.
     pub fn new(mut node: Node, store: Store, mut links: Links, common: &Arc<Common>, out: Outbox) -> Self {
         let (clock, budget) = (common.clock, Budget::of(&common.config));
         node.set_backlog_bytes_max(budget.backlog());
@@ -119,7 +120,8 @@ impl Engine {
         engine
     }
 
-    /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first input.
+    /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first
+    /// input.
     pub fn begin_turn(&mut self) {
         self.now = self.clock.now();
         // Many tasks may run before the one that ends the burst. The disk need not wait for them.
@@ -165,7 +167,8 @@ impl Engine {
         Some(outcome)
     }
 
-    /// Passes a string that is in memory to the caller without copying it. False if the read must be a [`Self::request`].
+    /// Passes a string that is in memory to the caller without copying it. False if the read must be a
+    /// [`Self::request`].
     pub fn show_now(
         &mut self,
         bucket: BucketId,
@@ -259,7 +262,8 @@ impl Engine {
         }
     }
 
-    /// Resumes a peer's postponed reads after a write to it, as far as its queue has space for the replies, and refuses those that have waited too long. True if there is more to do in another turn.
+    /// Resumes a peer's postponed reads after a write to it, as far as its queue has space for the replies, and refuses
+    /// those that have waited too long. True if there is more to do in another turn.
     pub fn go_on_reading(&mut self, from: NodeId) -> bool {
         for _ in 0..TURN_INPUTS_MAX {
             let Some(resumed) = self.links.next_postponed(from, self.now.time) else {
@@ -335,7 +339,8 @@ impl Engine {
         self.node.set_admission(limits);
     }
 
-    /// Changes the tombstone GC grace period: how long all replicas must have held a dead record before it is collected, in milliseconds.
+    /// Changes the tombstone GC grace period: how long all replicas must have held a dead record before it is
+    /// collected, in milliseconds.
     pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
         self.node.set_gc_grace_ms(age_ms);
     }

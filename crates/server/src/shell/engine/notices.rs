@@ -16,7 +16,8 @@ use crate::shell::admin;
 use crate::shell::engine::waiters::Waiting;
 use crate::shell::metrics::counters::Verdict;
 
-/// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision removes.
+/// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision
+/// removes.
 pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
     let name_of = |bucket| ring.catalog().bucket(bucket).map(|bucket| &*bucket.name);
     match notice {
@@ -39,33 +40,37 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         ),
         Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete"),
         Notice::DamagedRecord { key } => {
-            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another replica repairs it");
+            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another replica \
+                repairs it");
         }
         Notice::LostRecord { key } => {
-            tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held is lost");
+            tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held \
+                is lost");
         }
         Notice::Corruption {
             file,
             can_rebuild: true,
         } => tracing::error!(
             file,
-            "a file of the store is damaged: this node's copies are rebuilt from the other nodes, and the file is given up"
+            "a file of the store is damaged: this node's copies are rebuilt from the other nodes, and the file is \
+             given up"
         ),
         Notice::Corruption {
             file,
             can_rebuild: false,
         } => tracing::error!(
             file,
-            "a file of the store is damaged, and no other node has copies: what can't be read stays unknown, listings may fail, \
-             and in time writes are refused; restore a backup, or start a single node with `--rebuild=salvage` to keep what can be read"
+            "a file of the store is damaged, and no other node has copies: what can't be read stays unknown, listings \
+             may fail, and in time writes are refused; restore a backup, or start a single node with \
+             `--rebuild=salvage` to keep what can be read"
         ),
         Notice::ScrubEnded { records, damaged } => {
             tracing::info!(records, damaged, "everything on disk was read and verified");
         }
         Notice::Contradiction { key } => tracing::error!(
             key = ?key,
-            "two replicas hold different values under the same dots, and neither follows from the other: both are left as they \
-             are; GET /v1/inspect shows them, and a write of the key settles it"
+            "two replicas hold different values under the same dots, and neither follows from the other: both are left \
+             as they are; GET /v1/inspect shows them, and a write of the key settles it"
         ),
         Notice::ContextPruned { key, dropped } => tracing::warn!(
             key = ?key,
@@ -83,7 +88,8 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             is_reachable: false,
         } => tracing::warn!(
             peer = name(ring, *node),
-            "the peer answers none of this node's probes, although others may hear it: it is asked for nothing until it does"
+            "the peer answers none of this node's probes, although others may hear it: it is asked for nothing until \
+             it does"
         ),
         Notice::Reachable {
             node,
@@ -164,8 +170,8 @@ pub fn store_health(before: StoreHealth, after: StoreHealth) {
         match after.space {
             DiskSpace::Enough => tracing::info!("there is space on the disk again: all writes are taken"),
             DiskSpace::Scarce => tracing::error!(
-                "space on the disk is scarce: clients' values are refused, deletes and repair pass; /v1/status says how much must be \
-                 free"
+                "space on the disk is scarce: clients' values are refused, deletes and repair pass; /v1/status says \
+                 how much must be free"
             ),
             DiskSpace::Gone => {
                 tracing::error!("there is no space left on the disk: nothing is written until space is freed")

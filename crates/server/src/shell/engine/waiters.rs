@@ -101,7 +101,8 @@ impl Subject {
     }
 }
 
-/// Waiters by slot number. Numbers are reused in the order in which they were freed, which lets the processor prefetch the next slot.
+/// Waiters by slot number. Numbers are reused in the order in which they were freed, which lets the processor prefetch
+/// the next slot.
 #[derive(Debug)]
 pub struct Slots<T> {
     slots: Vec<Option<T>>,

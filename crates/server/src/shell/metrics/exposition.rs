@@ -1,6 +1,7 @@
 //! The Prometheus text format, version 0.0.4: metric families as plain values, and their rendering.
 //!
-//! OpenMetrics is not used: every scraper reads this format, whatever it asks for, and in it a counter's type is declared under the name of its samples.
+//! OpenMetrics is not used: every scraper reads this format, whatever it asks for, and in it a counter's type is
+//! declared under the name of its samples.
 
 use std::fmt::Write;
 

@@ -1,4 +1,7 @@
-//! Hot keys: the busiest keys of the last minute, from a count-min sketch with a short top list (Cormode and Muthukrishnan, 2005). A request costs a few counters and at most one walk over the list, whatever the number of keys. Two sketches cover half a minute each, and the older is dropped when the newer one's time is up. Counts are never too low.
+//! Hot keys: the busiest keys of the last minute, from a count-min sketch with a short top list (Cormode and
+//! Muthukrishnan, 2005). A request costs a few counters and at most one walk over the list, whatever the number of
+//! keys. Two sketches cover half a minute each, and the older is dropped when the newer one's time is up. Counts are
+//! never too low.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;

@@ -118,7 +118,8 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
     );
     exposition.counters(
         "torc_client_connections_timed_out",
-        "Client connections ended because nothing was asked, a request did not arrive or answers were not read for too long",
+        "Client connections ended because nothing was asked, a request did not arrive or answers were not read for too \
+         long",
         shell
             .common
             .clients

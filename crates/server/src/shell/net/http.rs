@@ -74,7 +74,8 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
 /// Refuses a client over the connection limit.
 pub async fn turn_away(mut stream: TcpStream) {
     use tokio::io::AsyncWriteExt;
-    let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at another node";
+    let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at \
+        another node";
     let busy = Problem {
         retry_after_ms: Some(1_000),
         ..Problem::new(Code::Busy, text)
@@ -126,11 +127,13 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
         Why::NoMemory => {
             shard.common.clients.memory_budget.refuse();
             busy(
-                "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a moment",
+                "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a \
+                 moment",
             )
         }
         Why::Late => {
-            let text = "the request took too long to arrive (limits.transfer_seconds_max); send less at once, or raise the limit";
+            let text = "the request took too long to arrive (limits.transfer_seconds_max); send less at once, or raise \
+                the limit";
             Problem::bad_request(text).reply()
         }
         Why::Lost(error) => Problem::bad_request(format!("the body could not be read: {error}")).reply(),
@@ -162,7 +165,8 @@ async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, b
 /// The reply that replaces a long one that exceeds the memory budget.
 fn over_budget(may_have_changed: bool) -> HttpReply {
     if may_have_changed {
-        let text = "the request was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long";
+        let text = "the request was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and \
+            the answer is long";
         let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
         return Problem::from(Failure { cause, certainty }).reply();
     }
@@ -198,7 +202,8 @@ fn refuse(head: &Parts, reply: HttpReply, rest: Incoming, is_begun: bool) -> Res
     response
         .headers_mut()
         .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    // A client that waits for `100 Continue` has its answer. Any other is still sending, and closing a connection with unread bytes resets it, which can lose the answer.
+    // A client that waits for `100 Continue` has its answer. Any other is still sending, and closing a connection with
+    // unread bytes resets it, which can lose the answer.
     if !rest.is_end_stream() && (is_begun || !head.headers.contains_key(header::EXPECT)) {
         tokio::task::spawn_local(tokio::time::timeout(LINGER_TIME_MAX, discard(rest)));
     }
@@ -237,7 +242,8 @@ async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes
         if read + data.len() > limit {
             break Why::TooLarge;
         }
-        // It is still in hyper's buffer, which every connection has. It is kept, and more is read, only if the budget allows.
+        // It is still in hyper's buffer, which every connection has. It is kept, and more is read, only if the budget
+        // allows.
         if !fits_budget(client, read + data.len()).await {
             break Why::NoMemory;
         }

@@ -1,4 +1,6 @@
-//! The client listeners: the accept loop, and when a node accepts clients. A leaving node closes its client ports just before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the removal does not come, the ports open again.
+//! The client listeners: the accept loop, and when a node accepts clients. A leaving node closes its client ports just
+//! before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the
+//! removal does not come, the ports open again.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -20,7 +22,8 @@ const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
 /// How long accepting pauses after the system ran out of descriptors: an immediate retry would fail too.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is ready, but no longer than this.
+/// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is
+/// ready, but no longer than this.
 const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
 const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
 

@@ -1,4 +1,5 @@
-//! Client presence: passes this node's subscriptions and connections to the core, and what the core learns about the other nodes' to all shards.
+//! Client presence: passes this node's subscriptions and connections to the core, and what the core learns about the
+//! other nodes' to all shards.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -56,8 +57,8 @@ impl Follower {
         if self.cut_updates.is_power_of_two() {
             tracing::warn!(
                 so_far = self.cut_updates,
-                "PUBLISH, PUBSUB and CLIENT LIST count too few: the other nodes have more subscriptions than this one has memory for; raise \
-                 memory_max, or use fewer channels and patterns"
+                "PUBLISH, PUBSUB and CLIENT LIST count too few: the other nodes have more subscriptions than this one \
+                 has memory for; raise memory_max, or use fewer channels and patterns"
             );
         }
     }

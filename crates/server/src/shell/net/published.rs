@@ -1,6 +1,11 @@
-//! The pub/sub delivery queue: messages from jobs and other nodes, on their way to this node's subscribers. Pattern matching may be slow and must not block the node's thread, so what exceeds a turn's work waits here, in order. A message that has waited through too much matching skips it, so subscribers of its channel don't wait for patterns indefinitely.
+//! The pub/sub delivery queue: messages from jobs and other nodes, on their way to this node's subscribers. Pattern
+//! matching may be slow and must not block the node's thread, so what exceeds a turn's work waits here, in order. A
+//! message that has waited through too much matching skips it, so subscribers of its channel don't wait for patterns
+//! indefinitely.
 //!
-//! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no backpressure, so a nearly full queue skips that wait: subscribers that can't keep up are closed, and the others lose nothing.
+//! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no
+//! backpressure, so a nearly full queue skips that wait: subscribers that can't keep up are closed, and the others lose
+//! nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -94,7 +99,8 @@ impl Published {
             if self.dropped.get().is_power_of_two() {
                 tracing::warn!(
                     so_far = self.dropped.get(),
-                    "subscribers miss messages, because 64 MiB wait to be delivered; publish less, or use fewer patterns"
+                    "subscribers miss messages, because 64 MiB wait to be delivered; publish less, or use fewer \
+                     patterns"
                 );
             }
         }
@@ -173,7 +179,8 @@ mod tests {
     use super::*;
     use crate::config::LimitsConfig;
 
-    /// Scripts keep publishing while their messages wait for many subscribers. That must not cost other channels their messages.
+    /// Scripts keep publishing while their messages wait for many subscribers. That must not cost other channels their
+    /// messages.
     #[test]
     fn no_message_is_dropped_because_subscribers_are_behind() {
         LocalRuntime::new().expect("starts").block_on(async {

@@ -17,8 +17,8 @@ use crate::shell::Shell;
 use crate::shell::peers::outgoing::Outgoing;
 
 const READ_BYTES: usize = 64 << 10;
-/// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn: hundreds of
-/// short ones, or one that is long.
+/// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn:
+/// hundreds of short ones, or one that is long.
 const TURN_BYTES: usize = 32 << 10;
 /// Nodes send something every five seconds; a connection that is silent for this long is dead.
 const SILENCE_TIME_MAX: Duration = Duration::from_secs(15);

@@ -49,7 +49,8 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    /// Waits until there is something to write, and takes it; `None` once everything is written and nothing more is to come.
+    /// Waits until there is something to write, and takes it; `None` once everything is written and nothing more is to
+    /// come.
     pub async fn next(&self) -> Option<BytesMut> {
         loop {
             let next = self.take();
@@ -164,7 +165,8 @@ impl Outgoing {
         self.len()
     }
 
-    /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a time.
+    /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a
+    /// time.
     pub fn push_large(&self, frame: &[u8], urgency: Urgency) {
         let lane = &mut self.lanes.borrow_mut()[urgency as usize];
         lane.segments.push_back(BytesMut::from(frame));

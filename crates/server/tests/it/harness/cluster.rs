@@ -55,8 +55,8 @@ impl Cluster {
         Self::start(&Settings::default())
     }
 
-    /// The same for tests that time their writes, or depend on who stamps them. A node whose syncs are slow gives its writes to
-    /// another replica, even to one that has just been cut off.
+    /// The same for tests that time their writes, or depend on who stamps them. A node whose syncs are slow gives its
+    /// writes to another replica, even to one that has just been cut off.
     pub fn with_quick_syncs() -> Self {
         Self::start(&Settings {
             below: quick_disk(),

@@ -99,7 +99,8 @@ fn run(prefix: &str, mut writer: Http, mut reader: Http, shared: &Shared) -> Wri
         let path = format!("{prefix}-{}", if turn % 2 == 0 { turn % (2 * HOT_KEYS) } else { turn });
         let before = written.read(&mut reader, &path, STRICT);
         let mut headers = Vec::from_iter(before.header("torc-context").map(|context| ("torc-context", context)));
-        // On a starved machine a replica may fall silent. With an id the next replica takes the write; without, it ends `unknown`.
+        // On a starved machine a replica may fall silent. With an id the next replica takes the write; without, it ends
+        // `unknown`.
         let id = turn.to_string();
         headers.push(("torc-request-id", &id));
         let value = (before.status == 404 || turn % 7 > 0).then(|| turn.to_string());

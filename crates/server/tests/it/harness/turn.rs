@@ -1,5 +1,5 @@
-//! What a test that runs processes holds while it runs: a block of ports below the ephemeral range, and a hard time limit.
-//! Most of these tests wait for most of their time, so several run at once.
+//! What a test that runs processes holds while it runs: a block of ports below the ephemeral range, and a hard time
+//! limit. Most of these tests wait for most of their time, so several run at once.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -65,7 +65,8 @@ fn claim_block() -> (u16, TcpListener) {
         .map(|at| PORTS.start + (first + at) % blocks * BLOCK)
         .find_map(|base| {
             let claim = bind(base + BLOCK - 1)?;
-            // A listener would be no good here: another test may fork just now, and its child would keep the port for a while.
+            // A listener would be no good here: another test may fork just now, and its child would keep the port for a
+            // while.
             let is_free = (base..base + BLOCK - 1).all(|port| TcpStream::connect(("127.0.0.1", port)).is_err());
             is_free.then_some((base, claim))
         })

@@ -1,4 +1,5 @@
-//! The two promises, held against the files in `releases/`: what a release offered is still offered, and what it stored opens whole.
+//! The two promises, held against the files in `releases/`: what a release offered is still offered, and what it stored
+//! opens whole.
 
 mod fixtures;
 mod lists;

@@ -1,4 +1,5 @@
-//! `expected.json` of a fixture: what its release answered, and what its clients kept. Bytes stand there as one character each.
+//! `expected.json` of a fixture: what its release answered, and what its clients kept. Bytes stand there as one
+//! character each.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Quorum read with read repair: counts and merges the replies of a partition's replicas, writes back before a strict answer, and finally repairs stale replicas. Gets, views, listings and updates all read this way.
+//! Quorum read with read repair: counts and merges the replies of a partition's replicas, writes back before a strict
+//! answer, and finally repairs stale replicas. Gets, views, listings and updates all read this way.
 //!
 //! ```text
 //! ask all replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
@@ -167,7 +168,8 @@ impl ReadRound {
         }
     }
 
-    /// Restarts the read if the local ring has changed since it was planned; earlier answers no longer count. Otherwise this node or the replicas have yet to learn of a change, and those that refused are asked again.
+    /// Restarts the read if the local ring has changed since it was planned; earlier answers no longer count. Otherwise
+    /// this node or the replicas have yet to learn of a change, and those that refused are asked again.
     fn go_on_with_ring(&mut self, site: &mut Site) {
         if self.other_ring.is_empty() {
             return;
@@ -306,7 +308,8 @@ impl ReadRound {
         }
     }
 
-    /// The merged answers. A strict read shows only what was known when its write-back began: later answers may not be held by enough replicas.
+    /// The merged answers. A strict read shows only what was known when its write-back began: later answers may not be
+    /// held by enough replicas.
     #[must_use]
     pub(crate) fn merged(&self) -> Merged {
         let shown = self.write_back.as_ref().map_or(self.answers.len(), |back| back.answers);
@@ -320,7 +323,8 @@ impl ReadRound {
         })
     }
 
-    /// True if the round ends with its reply. Long answers are not waited for, since they take memory, nor are any while too many reads wait for slow replicas. Anti-entropy then repairs what those replicas lack.
+    /// True if the round ends with its reply. Long answers are not waited for, since they take memory, nor are any
+    /// while too many reads wait for slow replicas. Anti-entropy then repairs what those replicas lack.
     pub(crate) fn is_over(&mut self, site: &Site) -> bool {
         if self.is_complete() || (self.long_answers.are_reserved() && self.is_ready()) {
             return true;
@@ -387,7 +391,8 @@ impl ReadRound {
             return;
         }
         if answer.withheld_bytes > 0 {
-            // A reply that was given without it stands. A replica that withholds what fits the limit will never send it.
+            // A reply that was given without it stands. A replica that withholds what fits the limit will never send
+            // it.
             if self.is_ready() || answer.withheld_bytes <= self.want.bytes_max() {
                 return self.tally.fail(from);
             }
@@ -450,7 +455,8 @@ impl ReadRound {
         }
     }
 
-    /// A tally of the replicas that hold a record: N−R+1 of them intersect every later read, on both sides of a ring change.
+    /// A tally of the replicas that hold a record: N−R+1 of them intersect every later read, on both sides of a ring
+    /// change.
     fn holders(&self, local: DcId) -> Tally {
         let r = |side: &[Replica]| self.r.need_or_all(side, local).count();
         let need = |side: &[Replica]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
@@ -507,7 +513,8 @@ impl ReadRound {
         }));
     }
 
-    /// The read fails as soon as too few can answer. Replicas that still may are counted, as for a put that is refused before anything is sent.
+    /// The read fails as soon as too few can answer. Replicas that still may are counted, as for a put that is refused
+    /// before anything is sent.
     fn not_enough(&self) -> Cause {
         let (needed, answered, n) = self.counts();
         let waiting = match &self.write_back {

@@ -19,7 +19,8 @@ impl ReadRound {
         let clears = if agree { Records::new() } else { self.clears() };
         for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node)) {
             let repairable = answer.damaged.iter().filter(|key| self.may_repair(key, site));
-            // No other replica has anything: an empty record ends the damage, or the key could never be read at all replicas.
+            // No other replica has anything: an empty record ends the damage, or the key could never be read at all
+            // replicas.
             let empty: Records = repairable
                 .filter(|key| merged.record(key).is_none())
                 .filter_map(|key| Some((key.clone(), empty_record(key, site)?)))
@@ -48,8 +49,9 @@ impl ReadRound {
         }
     }
 
-    /// A damaged record is repaired only from all other replicas together: until then what its replica had acknowledged is unknown.
-    /// Replicas whose record is damaged too have nothing to add, but one replica at least must know the record.
+    /// A damaged record is repaired only from all other replicas together: until then what its replica had acknowledged
+    /// is unknown. Replicas whose record is damaged too have nothing to add, but one replica at least must know the
+    /// record.
     fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
         let speaks_of = |answer: &ReadAnswer| {
             let end = answer.complete_up_to.as_ref();

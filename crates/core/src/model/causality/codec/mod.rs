@@ -1,4 +1,5 @@
-//! The record encoding, used on disk, between nodes and in Merkle hashes. It is canonical: equal records have equal bytes, and any other encoding of a record is rejected.
+//! The record encoding, used on disk, between nodes and in Merkle hashes. It is canonical: equal records have equal
+//! bytes, and any other encoding of a record is rejected.
 //!
 //! ```text
 //! | version u8 | form u8 | body (v1, v2) | CRC32C u32 LE of everything before |
@@ -63,8 +64,8 @@ pub fn encode_into(record: &Record, out: &mut Vec<u8>) {
     append(record, out);
 }
 
-/// Reads a stored form. Values are slices of `bytes` and keep all of it in memory: a caller that keeps a record for long copies
-/// them first.
+/// Reads a stored form. Values are slices of `bytes` and keep all of it in memory: a caller that keeps a record for
+/// long copies them first.
 ///
 /// # Errors
 /// [`CodecError`]: the record is unknown, which is not the same as absent.
@@ -93,7 +94,8 @@ fn decode_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> 
     })
 }
 
-/// [`decode`] for a record that a node will work with, whatever its source. States that no write can produce or overwrite are repaired ([`LwwRecord::healed`], [`SiblingsRecord::healed`]).
+/// [`decode`] for a record that a node will work with, whatever its source. States that no write can produce or
+/// overwrite are repaired ([`LwwRecord::healed`], [`SiblingsRecord::healed`]).
 ///
 /// # Errors
 /// As [`decode`].
@@ -101,8 +103,8 @@ pub fn read(bytes: &Bytes) -> Result<Record, CodecError> {
     read_within(bytes, usize::MAX)
 }
 
-/// [`read`] of a record from a client. The work grows with the square of its siblings, entries and marks, so each of these lists may
-/// have `items_max` items.
+/// [`read`] of a record from a client. The work grows with the square of its siblings, entries and marks, so each of
+/// these lists may have `items_max` items.
 ///
 /// # Errors
 /// As [`decode`]; a longer list is malformed.
@@ -268,11 +270,14 @@ mod tests {
         );
         assert_eq!(
             hex(&encode(&full_lww())),
-            "01bd0807060504030201010000001817161514131211ac020503000000000000000400000000000000020000001817161514131211ac0206e807011000000000000000057265712d312827262524232221010000001817161514131211ac02010a746578742f706c61696e76fbdca04a"
+            "01bd0807060504030201010000001817161514131211ac0205030000000000000004000000000000000200000018171615141312\
+             11ac0206e807011000000000000000057265712d312827262524232221010000001817161514131211ac02010a746578742f706c\
+             61696e76fbdca04a"
         );
         assert_eq!(
             hex(&encode(&full_siblings())),
-            "010002010000001817161514131211ac0201020000001817161514131211ac02000101070200010e5500000000000000e8070a746578742f706c61696e037265640107005500000000000000011000000000000000057265712d3128272625242322210001e5d32931"
+            "010002010000001817161514131211ac0201020000001817161514131211ac02000101070200010e5500000000000000e8070a74\
+             6578742f706c61696e037265640107005500000000000000011000000000000000057265712d3128272625242322210001e5d32931"
         );
     }
 
@@ -280,7 +285,9 @@ mod tests {
     fn a_record_that_says_when_it_grew_has_these_bytes_for_ever() {
         assert_eq!(
             hex(&encode(&Record::Siblings(timed_siblings()))),
-            "020002010000001817161514131211ac0201020000001817161514131211ac02000101070200010e5500000000000000e8070a746578742f706c61696e037265640107005500000000000000011000000000000000057265712d31282726252423222100010200e80701ac0224ad01c5"
+            "020002010000001817161514131211ac0201020000001817161514131211ac02000101070200010e5500000000000000e8070a74\
+             6578742f706c61696e037265640107005500000000000000011000000000000000057265712d31282726252423222100010200e8\
+             0701ac0224ad01c5"
         );
     }
 
@@ -301,11 +308,14 @@ mod tests {
         let lww = LwwRecord { marks, ..lww(b"hello") };
         assert_eq!(
             hex(&encode(&Record::Siblings(siblings))),
-            "030002010000001817161514131211ac0201020000001817161514131211ac02000101070200010e5500000000000000e8070a746578742f706c61696e037265640107005500000000000000011000000000000000ac02057265712d312827262524232221000102ac02073837363534333231bc050738373635343332310200e80701ac021e77ef74"
+            "030002010000001817161514131211ac0201020000001817161514131211ac02000101070200010e5500000000000000e8070a74\
+             6578742f706c61696e037265640107005500000000000000011000000000000000ac02057265712d312827262524232221000102\
+             ac02073837363534333231bc050738373635343332310200e80701ac021e77ef74"
         );
         assert_eq!(
             hex(&encode(&Record::Lww(lww))),
-            "03050807060504030201010000001817161514131211ac0205011000000000000000ac02057265712d312827262524232221010000001817161514131211ac020102ac02073837363534333231bc0507383736353433323168656c6c6f35d9bfba"
+            "03050807060504030201010000001817161514131211ac0205011000000000000000ac02057265712d3128272625242322210100\
+             00001817161514131211ac020102ac02073837363534333231bc0507383736353433323168656c6c6f35d9bfba"
         );
     }
 
@@ -410,7 +420,12 @@ mod tests {
 
         /// Altered bytes with a valid checksum may decode only if they are the canonical form of a record.
         #[test]
-        fn altered_bytes_are_refused_or_canonical(record in record(), at: prop::sample::Index, to in prop_oneof![0_u8..8, any::<u8>()], how in 0..3) {
+        fn altered_bytes_are_refused_or_canonical(
+            record in record(),
+            at: prop::sample::Index,
+            to in prop_oneof![0_u8..8, any::<u8>()],
+            how in 0..3,
+        ) {
             let mut bytes = encode(&record);
             bytes.truncate(bytes.len() - CHECKSUM_BYTES);
             let at = 1 + at.index(bytes.len() - 1);
@@ -426,7 +441,11 @@ mod tests {
         }
 
         #[test]
-        fn no_sealed_bytes_panic(version in VERSION..=VERSION_MARKED, form in prop_oneof![Just(0_u8), any::<u8>()], rest in prop::collection::vec(prop_oneof![0_u8..4, any::<u8>()], 0..200)) {
+        fn no_sealed_bytes_panic(
+            version in VERSION..=VERSION_MARKED,
+            form in prop_oneof![Just(0_u8), any::<u8>()],
+            rest in prop::collection::vec(prop_oneof![0_u8..4, any::<u8>()], 0..200),
+        ) {
             let mut bytes = vec![version, form];
             bytes.extend_from_slice(&rest);
             let bytes = sealed(bytes);

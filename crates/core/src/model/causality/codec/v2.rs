@@ -1,4 +1,5 @@
-//! Version 2 of the record encoding: a siblings record with the times (moments) at which its context entries last grew. The format is frozen.
+//! Version 2 of the record encoding: a siblings record with the times (moments) at which its context entries last grew.
+//! The format is frozen.
 //!
 //! ```text
 //! form 0 and body as in v1, then | moments: count v, at least 1, (actor index v, Unix time in milliseconds v)* |

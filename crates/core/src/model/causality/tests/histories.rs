@@ -1,4 +1,6 @@
-//! Random histories for property tests: three replicas of a key, whose clients write with the contexts they were given and retry at other replicas. Replicas merge whatever they are sent, late or twice. An oracle, based only on the stated guarantee, tracks which writes have not been replaced.
+//! Random histories for property tests: three replicas of a key, whose clients write with the contexts they were given
+//! and retry at other replicas. Replicas merge whatever they are sent, late or twice. An oracle, based only on the
+//! stated guarantee, tracks which writes have not been replaced.
 
 use std::collections::BTreeMap;
 

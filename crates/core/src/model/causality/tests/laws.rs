@@ -1,4 +1,5 @@
-//! The CRDT merge laws: every merge is associative, commutative and idempotent. Replicas whose merge breaks one of them may never converge.
+//! The CRDT merge laws: every merge is associative, commutative and idempotent. Replicas whose merge breaks one of them
+//! may never converge.
 
 use proptest::prelude::*;
 
@@ -56,7 +57,10 @@ proptest! {
 
     /// Whatever was lost, late or repeated on the way, and wherever requests were repeated.
     #[test]
-    fn replicas_that_heard_everything_hold_each_write_that_nobody_replaced_once(history in history(), order in Just([0, 1, 2]).prop_shuffle()) {
+    fn replicas_that_heard_everything_hold_each_write_that_nobody_replaced_once(
+        history in history(),
+        order in Just([0, 1, 2]).prop_shuffle(),
+    ) {
         let [a, b, c] = order.map(|replica| &history.replicas[replica]);
         let all = merged(&merged(a, b, SiblingsRecord::merge), c, SiblingsRecord::merge);
         let held: Vec<Dot> = all.siblings.iter().map(|sibling| sibling.0).collect();

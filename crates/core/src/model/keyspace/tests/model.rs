@@ -1,4 +1,5 @@
-//! Model-based tests: updates against what one Redis server would do, and convergence of replicas that get the same writes in any order, some of them twice.
+//! Model-based tests: updates against what one Redis server would do, and convergence of replicas that get the same
+//! writes in any order, some of them twice.
 
 use std::collections::BTreeMap;
 

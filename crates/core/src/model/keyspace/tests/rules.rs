@@ -1,4 +1,5 @@
-//! The rules of Redis's data types in an available bucket, one by one, above all those that only concurrent writers meet.
+//! The rules of Redis's data types in an available bucket, one by one, above all those that only concurrent writers
+//! meet.
 
 use std::sync::Arc;
 

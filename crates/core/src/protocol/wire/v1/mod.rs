@@ -1,4 +1,5 @@
-//! Version 1 of the wire schema, as prost messages. A tag is never reused; new fields get new tags. Fields named `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`.
+//! Version 1 of the wire schema, as prost messages. A tag is never reused; new fields get new tags. Fields named
+//! `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`.
 
 mod groups;
 mod handshake;

@@ -123,8 +123,8 @@ fn no_header(names: &[String], layout: &Layout) -> String {
             )
         }
         _ => format!(
-            "no header with {} and another column is found, only {}; if no comma, semicolon, tab or | stands between the columns, \
-             give --delimiter",
+            "no header with {} and another column is found, only {}; if no comma, semicolon, tab or | stands between \
+             the columns, give --delimiter",
             quoted(&layout.key),
             list(names.into_iter())
         ),

@@ -1,6 +1,8 @@
-//! The row parser: turns a table or JSON objects into keys and values. It reads whatever it is given, and knows no node or file.
+//! The row parser: turns a table or JSON objects into keys and values. It reads whatever it is given, and knows no node
+//! or file.
 //!
-//! Values stay as they are typed: nothing is parsed as a number, trimmed or guessed. What could mean two things is a [`Flaw`].
+//! Values stay as they are typed: nothing is parsed as a number, trimmed or guessed. What could mean two things is a
+//! [`Flaw`].
 
 mod header;
 mod objects;
@@ -94,7 +96,8 @@ impl Flaw {
 
     fn of_reading(line: u64, error: &io::Error) -> Self {
         let advice = if error.kind() == ErrorKind::InvalidData && error.to_string().contains("encoding") {
-            "; name the right one, such as --encoding windows-1252 for the plain CSV of Excel in Western Europe and the Americas"
+            "; name the right one, such as --encoding windows-1252 for the plain CSV of Excel in Western Europe and \
+             the Americas"
         } else {
             ""
         };

@@ -1,6 +1,7 @@
 //! JSON rows: a sequence of objects, each on one line or several, or the objects of one array.
 //!
-//! This finds where each object and each of its members ends, so that numbers stay as they are written. `serde_json` validates them.
+//! This finds where each object and each of its members ends, so that numbers stay as they are written. `serde_json`
+//! validates them.
 
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, Read};
@@ -82,7 +83,8 @@ impl<R: Read> Objects<R> {
                 // Files that were joined have their byte order marks in the middle, and DOS ends a file with Ctrl-Z.
                 (Some(b' ' | b'\t' | b'\r' | b'\n' | b',' | 0xef | 0xbb | 0xbf | 0x1a), _) => {}
                 (Some(_), _) => {
-                    let why = "this is no JSON object; each row is one, such as {\"key\":\"k\",\"value\":\"v\"}, and JSON has no comments";
+                    let why = "this is no JSON object; each row is one, such as {\"key\":\"k\",\"value\":\"v\"}, and \
+                        JSON has no comments";
                     return Err(Flaw::new(self.line, why));
                 }
                 (None, Some(line)) => {

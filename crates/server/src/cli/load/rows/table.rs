@@ -1,6 +1,7 @@
 //! CSV and TSV rows (RFC 4180, with any delimiter and line ending).
 //!
-//! The `csv` crate accepts any text: an unclosed quote swallows the rest of the file. So each record is checked against the text that it was read from, which also gives its line number.
+//! The `csv` crate accepts any text: an unclosed quote swallows the rest of the file. So each record is checked against
+//! the text that it was read from, which also gives its line number.
 
 use std::io::{self, Read};
 
@@ -116,7 +117,8 @@ impl<R: Read> Table<R> {
             .find(|&&at| is_bare(at) && record.get(at).is_some_and(has_padding));
         if let Some(&at) = padded.filter(|_| self.trims.is_none()) {
             return Err(format!(
-                "spaces stand around {}, as around the name of its column; say with --spaces keep or --spaces trim whether they belong to it",
+                "spaces stand around {}, as around the name of its column; say with --spaces keep or --spaces trim \
+                 whether they belong to it",
                 quoted(&record[at])
             ));
         }
@@ -145,7 +147,8 @@ impl<R: Read> Table<R> {
             // Programs for statistics number the rows in a first column without a name.
             if at > 0 && name(at).is_empty() && !text.trim().is_empty() {
                 return Err(format!(
-                    "cell {} holds {}, and its column has no name; name it, or put a value with the delimiter in quotes",
+                    "cell {} holds {}, and its column has no name; name it, or put a value with the delimiter in \
+                     quotes",
                     at + 1,
                     quoted(text)
                 ));
@@ -170,7 +173,11 @@ impl<R: Read> Table<R> {
             return Err("the header stands here again, as in files that were joined; delete this line".into());
         }
         if record.get(0).is_some_and(|first| first.starts_with('\u{feff}')) {
-            return Err("the row begins with a byte order mark, as in files that were joined; delete it, or load them one by one".into());
+            return Err(
+                "the row begins with a byte order mark, as in files that were joined; delete it, or load them \
+                one by one"
+                    .into(),
+            );
         }
         Ok(cells)
     }
@@ -249,8 +256,8 @@ fn check_quotes(record: &StringRecord, mut written: &[u8], is_quoted: &mut Vec<b
             let proper = format!("\"{}\"", cell.replace('"', "\"\""));
             if !written.starts_with(proper.as_bytes()) {
                 return Err(format!(
-                    "the quote before {} is not closed at the end of its cell; close it and double the quotes inside, or give \
-                     --no-quotes if quotes are plain text in this file",
+                    "the quote before {} is not closed at the end of its cell; close it and double the quotes inside, \
+                     or give --no-quotes if quotes are plain text in this file",
                     quoted(cell)
                 ));
             }

@@ -1,4 +1,5 @@
-//! A client connection, as its shard sees it: its state, the outcomes on their way to it, its share of the memory budget, and whether it must be closed.
+//! A client connection, as its shard sees it: its state, the outcomes on their way to it, its share of the memory
+//! budget, and whether it must be closed.
 //!
 //! ```text
 //!          first byte              whole request            answer               all is read
@@ -125,7 +126,8 @@ impl Client {
         std::mem::swap(&mut *self.outcomes.borrow_mut(), empty);
     }
 
-    /// The outcome of the request under way, for a connection that has one at a time. Only to be awaited inside [`Self::turn`].
+    /// The outcome of the request under way, for a connection that has one at a time. Only to be awaited inside
+    /// [`Self::turn`].
     pub async fn outcome(&self) -> Outcome {
         std::future::poll_fn(|_| match self.outcomes.borrow_mut().pop() {
             Some((_, outcome)) => Poll::Ready(outcome),

@@ -1,4 +1,6 @@
-//! The open-file limit. Every connection takes a descriptor, and so does every file of the store. With none left a flush fails, which takes the store out of service. So the node raises its limit as far as it may, and clients get what is left.
+//! The open-file limit. Every connection takes a descriptor, and so does every file of the store. With none left a
+//! flush fails, which takes the store out of service. So the node raises its limit as far as it may, and clients get
+//! what is left.
 
 use anyhow::ensure;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -27,7 +29,8 @@ pub fn raise_files_limit() {
     let _ = setrlimit(Resource::Nofile, raised);
 }
 
-/// How many clients may connect to a node in a cluster of `members`: as many as configured, if descriptors and memory allow. A number that differs from `before` is logged.
+/// How many clients may connect to a node in a cluster of `members`: as many as configured, if descriptors and memory
+/// allow. A number that differs from `before` is logged.
 ///
 /// # Errors
 /// If there are too few descriptors even for the store and the peers.
@@ -43,8 +46,8 @@ pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -
     let left = files.saturating_sub(kept);
     ensure!(
         left >= CONNECTIONS_MIN,
-        "the node may open {files} files and needs {kept} for the store and its peers, and more for clients; raise the limit \
-         (ulimit -Hn, LimitNOFILE=)"
+        "the node may open {files} files and needs {kept} for the store and its peers, and more for clients; raise the \
+         limit (ulimit -Hn, LimitNOFILE=)"
     );
     let connections_max = left.min(Budget::of(config).connections());
     if before != Some(connections_max) {
@@ -52,7 +55,8 @@ pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -
             files,
             kept,
             connections_max,
-            "open files: some are kept for the store and the peers, clients may have the rest as far as memory_max allows"
+            "open files: some are kept for the store and the peers, clients may have the rest as far as memory_max \
+             allows"
         );
     }
     Ok(connections_max)

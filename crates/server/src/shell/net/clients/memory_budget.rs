@@ -1,4 +1,6 @@
-//! The clients' memory budget: bounds the unanswered requests and unread replies of all connections together. Each connection has a small allowance of its own, so a small command never waits for a large one. Anything beyond that comes from the shared budget.
+//! The clients' memory budget: bounds the unanswered requests and unread replies of all connections together. Each
+//! connection has a small allowance of its own, so a small command never waits for a large one. Anything beyond that
+//! comes from the shared budget.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -73,13 +75,14 @@ impl MemoryBudget {
     }
 }
 
-/// What one connection has taken. It is given back when the last request of the connection is answered, even if the client
-/// has long gone.
+/// What one connection has taken. It is given back when the last request of the connection is answered, even if the
+/// client has long gone.
 #[derive(Debug)]
 pub struct Share {
     clients: Arc<Clients>,
     taken: Cell<usize>,
-    /// What it had taken when an outcome arrived. A read reserved memory for that outcome, and may not have released it yet.
+    /// What it had taken when an outcome arrived. A read reserved memory for that outcome, and may not have released it
+    /// yet.
     granted: Cell<usize>,
 }
 
@@ -92,7 +95,8 @@ impl Share {
         }
     }
 
-    /// How much the connection may hold in all. It must check before it reads, and before it keeps a long reply. Having overdrawn the budget does not raise this.
+    /// How much the connection may hold in all. It must check before it reads, and before it keeps a long reply. Having
+    /// overdrawn the budget does not raise this.
     pub fn may_hold(&self) -> usize {
         let budget = &self.clients.memory_budget;
         let of_others = budget.taken().saturating_sub(self.taken.get());
@@ -170,7 +174,8 @@ mod tests {
         assert_eq!(clients.memory_budget.taken(), 0);
     }
 
-    /// Otherwise others could take a reply's memory before its client had counted it, and the finished read would be refused.
+    /// Otherwise others could take a reply's memory before its client had counted it, and the finished read would be
+    /// refused.
     #[test]
     fn an_answer_keeps_its_memory_before_the_connection_counts_anew() {
         let clients = clients();

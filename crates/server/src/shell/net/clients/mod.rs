@@ -1,4 +1,5 @@
-//! Client connections of all protocols: the connection limit, their assignment to shards, the client list, their memory budget and their timeouts. Nothing else bounds any of these.
+//! Client connections of all protocols: the connection limit, their assignment to shards, the client list, their memory
+//! budget and their timeouts. Nothing else bounds any of these.
 
 mod client;
 mod files;

@@ -1,4 +1,6 @@
-//! Client timeouts: how long a connection may stay in each state. Time is counted in rounds, in each of which a shard checks all its connections. So a node that was itself stalled does not blame its clients, and a request costs no clock read.
+//! Client timeouts: how long a connection may stay in each state. Time is counted in rounds, in each of which a shard
+//! checks all its connections. So a node that was itself stalled does not blame its clients, and a request costs no
+//! clock read.
 
 use std::time::Duration;
 

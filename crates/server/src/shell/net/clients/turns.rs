@@ -1,9 +1,11 @@
-//! Fair scheduling of pipelines: clients that send many operations at once take turns. Otherwise a client with one request would wait for all their pipelines.
+//! Fair scheduling of pipelines: clients that send many operations at once take turns. Otherwise a client with one
+//! request would wait for all their pipelines.
 //!
-//! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last read. Reads that are answered at
-//! once don't count, and commands that a consistent bucket runs together count as one.
+//! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last read. Reads that are
+//! answered at once don't count, and commands that a consistent bucket runs together count as one.
 //!
-//! Subscribers take turns too, because one message wakes all of them at once. Those that are behind have their own queue, so they delay no others. Their publishers wait in that queue too, or they would outrun them.
+//! Subscribers take turns too, because one message wakes all of them at once. Those that are behind have their own
+//! queue, so they delay no others. Their publishers wait in that queue too, or they would outrun them.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -13,13 +15,15 @@ use tokio::task::{JoinHandle, spawn_local, yield_now};
 
 /// A connection whose last read began this many operations waits for a turn before it is read again.
 pub const PIPELINE_OPERATIONS_MIN: usize = 4;
-/// Between two polls of the sockets, connections with this many operations in total get their turn. As SETs they take a millisecond or two.
+/// Between two polls of the sockets, connections with this many operations in total get their turn. As SETs they take a
+/// millisecond or two.
 const OPERATIONS_MAX: usize = 128;
 /// Copying and writing this many bytes of messages counts as one operation.
 const OPERATION_BYTES: usize = 16 << 10;
 /// Writing this many bytes of messages costs little more than any reply.
 const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
-/// A publisher waits once it has queued this many bytes for subscribers that are behind. In its turn, each of them takes many times that.
+/// A publisher waits once it has queued this many bytes for subscribers that are behind. In its turn, each of them
+/// takes many times that.
 pub const LEAD_BYTES_MAX: usize = 256 << 10;
 
 /// The operations that a subscriber counts for the messages that wait for it. With none it needs no turn.

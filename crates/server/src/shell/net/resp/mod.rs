@@ -73,12 +73,14 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
         Ok(()) if talk.connection.is_closing() || talk.connection.is_refusing() || talk.has_unread() => {
             talk.linger().await
         }
-        // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly end.
+        // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly
+        // end.
         Ok(()) => drop(talk.stream.shutdown().await),
         Err(error) => tracing::debug!(client = id, %address, %error, "a client's connection ended"),
     }
     if talk.connection.speaks_http() {
-        tracing::warn!(%address, "a client of the Redis port spoke HTTP, as a web page does that attacks it; nothing was run");
+        tracing::warn!(%address, "a client of the Redis port spoke HTTP, as a web page does that attacks it; nothing \
+            was run");
     }
 }
 
@@ -173,15 +175,18 @@ impl Talk {
                 self.connection.take_messages(context.waker())
             };
             let is_unsent = is_stuck || self.write(context)?.is_pending();
-            // Publishers don't wait for a client to read, so a subscriber that exceeds the memory budget can only be closed.
+            // Publishers don't wait for a client to read, so a subscriber that exceeds the memory budget can only be
+            // closed.
             if !keeps_up || (is_unsent && self.connection.is_subscribed() && self.held() > self.client.may_hold()) {
-                tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too slowly");
+                tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too \
+                    slowly");
                 return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
             }
             if is_unsent {
                 let limit = self.shard.common.config.limits.output_bytes_max;
                 if limit.0 > 0 && self.connection.output().len() as u64 > limit.0 {
-                    tracing::warn!(address = %self.client.address(), %limit, "a client is closed: too much of its answers is unsent (limits.output_bytes_max)");
+                    tracing::warn!(address = %self.client.address(), %limit,
+                        "a client is closed: too much of its answers is unsent (limits.output_bytes_max)");
                     return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
                 }
                 ready!(self.poll_read_ahead(context))?;
@@ -288,8 +293,8 @@ impl Talk {
         matches!(self.stream.try_read(&mut [0]), Ok(1))
     }
 
-    /// Lets the client have its last reply: a connection closed over bytes that nobody has read is reset, which can take what
-    /// the client has not read yet.
+    /// Lets the client have its last reply: a connection closed over bytes that nobody has read is reset, which can
+    /// take what the client has not read yet.
     async fn linger(&mut self) {
         let ended = async {
             self.stream.shutdown().await?;

@@ -1,4 +1,6 @@
-//! Read-ahead for pipelines. Some clients send a whole pipeline before they read the first reply. If the node stopped reading until its replies were taken, the two would deadlock. So once a client stops reading, the node reads on, as far as its memory budget allows.
+//! Read-ahead for pipelines. Some clients send a whole pipeline before they read the first reply. If the node stopped
+//! reading until its replies were taken, the two would deadlock. So once a client stops reading, the node reads on, as
+//! far as its memory budget allows.
 //!
 //! It keeps commands or replies, whichever are shorter: commands run while more bytes of them wait than of replies.
 
@@ -20,7 +22,8 @@ const REFUSE_AFTER: Duration = Duration::from_secs(1);
 /// One part in this many of what a connection may hold is left for other clients and for its own replies.
 const SPARED_PART: usize = 4;
 
-/// Bytes that were read and not parsed, in pieces: one buffer would be copied whenever a command is taken from its front.
+/// Bytes that were read and not parsed, in pieces: one buffer would be copied whenever a command is taken from its
+/// front.
 #[derive(Debug, Default)]
 pub struct ReadAhead {
     pieces: VecDeque<Bytes>,

@@ -1,4 +1,6 @@
-//! Shards: threads that each have their own runtime and serve a share of the clients. The first runs the core, the peer links and background work, and serves clients only if it is the only one. The others decode requests, hand them to the first, and encode the replies (`docs/decisions/0012-shards-serve-clients.md`).
+//! Shards: threads that each have their own runtime and serve a share of the clients. The first runs the core, the peer
+//! links and background work, and serves clients only if it is the only one. The others decode requests, hand them to
+//! the first, and encode the replies (`docs/decisions/0012-shards-serve-clients.md`).
 
 mod channel;
 mod shard;

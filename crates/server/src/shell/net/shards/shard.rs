@@ -129,7 +129,8 @@ impl Shard {
         }
     }
 
-    /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a [`Self::request`].
+    /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a
+    /// [`Self::request`].
     pub fn answer_now(&self, command: &Command) -> Option<Outcome> {
         match &self.way {
             Way::Here(shell) => shell.engine.borrow_mut().answer_now(command),
@@ -137,7 +138,8 @@ impl Shard {
         }
     }
 
-    /// Passes a string that is in this thread's reach to the caller without copying it. False if the read must be a [`Self::request`].
+    /// Passes a string that is in this thread's reach to the caller without copying it. False if the read must be a
+    /// [`Self::request`].
     pub fn show_now(
         &self,
         bucket: BucketId,

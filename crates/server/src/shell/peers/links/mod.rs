@@ -18,7 +18,8 @@ use crate::shell::peers::outgoing::Outgoing;
 const LONG_ANSWER_BYTES: usize = 16 << 10;
 /// Reads of one peer that wait until earlier answers have left: as many as it ever has in flight.
 const POSTPONED_MAX: usize = 16_384;
-/// How long a read may be postponed. Its coordinator has moved on to other replicas by then, and an envelope this old still carries a session token that its sender accepts (`SESSION_ROTATION_MS` is a minute).
+/// How long a read may be postponed. Its coordinator has moved on to other replicas by then, and an envelope this old
+/// still carries a session token that its sender accepts (`SESSION_ROTATION_MS` is a minute).
 const POSTPONED_MS_MAX: u64 = 1_000;
 /// Outcomes of forwarded commands up to this size are always queued, like acknowledgements.
 const SHORT_OUTCOME_BYTES: usize = 1 << 10;
@@ -108,7 +109,8 @@ impl Links {
         self.stats().map(|(.., queued)| queued).sum()
     }
 
-    /// How far client traffic may fill a peer's queue. While all queues together are over their limit, each gets only an equal share, so stalled peers leave memory for the others.
+    /// How far client traffic may fill a peer's queue. While all queues together are over their limit, each gets only
+    /// an equal share, so stalled peers leave memory for the others.
     fn usable_bytes(&self, node: NodeId) -> usize {
         let usable = self.queue_bytes_max.min(self.shared_bytes_max);
         let part = self.shared_bytes_max / self.links.len().max(1);
@@ -192,7 +194,8 @@ impl Links {
         self.links.values().any(|link| link.outgoing.is_some())
     }
 
-    /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all if it is too long for a frame.
+    /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all
+    /// if it is too long for a frame.
     #[must_use]
     pub fn send(&mut self, to: &[NodeId], envelope: &Envelope) -> SmallVec<[NodeId; 3]> {
         let mut refused = SmallVec::new();
@@ -213,8 +216,8 @@ impl Links {
                 link.stats.unsent += 1;
                 continue;
             };
-            // One message alone is always taken, or what is larger than the bound could never be sent. One large job, entry or reply
-            // is not counted at all: the queue of a busy node is never empty.
+            // One message alone is always taken, or what is larger than the bound could never be sent. One large job,
+            // entry or reply is not counted at all: the queue of a busy node is never empty.
             let queued = outgoing.len() - outgoing.large_bytes();
             let is_large = matches!(envelope.message, Message::Consistent(_))
                 && self.scratch.len() > LARGE_FRAME_BYTES
@@ -258,7 +261,8 @@ impl Links {
         self.gathered.drain(..).for_each(|outgoing| outgoing.write_out());
     }
 
-    /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than the connection can carry waits. Returns what is to be handled now.
+    /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than
+    /// the connection can carry waits. Returns what is to be handled now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
         let queue_bytes_max = self.usable_bytes(from);
         let link = self.links.get_mut(&from);
@@ -350,7 +354,9 @@ pub enum Resumed {
     TooLate(OpId, u16),
 }
 
-/// The longest that a queue may be with this message; `None` if it is small or sent one at a time, and always queued. Long read replies leave space for short ones and for writes, and those leave space for the nodes' own control messages, so no client can fill a queue.
+/// The longest that a queue may be with this message; `None` if it is small or sent one at a time, and always queued.
+/// Long read replies leave space for short ones and for writes, and those leave space for the nodes' own control
+/// messages, so no client can fill a queue.
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
         Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),

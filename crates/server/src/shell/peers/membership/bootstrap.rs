@@ -1,4 +1,5 @@
-//! Bootstrap, before there is a core: a node whose store knows no cluster founds or joins one, and saves its first snapshot.
+//! Bootstrap, before there is a core: a node whose store knows no cluster founds or joins one, and saves its first
+//! snapshot.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -30,9 +31,11 @@ use crate::shell::{Ports, seed};
 /// The first wait between two rounds; doubled up to `ROUND_PAUSE_MAX`.
 const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
 const ROUND_PAUSE_MAX: Duration = Duration::from_millis(250);
-/// Nodes that are started together find one another in this time. After it, the log and clients are told what the node waits for.
+/// Nodes that are started together find one another in this time. After it, the log and clients are told what the node
+/// waits for.
 const QUIET_TIME: Duration = Duration::from_secs(2);
-/// How long a node listens before it founds a cluster alone. If it is a member that has lost its disk, its peers dial it in this time.
+/// How long a node listens before it founds a cluster alone. If it is a member that has lost its disk, its peers dial
+/// it in this time.
 const LISTEN_TIME: Duration = RETRY_TIME_MAX.saturating_add(Duration::from_millis(200));
 const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
@@ -50,7 +53,8 @@ pub async fn enter(
     let dir = config.dir.display();
     ensure!(
         opened.boot.replica_states.is_empty() && opened.boot.logs.is_empty(),
-        "{dir} holds data, but this release can't read which cluster they belong to; start the release that wrote them, or use --rebuild=always"
+        "{dir} holds data, but this release can't read which cluster they belong to; start the release that wrote \
+         them, or use --rebuild=always"
     );
     Departure::forget(&config.dir).with_context(|| format!("cannot write to {dir}"))?;
     let hello = config.hello(seed());
@@ -88,7 +92,8 @@ pub async fn enter(
     Ok(Some(opened))
 }
 
-/// Compares the configuration with the cluster that the disk knows. Gives a departure if this node is no member of it any more.
+/// Compares the configuration with the cluster that the disk knows. Gives a departure if this node is no member of it
+/// any more.
 ///
 /// # Errors
 /// This release is too old for the cluster.
@@ -105,7 +110,8 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
         tracing::warn!(
             dc = &*member.dc,
             rack = &*member.rack,
-            "the configured `dc` and `rack` are ignored: a member stays where it has joined; to move it, let it leave and join anew"
+            "the configured `dc` and `rack` are ignored: a member stays where it has joined; to move it, let it leave \
+             and join anew"
         );
     }
     if member.capacity != config.capacity {

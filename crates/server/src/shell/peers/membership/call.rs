@@ -21,8 +21,8 @@ use crate::shell::peers::connection::set_options;
 
 /// A handshake that takes longer is given up.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-/// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, so idle sockets
-/// keep nobody out. If all have said it, the new one is closed.
+/// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, so
+/// idle sockets keep nobody out. If all have said it, the new one is closed.
 pub const STRANGERS_MAX: usize = 64;
 /// How long accepting pauses after the system ran out of descriptors.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);

@@ -1,4 +1,5 @@
-//! Departure from the cluster. The file `DIR/removed` records how the membership ended, so the node never serves its old data again.
+//! Departure from the cluster. The file `DIR/removed` records how the membership ended, so the node never serves its
+//! old data again.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -58,7 +59,8 @@ impl Departure {
                 Ok(ExitCode::SUCCESS)
             }
             Self::Removed => anyhow::bail!(
-                "node '{name}' was removed from cluster '{cluster}': its data are out of date and could bring back what was deleted; {remedy}"
+                "node '{name}' was removed from cluster '{cluster}': its data are out of date and could bring back \
+                 what was deleted; {remedy}"
             ),
         }
     }

@@ -26,8 +26,8 @@ const SEEK_EVERY: Duration = Duration::from_secs(1);
 enum Source {
     /// From the ring or the configuration.
     Trusted,
-    /// From a caller that knows the cluster's id. It has called this node as a member, so a removal that it tells of is ignored.
-    /// Other snapshots are taken: such a caller is trusted like any peer.
+    /// From a caller that knows the cluster's id. It has called this node as a member, so a removal that it tells of is
+    /// ignored. Other snapshots are taken: such a caller is trusted like any peer.
     Claimed,
 }
 
@@ -84,7 +84,8 @@ fn listed(membership: &Membership, peer: NodeId) -> Option<(String, String)> {
     is_wanted.then(|| (member.name.to_string(), peer_address(member).unwrap_or_default()))
 }
 
-/// Finds members that the ring does not lead to, for ever: all may have moved, or all that this node knows may have left.
+/// Finds members that the ring does not lead to, for ever: all may have moved, or all that this node knows may have
+/// left.
 pub async fn seek(membership: Rc<Membership>) {
     let shell = &membership.shell;
     loop {

@@ -1,4 +1,5 @@
-//! Membership: how this node joins a cluster, finds the others, and learns that it was removed. `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
+//! Membership: how this node joins a cluster, finds the others, and learns that it was removed.
+//! `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
 
 mod accept;
 mod bootstrap;
@@ -37,7 +38,8 @@ const DESCRIBE_EVERY: Duration = Duration::from_millis(300);
 pub struct Membership {
     shell: Rc<Shell>,
     own: Hello,
-    /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on the change.
+    /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on
+    /// the change.
     moved: RefCell<BTreeMap<NodeId, String>>,
     /// What each peer said of itself when its last link was made.
     linked: RefCell<BTreeMap<NodeId, Hello>>,
@@ -195,7 +197,8 @@ impl Membership {
         if !self.shell.common.seals.takes(hello.seals) {
             tracing::warn!(
                 peer = name,
-                "a peer has another secret: contexts that it gives out are refused here; set `secret` to the same at every node"
+                "a peer has another secret: contexts that it gives out are refused here; set `secret` to the same at \
+                 every node"
             );
         }
         self.linked.borrow_mut().insert(peer, hello.clone());

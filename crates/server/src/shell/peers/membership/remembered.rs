@@ -1,4 +1,5 @@
-//! Remembered peers: `DIR/peers` lists the peer addresses of some other members, one per line. It is outside the store, so a node whose store is set aside finds its cluster again and never founds a second one.
+//! Remembered peers: `DIR/peers` lists the peer addresses of some other members, one per line. It is outside the store,
+//! so a node whose store is set aside finds its cluster again and never founds a second one.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};

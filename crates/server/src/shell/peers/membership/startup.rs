@@ -1,4 +1,5 @@
-//! Replies to clients during startup, before the node has a cluster: it is alive, serves nothing, and says what it waits for.
+//! Replies to clients during startup, before the node has a cluster: it is alive, serves nothing, and says what it
+//! waits for.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
