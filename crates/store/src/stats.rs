@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Upper bounds of the buckets of [`SyncTimes`], in microseconds; the last bucket has none.
+/// Upper bounds of the buckets of `SyncTimes`, in microseconds; the last bucket has none.
 pub const SYNC_BUCKET_BOUNDS_US: [u64; 15] = [
     50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000, 5_000_000,
 ];

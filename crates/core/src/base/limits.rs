@@ -55,7 +55,7 @@ pub(crate) const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
 /// Deadline of a request that names none, in milliseconds.
 pub(crate) const TIMEOUT_MS_DEFAULT: u32 = 5_000;
 /// Deadline of a Redis command, in milliseconds. redis-py and go-redis give up after 5 s and send the command again, so
-/// they must hear before then that it may have run. It lies above [`JOB_MS_MAX`], so that a script that is stopped gets
+/// they must hear before then that it may have run. It lies above `JOB_MS_MAX`, so that a script that is stopped gets
 /// its own error.
 pub const TIMEOUT_MS_REDIS: u32 = 4_400;
 /// Longest deadline a request may ask for: one session-token rotation, so that no write outlives the token that it

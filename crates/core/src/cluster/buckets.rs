@@ -53,7 +53,7 @@ pub enum Flaw {
     /// There would be more than [`BUCKETS_MAX`].
     #[error("a cluster can have {BUCKETS_MAX} buckets; drop one, or share one by prefixes of keys")]
     TooMany,
-    /// There would be more than [`PLACEMENTS_MAX`].
+    /// There would be more than `PLACEMENTS_MAX`.
     #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
     TooManyPlacements,
 }

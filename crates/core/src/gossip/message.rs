@@ -10,7 +10,7 @@ pub enum GossipMessage {
     Digest {
         /// The sender.
         own: MemberState,
-        /// Others, at most [`crate::gossip::table::DIGEST_MEMBERS_MAX`].
+        /// Others, at most `DIGEST_MEMBERS_MAX`.
         members: Vec<(NodeId, Freshness)>,
     },
     /// States that are newer than the receiver's.

@@ -16,7 +16,7 @@ pub struct BadEscape {
 /// The bytes that `text` spells.
 ///
 /// # Errors
-/// [`BadEscape`] at the first `%` without two hex digits.
+/// `BadEscape` at the first `%` without two hex digits.
 pub fn decode(text: &str) -> Result<Bytes, BadEscape> {
     let text = text.as_bytes();
     let Some(first) = memchr::memchr(b'%', text) else {

@@ -33,7 +33,7 @@ impl Record {
     /// Merges `other` into this record.
     ///
     /// # Errors
-    /// [`KindMismatch`]; nothing was changed.
+    /// `KindMismatch`; nothing was changed.
     pub fn merge(&mut self, other: &Self) -> Result<(), KindMismatch> {
         match (self, other) {
             (Self::Siblings(mine), Self::Siblings(theirs)) => mine.merge(theirs),

@@ -87,7 +87,7 @@ pub(crate) struct Stampings {
     pub is_replaced: bool,
 }
 
-/// The last [`REQUEST_MARKS_MAX`] marks and those of live writes; older ones shrink to a [`ReplacedRequest`]. Most
+/// The last `REQUEST_MARKS_MAX` marks and those of live writes; older ones shrink to a `ReplacedRequest`. Most
 /// records have none and pay one machine word, since the lists are allocated only when not empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RequestMarks(Option<Box<Lists>>);

@@ -111,7 +111,7 @@ impl FrameDecoder {
         Self::default()
     }
 
-    /// For a connection whose peer has not said who it is: frames up to [`HELLO_BYTES_MAX`].
+    /// For a connection whose peer has not said who it is: frames up to `HELLO_BYTES_MAX`.
     #[must_use]
     pub fn before_hello() -> Self {
         Self {
