@@ -44,6 +44,8 @@ pub(crate) struct Segment {
     file: File,
     /// Its tables are on the disk. It goes once nobody holds it or an older one.
     is_flushed: AtomicBool,
+    /// Its release has begun: the file may be gone, or be written anew as a later segment.
+    is_going: AtomicBool,
     /// Up to here it consists of complete, durable batches.
     durable_bytes: AtomicU64,
     /// A scrub or a read has found a fault in it. It is to go soon, and its file is not used again.
@@ -57,6 +59,7 @@ impl Segment {
             number,
             file,
             is_flushed: AtomicBool::new(false),
+            is_going: AtomicBool::new(false),
             durable_bytes: AtomicU64::new(0),
             is_damaged: AtomicBool::new(false),
             is_damage_told: AtomicBool::new(false),
@@ -148,7 +151,12 @@ impl Log {
     /// The oldest segment with this number or a higher one.
     fn first_from(&self, number: u32) -> Option<Arc<Segment>> {
         let segments = lock(&self.segments);
-        segments.iter().find(|segment| segment.number >= number).cloned()
+        let stays = |segment: &&Arc<Segment>| !segment.is_going.load(Ordering::Relaxed);
+        segments
+            .iter()
+            .filter(stays)
+            .find(|segment| segment.number >= number)
+            .cloned()
     }
 
     /// The file of a segment.
@@ -173,7 +181,13 @@ impl Log {
     /// an older one that came back after a crash would write old records over newer ones.
     pub(crate) fn release(&self) -> io::Result<()> {
         let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
-        let oldest_if_free = || Some(lock(&self.segments).front().filter(is_free)?.number);
+        let oldest_if_free = || {
+            let segments = lock(&self.segments);
+            let oldest = segments.front().filter(is_free)?;
+            // Under the lock, so that the scrub either holds the segment already or never gets it.
+            oldest.is_going.store(true, Ordering::Relaxed);
+            Some(oldest.number)
+        };
         while let Some(number) = oldest_if_free() {
             // If it fails, no later segment may go before it: a start refuses a log with a gap.
             self.give_up(number)?;

@@ -197,3 +197,21 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     found.log.release().expect("writable");
     assert_eq!((left(), names_in(dir.path()).expect("sound")), (vec![4], vec![0]));
 }
+
+/// A segment is still listed while its file is renamed or removed. The scrub would report an error or damage.
+#[test]
+fn the_scrub_passes_over_a_segment_that_is_being_released() {
+    let dir = directory();
+    let log = { log_of(dir.path(), 2) }.log;
+    let (first, second) = (log.first_from(0).expect("listed").number, log.newest().number);
+    log.first_from(0).expect("listed").flushed();
+    // Without the next file the release stops half way.
+    let aside = dir.path().join("aside");
+    std::fs::rename(log.path(second), &aside).expect("renamed");
+    log.release().expect_err("the next file is missing");
+    std::fs::rename(&aside, log.path(second)).expect("renamed");
+    std::fs::remove_file(log.path(first)).expect("removed");
+    let verified = log.verify(Position::new(first, 0), second, 1 << 20).expect("readable");
+    assert!(!verified.is_damaged);
+    assert_eq!(verified.next, Some(Position::new(second + 1, 0)));
+}

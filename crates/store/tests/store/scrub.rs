@@ -129,7 +129,8 @@ fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
 fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     let mut tested = filled().open();
     let (table, aside) = (tested.dir.table(), tested.dir.join("aside"));
-    tested.holds([1], value);
+    // The tables keep the handles that these reads open. Otherwise they would keep one of the directory.
+    tested.holds((0..COUNT).step_by(499), value);
     // A directory can be opened, and every read of it fails.
     std::fs::rename(&table, &aside).expect("renamed");
     std::fs::create_dir(&table).expect("made");
