@@ -316,9 +316,23 @@ impl Groups {
             return Some(reply);
         };
         let before = site.last_token();
-        let unclaimed = group.on_stored(token, reply, site);
+        // A pipeline reads many records in one job. The group's accounts and timers are left alone between them.
+        let (unclaimed, is_unchanged) = match &mut group.member {
+            Some(GroupMember {
+                service: Some(service),
+                journal,
+                ..
+            }) if service.awaits(token) => {
+                service.on_stored(reply, site);
+                (None, service.resume(&journal.share, site))
+            }
+            _ => (group.on_stored(token, reply, site), false),
+        };
         self.index.note_tokens(id, before, site.last_token());
-        unclaimed.or_else(|| self.with(id, site, |_, _| None))
+        if unclaimed.is_none() && !is_unchanged {
+            self.with(id, site, |_, _| ());
+        }
+        unclaimed
     }
 
     /// When `end_turn` is due.

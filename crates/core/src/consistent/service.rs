@@ -169,33 +169,52 @@ impl Service {
             journal.apply_now(site);
         }
         while self.steps_left > 0 {
-            let Some(mut running) = self.running.take().or_else(|| self.begin(journal, site)) else {
-                return;
-            };
-            let State::Ready(mut given) = running.state else {
-                self.running = Some(running);
-                return;
-            };
-            if site.now.time >= running.deadline {
-                (given, running.deadline) = (Given::Nothing, Time::NEVER);
-                self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
+            if self.running.is_none() {
+                self.running = self.begin(journal, site);
             }
-            self.steps_left -= 1;
-            running.state = match self.database.go_on(given) {
-                Step::Get(BucketIndex::FIRST, name) => self.get(&name, site),
-                Step::Scan(BucketIndex::FIRST, range) => self.scan(range, site),
-                Step::Get(..) | Step::Scan(..) => panic!("a group holds one bucket"),
-                Step::Pause => {
-                    self.steps_left = 0;
-                    State::Ready(Given::Nothing)
-                }
-                Step::Done(done) => {
-                    self.end(running.task, done, &journal.share, site.now.time);
-                    continue;
-                }
-            };
-            self.running = Some(running);
+            if !self.step(&journal.share, site) {
+                return;
+            }
         }
+    }
+
+    /// Goes on with the job that the store has just answered. True if it only waits for the store again: then nothing
+    /// else in the group has changed.
+    pub(crate) fn resume(&mut self, share: &Share, site: &mut Site) -> bool {
+        while self.steps_left > 0 && self.step(share, site) {}
+        self.steps_left > 0 && self.running.is_some()
+    }
+
+    /// One step of the job that runs; false if there is none, or it waits for the store.
+    fn step(&mut self, share: &Share, site: &mut Site) -> bool {
+        let Some(running) = &mut self.running else { return false };
+        let State::Ready(given) = &mut running.state else {
+            return false;
+        };
+        let mut given = std::mem::take(given);
+        if site.now.time >= running.deadline {
+            (given, running.deadline) = (Given::Nothing, Time::NEVER);
+            self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
+        }
+        self.steps_left -= 1;
+        let state = match self.database.go_on(given) {
+            Step::Get(BucketIndex::FIRST, name) => self.get(&name, site),
+            Step::Scan(BucketIndex::FIRST, range) => self.scan(range, site),
+            Step::Get(..) | Step::Scan(..) => panic!("a group holds one bucket"),
+            Step::Pause => {
+                self.steps_left = 0;
+                State::Ready(Given::Nothing)
+            }
+            Step::Done(done) => {
+                let task = self.running.take().and_then(|running| running.task);
+                self.end(task, done, share, site.now.time);
+                return true;
+            }
+        };
+        if let Some(running) = &mut self.running {
+            running.state = state;
+        }
+        true
     }
 
     fn may_begin(&self, journal: &Journal) -> bool {
