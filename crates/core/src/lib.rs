@@ -6,6 +6,7 @@
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
 #![cfg_attr(any(test, feature = "mutants"), allow(clippy::disallowed_macros))]
 
+pub mod access;
 pub mod available;
 pub mod base;
 pub mod cluster;

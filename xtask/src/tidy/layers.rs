@@ -10,7 +10,7 @@ const CORE: &str = "crates/core/src/";
 /// The folders of the core, from the bottom up. Each imports only those of earlier rows.
 const LAYERS: &[&[&str]] = &[
     &["base"],
-    &["model", "raft", "gossip"],
+    &["model", "raft", "gossip", "access"],
     &["cluster"],
     &["protocol"],
     &["site"],

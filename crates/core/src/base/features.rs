@@ -7,6 +7,8 @@ pub const DATABASES: u64 = 1;
 pub(crate) const LARGE_JOBS: u64 = 1 << 1;
 /// Cursors of SCAN fit into a double in available buckets too.
 pub const SHORT_CURSORS: u64 = 1 << 2;
+/// The cluster state can hold users, and nodes answer relayed requests.
+pub const ACCESS: u64 = 1 << 3;
 
 /// The features of this release.
-pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS;
+pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS;

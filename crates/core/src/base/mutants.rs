@@ -303,6 +303,12 @@ pub enum Mutant {
     StaleReadExpires,
     /// A follower answers stale reads however long ago it has heard a leader.
     StaleForEver,
+    /// A secured cluster tells a removed node of its removal by a snapshot, with all its secrets.
+    RemovedGetsSnapshot,
+    /// A cluster is secured while a member still takes plain links.
+    SecuredTooSoon,
+    /// Only the first operation of a batch is checked against the client's grants.
+    BatchCheckedOnce,
 }
 
 impl Mutant {
@@ -471,7 +477,7 @@ pub fn plant(mutant: Option<Mutant>) {
 /// True if the bug is turned on.
 #[cfg(any(test, feature = "mutants"))]
 #[must_use]
-pub(crate) fn active(mutant: Mutant) -> bool {
+pub fn active(mutant: Mutant) -> bool {
     ACTIVE.with(|active| active.get() == Some(mutant))
 }
 
@@ -479,6 +485,6 @@ pub(crate) fn active(mutant: Mutant) -> bool {
 #[cfg(not(any(test, feature = "mutants")))]
 #[inline(always)]
 #[must_use]
-pub(crate) const fn active(_: Mutant) -> bool {
+pub const fn active(_: Mutant) -> bool {
     false
 }

@@ -17,9 +17,10 @@ use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
 const COMMAND_VERSION: u8 = 1;
-const CLUSTER_VERSION: u8 = 2;
-/// The fields that version 2 has added at the end of a cluster, all empty.
+const CLUSTER_VERSION: u8 = 3;
+/// The fields that each version has added at the end of a cluster, all empty.
 const ADDED_IN_VERSION_2: &[u8] = &[0, 0];
+const ADDED_IN_VERSION_3: &[u8] = &[0];
 
 impl Command {
     #[must_use]
@@ -35,16 +36,24 @@ impl Command {
 }
 
 impl Cluster {
+    /// Until it is secured it is written in version 2, which nodes of the last release can read.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        to_bytes(CLUSTER_VERSION, self)
+        let bytes = to_bytes(CLUSTER_VERSION, self);
+        if self.is_secured() {
+            return bytes;
+        }
+        [&[2], &bytes[1..bytes.len() - ADDED_IN_VERSION_3.len()]]
+            .concat()
+            .into()
     }
 
     /// Reads what [`Cluster::to_bytes`] gave; `None` if it is malformed, or of a later release.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         match bytes {
-            [1, ..] => from_bytes(1, &[bytes, ADDED_IN_VERSION_2].concat()),
+            [1, ..] => from_bytes(1, &[bytes, ADDED_IN_VERSION_2, ADDED_IN_VERSION_3].concat()),
+            [2, ..] => from_bytes(2, &[bytes, ADDED_IN_VERSION_3].concat()),
             _ => from_bytes(CLUSTER_VERSION, bytes),
         }
     }
@@ -68,7 +77,7 @@ structs! {
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases descriptors
+        databases descriptors access
     }
 }
 
@@ -88,6 +97,8 @@ enums! {
         12 Conclude { expected expected obstacle obstacle }
         14 SetDatabases { expected expected databases databases }
         13 Found { group group after after voters voters }
+        15 Secure { expected expected authority authority }
+        16 Access { expected expected change change }
     }
     Step {
         1 Join { source source target target }

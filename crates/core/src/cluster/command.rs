@@ -1,5 +1,6 @@
 //! Commands of the cluster group's state machine, and their results.
 
+use crate::access::{self, Authority};
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Flaw, Member, Obstacle, PartId, Replicas};
@@ -102,6 +103,18 @@ pub enum Command {
         /// At first a majority of the replicas; later the one survivor.
         voters: Vec<MemberId>,
     },
+    /// The cluster gets its certificate authority for clients, and may have users from now on.
+    Secure {
+        /// The epoch on which this was decided.
+        expected: u64,
+        authority: Authority,
+    },
+    /// A change of users or authorities.
+    Access {
+        /// Their revision on which this was decided.
+        expected: u64,
+        change: access::Change,
+    },
 }
 
 impl Command {
@@ -181,6 +194,9 @@ pub enum Refusal {
     /// The bucket's settings are invalid.
     #[error(transparent)]
     Bucket(#[from] Flaw),
+    /// Users or authorities can't be changed so.
+    #[error(transparent)]
+    Access(#[from] access::Refusal),
     /// It names too many or too few of something, or one twice.
     #[error("the command is not a sound one")]
     Unsound,

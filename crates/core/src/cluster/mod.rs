@@ -26,6 +26,7 @@ pub mod ring;
 pub(crate) mod role;
 pub mod routing;
 pub mod scaling;
+mod securing;
 pub(crate) mod snapshot;
 mod survey;
 #[cfg(test)]
@@ -35,6 +36,7 @@ mod voters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::access::Access;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::phase::Course;
 use crate::model::bucket::{Bucket, Databases};
@@ -53,6 +55,7 @@ pub use crate::cluster::plan::{Conditions, Obstacle, Plan};
 pub use crate::cluster::planner::{Chore, Planner};
 pub use crate::cluster::progress::{CopyCounts, Duty};
 pub use crate::cluster::rescue::NoRescue;
+pub use crate::cluster::securing::{LinkSecurity, Unready};
 pub use crate::cluster::snapshot::Snapshot;
 pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
@@ -82,6 +85,8 @@ pub struct Cluster {
     last_placement: u32,
     course: Course,
     descriptors: BTreeMap<GroupId, GroupDescriptor>,
+    /// `None` until it is secured.
+    access: Option<Arc<Access>>,
 }
 
 impl Cluster {
@@ -132,8 +137,11 @@ impl Cluster {
             self.epoch = index;
             return Ok(answer);
         }
-        // A client's first command founds a group. That must not make an operator's plan stale.
-        if matches!(command, Command::Found { .. }) {
+        // A client's first command founds a group. Neither that nor a new user must make an operator's plan stale.
+        if matches!(
+            command,
+            Command::Found { .. } | Command::Secure { .. } | Command::Access { .. }
+        ) {
             return self.judge(index, command);
         }
         // A clone takes less than a millisecond, and no refusal can leave half a command behind.
@@ -211,6 +219,8 @@ impl Cluster {
             }
             Command::Steps(steps) => self.steps(index, steps),
             Command::Found { group, after, voters } => self.found_group(index, group, after, voters),
+            Command::Secure { expected, authority } => self.secure(index, expected, authority),
+            Command::Access { expected, change } => self.change_access(index, expected, change),
         }
     }
 }

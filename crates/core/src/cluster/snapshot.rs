@@ -77,6 +77,7 @@ impl Cluster {
         let mut buckets = self.buckets.iter();
         (PARTITIONS_MIN..=PARTITIONS_MAX).contains(&u32::from(self.partitions))
             && self.members.len() <= CLUSTER_MEMBERS_MAX
+            && self.access().is_none_or(|access| access.is_sound())
             && self.last_node.max(self.last_bucket).max(self.last_placement) < u32::MAX / 2
             && self
                 .members()

@@ -6,6 +6,7 @@ pub mod effect;
 pub mod message;
 pub(crate) mod metadata;
 pub mod presence;
+pub mod relay;
 pub mod tombstone_gc;
 pub mod wire;
 pub mod work;

@@ -2,7 +2,7 @@
 //! and what to do about it.
 
 use http::StatusCode;
-use http::header::{ALLOW, HeaderValue, RETRY_AFTER};
+use http::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SIBLINGS_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure};
 
@@ -20,12 +20,20 @@ pub enum Code {
     BadRequest,
     /// The context is damaged, missing where one is needed, or of another kind of bucket.
     BadContext,
+    /// The request has no key, or a wrong one.
+    Unauthenticated,
+    /// The key's user lacks a grant.
+    Forbidden,
+    /// Plain text from another machine.
+    TlsRequired,
     /// A web page of another origin asks.
     ForeignOrigin,
     /// Nothing is there.
     NotFound,
     /// No bucket has this name.
     NoSuchBucket,
+    /// No user has this name.
+    NoSuchUser,
     /// The path is there, the method is not.
     MethodNotAllowed,
     /// The bucket's mode can't honour the request.
@@ -63,12 +71,16 @@ pub enum Code {
 }
 
 impl Code {
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 26] = [
         Self::BadRequest,
         Self::BadContext,
+        Self::Unauthenticated,
+        Self::Forbidden,
+        Self::TlsRequired,
         Self::ForeignOrigin,
         Self::NotFound,
         Self::NoSuchBucket,
+        Self::NoSuchUser,
         Self::MethodNotAllowed,
         Self::WrongMode,
         Self::TooManySiblings,
@@ -94,6 +106,10 @@ impl Code {
         match self {
             Self::BadRequest => "bad_request",
             Self::BadContext => "bad_context",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forbidden => "forbidden",
+            Self::TlsRequired => "tls_required",
+            Self::NoSuchUser => "no_such_user",
             Self::ForeignOrigin => "foreign_origin",
             Self::NotFound => "not_found",
             Self::NoSuchBucket => "no_such_bucket",
@@ -121,8 +137,9 @@ impl Code {
     pub fn status(self) -> StatusCode {
         match self {
             Self::BadRequest | Self::BadContext => StatusCode::BAD_REQUEST,
-            Self::ForeignOrigin => StatusCode::FORBIDDEN,
-            Self::NotFound | Self::NoSuchBucket => StatusCode::NOT_FOUND,
+            Self::Unauthenticated => StatusCode::UNAUTHORIZED,
+            Self::Forbidden | Self::TlsRequired | Self::ForeignOrigin => StatusCode::FORBIDDEN,
+            Self::NotFound | Self::NoSuchBucket | Self::NoSuchUser => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::WrongMode
             | Self::TooManySiblings
@@ -218,6 +235,12 @@ impl Problem {
         let mut reply = HttpReply::json(self.code.status(), body);
         if let Some((_, answered)) = self.quorum {
             reply.push_answered(answered);
+        }
+        if self.code == Code::Unauthenticated {
+            // Not Basic: a browser would keep the key, and send it along with any page's requests.
+            reply
+                .headers
+                .push((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"torc\"")));
         }
         if let Some(allow) = self.allow.as_ref().and_then(|allow| HeaderValue::from_str(allow).ok()) {
             reply.headers.push((ALLOW, allow));

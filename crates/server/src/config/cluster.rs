@@ -47,6 +47,7 @@ impl Config {
             },
             version: PROTOCOL,
             seals: self.seals().fingerprint(),
+            is_tls_only: false,
             process,
             standing: None,
             to: None,

@@ -118,7 +118,7 @@ impl Bootstrap {
         let (hello, follows) = match reply {
             Ok(Reply::NoCluster(hello, follows)) if is_sound(&hello.member) => (hello, *follows),
             Ok(Reply::Wait(why) | Reply::Refused(why)) | Err(why) => return Err(why.clone()),
-            Ok(Reply::Linked(_) | Reply::Noted(_) | Reply::Snapshot(..) | Reply::NoCluster(..)) => {
+            Ok(Reply::Linked(_) | Reply::Noted(_) | Reply::Snapshot(..) | Reply::Removed(_) | Reply::NoCluster(..)) => {
                 return Err("its answer does not fit the question".into());
             }
         };

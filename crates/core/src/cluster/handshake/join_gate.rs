@@ -2,6 +2,7 @@
 //! other one dials too while there is none, to announce its current address and to learn whether it was removed.
 
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};
 use crate::cluster::{Arrival, Cluster, Command, Member, Refusal, Snapshot};
 use crate::model::seal::Seals;
@@ -27,6 +28,8 @@ pub enum JoinDecision {
     Note,
     /// Send it the snapshot: it is behind, or was removed.
     Tell,
+    /// Tell it that it was removed, and nothing else.
+    Dismiss,
     /// It has a newer ring, and has joined since this node's. It may be called back for the snapshot.
     Ahead,
     /// It has an empty directory and is a member: send it the snapshot.
@@ -47,12 +50,21 @@ pub enum Lesson {
 }
 
 impl JoinGate<'_> {
+    /// True if this node may speak to others without TLS.
+    #[must_use]
+    pub fn takes_plain_links(&self) -> bool {
+        !self.own.is_tls_only && !self.cluster.is_secured()
+    }
+
     /// Judges a caller.
     ///
     /// # Errors
     /// Why it is turned away. It learns neither the cluster's id nor anything of the secret.
     pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<JoinDecision, Rejection> {
         check(self.own, caller, self.seals, origin)?;
+        if self.cluster.is_secured() && !caller.is_tls_only {
+            return Err(Rejection::TakesPlain);
+        }
         match caller.standing {
             Some(standing) => self.judge_member(caller, standing),
             None => self.judge_joiner(&caller.member),
@@ -64,7 +76,12 @@ impl JoinGate<'_> {
             return Err(Rejection::OtherCluster);
         }
         if self.cluster.was_removed(standing.node) {
-            return Ok(JoinDecision::Tell);
+            let has_secrets = self.cluster.is_secured() && !active(Mutant::RemovedGetsSnapshot);
+            return Ok(if has_secrets {
+                JoinDecision::Dismiss
+            } else {
+                JoinDecision::Tell
+            });
         }
         if self.cluster.features() & !caller.member.features != 0 {
             return Err(Rejection::TooOld);
@@ -109,9 +126,7 @@ impl JoinGate<'_> {
     /// Judges the snapshot of a node that this one has called.
     #[must_use]
     pub fn learn(&self, teller: &Hello, snapshot: &Snapshot) -> Lesson {
-        // After two rescues each side has removed the other. Neither may end the other.
-        let has_a_say = teller.standing.is_some_and(|its| !self.cluster.was_removed(its.node));
-        if !has_a_say || snapshot.cluster.id() != self.cluster.id() {
+        if !self.believes(teller) || snapshot.cluster.id() != self.cluster.id() {
             Lesson::Nothing
         } else if snapshot.cluster.was_removed(self.id) {
             Lesson::Removed
@@ -120,6 +135,14 @@ impl JoinGate<'_> {
         } else {
             Lesson::Nothing
         }
+    }
+
+    /// Whether to believe a node that this one has called, if it says that this one was removed.
+    #[must_use]
+    pub fn believes(&self, teller: &Hello) -> bool {
+        // After two rescues each side has removed the other. Neither may end the other.
+        let has_a_say = |its: Standing| its.cluster == self.cluster.id() && !self.cluster.was_removed(its.node);
+        teller.standing.is_some_and(has_a_say)
     }
 
     /// True if this node is leaving and no partition needs it. Only then is its removal an orderly end.

@@ -34,6 +34,8 @@ pub struct Hello {
     pub version: u32,
     /// The fingerprint of its secret.
     pub seals: u64,
+    /// It takes and makes no plain links.
+    pub is_tls_only: bool,
     /// Drawn when its process starts. A node that calls itself under another name recognises this number.
     pub process: u64,
     /// `None`: it has no cluster, and asks to join.
@@ -62,6 +64,8 @@ pub enum Reply {
     Noted(Hello),
     /// The cluster as it knows it: for a caller that has joined, is behind, or was removed.
     Snapshot(Hello, Box<Snapshot>),
+    /// The caller was removed from a secured cluster, whose snapshot is not for it.
+    Removed(Hello),
     /// It has no cluster either. The number is the process that may found one for it, if it has found that one.
     NoCluster(Hello, Option<u64>),
     /// The caller may ask again. The text is for its operator.
@@ -123,6 +127,9 @@ pub enum Rejection {
         "the caller's release of Torc is older than what the cluster uses; install the release that the members run"
     )]
     TooOld,
+    /// The caller takes plain links, and would pass on the cluster's secrets.
+    #[error("the cluster is secured, and the caller still takes plain links; remove `plain_peers` from its `allow`")]
+    TakesPlain,
     /// The node of this name advertises this address.
     #[error(
         "node '{0}' advertises {1}, which other machines can't reach; start it with a --host or --advertise that they \

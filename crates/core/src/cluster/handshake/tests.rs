@@ -17,6 +17,7 @@ pub(crate) fn joiner(number: u32) -> Hello {
         member,
         version: PROTOCOL,
         seals: Seals::public().fingerprint(),
+        is_tls_only: false,
         process: number.into(),
         standing: None,
         to: None,

@@ -9,12 +9,15 @@ use prost::Message as _;
 
 use crate::base::cursor::crc32c;
 use crate::base::limits::{FRAME_BYTES_MAX, GROUP_FRAME_BYTES_MAX};
+use crate::base::packed;
 use crate::cluster::handshake::{Hello, Reply};
 use crate::protocol::message::Envelope;
+use crate::protocol::relay::Relay;
 use crate::protocol::wire::{EncodeError, WireError, handshake, message, v1};
 
 /// The version of frames and messages. Version 1, in which record keys begin with their partition, is incompatible.
 pub const VERSION: u8 = 2;
+const RELAY_VERSION: u8 = 1;
 /// Length and checksum.
 pub const HEADER_BYTES: usize = 8;
 /// Longest frame that a peer may send before it has said who it is.
@@ -33,6 +36,8 @@ pub enum Frame {
     Reply(Box<Reply>),
     /// A message.
     Envelope(Box<Envelope>),
+    /// A request that a node relays for a client, or its response.
+    Relay(Box<Relay>),
 }
 
 /// Appends a frame with `envelope`.
@@ -57,6 +62,19 @@ pub fn encode_hello_frame(hello: &Hello, out: &mut BytesMut) -> Result<(), Encod
 /// `TooLarge` if its snapshot is too large; nothing was appended.
 pub fn encode_reply_frame(reply: &Reply, out: &mut BytesMut) -> Result<(), EncodeError> {
     push_bare(v1::Body::HelloReply(Box::new(handshake::pack_reply(reply))), out)
+}
+
+/// Appends a frame with a relayed request or its response.
+///
+/// # Errors
+/// `TooLarge`; nothing was appended.
+pub fn encode_relay_frame(relay: &Relay, out: &mut BytesMut) -> Result<(), EncodeError> {
+    push_bare(v1::Body::Relay(packed::to_bytes(RELAY_VERSION, relay)), out)
+}
+
+pub(super) fn unpack_relay(bytes: &[u8]) -> Result<Frame, WireError> {
+    let relay = packed::from_bytes(RELAY_VERSION, bytes).ok_or(WireError::UnknownMessage)?;
+    Ok(Frame::Relay(Box::new(relay)))
 }
 
 fn push_bare(body: v1::Body, out: &mut BytesMut) -> Result<(), EncodeError> {

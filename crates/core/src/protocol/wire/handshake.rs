@@ -12,6 +12,7 @@ const SNAPSHOT: u32 = 3;
 const NO_CLUSTER: u32 = 4;
 const WAIT: u32 = 5;
 const REFUSED: u32 = 6;
+const REMOVED: u32 = 7;
 
 pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
     let Hello { member, standing, .. } = hello;
@@ -30,6 +31,7 @@ pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
         rack: member.rack.to_string(),
         capacity: member.capacity,
         features: member.features,
+        is_tls_only: hello.is_tls_only,
     }
 }
 
@@ -50,6 +52,7 @@ pub(super) fn unpack_hello(packed: v1::Hello) -> Result<Hello, WireError> {
         },
         version: packed.version,
         seals: packed.seals,
+        is_tls_only: packed.is_tls_only,
         process: packed.process,
         standing: id(packed.node).map(|node| Standing { cluster, node, ring }),
         to: id(packed.to),
@@ -70,6 +73,7 @@ pub(super) fn pack_reply(reply: &Reply) -> v1::HelloReply {
     match reply {
         Reply::Linked(hello) => of(LINKED, hello),
         Reply::Noted(hello) => of(NOTED, hello),
+        Reply::Removed(hello) => of(REMOVED, hello),
         Reply::Snapshot(hello, snapshot) => v1::HelloReply {
             snapshot: snapshot.to_bytes(),
             ..of(SNAPSHOT, hello)
@@ -88,6 +92,7 @@ pub(super) fn unpack_reply(packed: v1::HelloReply) -> Result<Reply, WireError> {
     Ok(match packed.reply_code {
         LINKED => Reply::Linked(hello?),
         NOTED => Reply::Noted(hello?),
+        REMOVED => Reply::Removed(hello?),
         SNAPSHOT => {
             let snapshot = Snapshot::from_bytes(&packed.snapshot).ok_or(WireError::Malformed)?;
             Reply::Snapshot(hello?, Box::new(snapshot))
@@ -142,6 +147,7 @@ mod tests {
         for reply in [
             Reply::Linked(member(1, 5, None)),
             Reply::Noted(member(1, 5, None)),
+            Reply::Removed(member(1, 5, None)),
             Reply::Snapshot(member(1, 5, None), Box::new(snapshot(CLUSTER_ID, &[4]))),
             Reply::NoCluster(joiner(1), Some(0)),
             Reply::NoCluster(joiner(1), None),

@@ -39,6 +39,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
     let message = match packet.body.ok_or(WireError::UnknownMessage)? {
         v1::Body::Hello(hello) => return Ok(Frame::Hello(Box::new(handshake::unpack_hello(*hello)?))),
         v1::Body::HelloReply(reply) => return Ok(Frame::Reply(Box::new(handshake::unpack_reply(*reply)?))),
+        v1::Body::Relay(bytes) => return super::frame::unpack_relay(&bytes),
         v1::Body::Read(read) => Message::Read(Read {
             op: OpId(read.op),
             attempt: attempt(read.attempt)?,

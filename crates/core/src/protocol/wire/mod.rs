@@ -28,7 +28,10 @@ mod tombstone_gc;
 mod v1;
 
 pub(crate) use frame::HELLO_BYTES_MAX;
-pub use frame::{Frame, FrameDecoder, HEADER_BYTES, VERSION, encode_frame, encode_hello_frame, encode_reply_frame};
+pub use frame::{
+    Frame, FrameDecoder, HEADER_BYTES, VERSION, encode_frame, encode_hello_frame, encode_relay_frame,
+    encode_reply_frame,
+};
 
 /// Checks a counter, such as a boot number or a GC generation. None gets past the limit by counting, and a higher value
 /// would be the last for ever, since numbers are never reused.
@@ -109,6 +112,6 @@ pub fn encode(envelope: &Envelope, out: &mut BytesMut) -> Result<(), EncodeError
 pub fn decode(bytes: Bytes) -> Result<Envelope, WireError> {
     match message::unpack(v1::Packet::decode(bytes)?)? {
         Frame::Envelope(envelope) => Ok(*envelope),
-        Frame::Hello(_) | Frame::Reply(_) => Err(WireError::UnknownMessage),
+        Frame::Hello(_) | Frame::Reply(_) | Frame::Relay(_) => Err(WireError::UnknownMessage),
     }
 }

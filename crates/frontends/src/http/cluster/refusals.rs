@@ -1,6 +1,7 @@
 //! Refusals of cluster changes, with messages that say what to do.
 
 use http::StatusCode;
+use torc_core::access;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
@@ -69,9 +70,22 @@ impl From<Refusal> for Problem {
             | Refusal::NameTaken
             | Refusal::NotNext
             | Refusal::TooOld => (Code::ChangeRefused, ""),
+            Refusal::Access(refusal) => return refusal.into(),
             Refusal::Bucket(_) | Refusal::Unsound => (Code::BadRequest, ""),
         };
         Self::new(code, format!("{refusal}{advice}"))
+    }
+}
+
+impl From<access::Refusal> for Problem {
+    fn from(refusal: access::Refusal) -> Self {
+        let code = match refusal {
+            access::Refusal::BadName => Code::BadRequest,
+            access::Refusal::NoSuchUser => Code::NoSuchUser,
+            access::Refusal::NoSuchKey => Code::NotFound,
+            _ => Code::ChangeRefused,
+        };
+        Self::new(code, refusal.to_string())
     }
 }
 

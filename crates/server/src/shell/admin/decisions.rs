@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
+use torc_core::access::Change;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Answer, Command, Refusal};
@@ -202,6 +203,16 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         } => {
             tracing::warn!(entry, ?why, "the change is blocked: see `torc cluster status`");
         }
+        Command::Secure { .. } => tracing::info!(entry, "the cluster is secured"),
+        Command::Access { change, .. } => match change {
+            Change::CreateUser(user, ..) => tracing::info!(entry, %user, "a user is created"),
+            Change::DropUser(user) => tracing::info!(entry, %user, "a user is dropped"),
+            Change::AddKey(user, key) => tracing::info!(entry, %user, key = %key.id, "a user gets a key"),
+            Change::RevokeKey(user, key) => tracing::info!(entry, %user, %key, "a key is revoked"),
+            Change::Grants { user, .. } => tracing::info!(entry, %user, "a user's grants are changed"),
+            Change::AddAuthority(_) => tracing::info!(entry, "clients get a second certificate authority"),
+            Change::FinishRotation => tracing::info!(entry, "the first certificate authority of clients is dropped"),
+        },
         Command::Steps(_) => {}
     }
 }

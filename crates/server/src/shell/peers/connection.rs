@@ -86,7 +86,7 @@ fn hand_over(shell: &Shell, node: NodeId, decoder: &FrameDecoder, buffer: &mut B
                     engine.message(node, envelope);
                 }
             }
-            Ok(Some(Frame::Hello(_) | Frame::Reply(_))) => anyhow::bail!("a second handshake"),
+            Ok(Some(Frame::Hello(_) | Frame::Reply(_) | Frame::Relay(_))) => anyhow::bail!("a second handshake"),
             Ok(None) => return Ok(false),
             // From a newer version: skipped.
             Err(WireError::UnknownMessage) => {}

@@ -33,6 +33,8 @@ pub(in crate::protocol::wire) struct Hello {
     pub(in crate::protocol::wire) capacity: u32,
     #[prost(uint64, tag = "15")]
     pub(in crate::protocol::wire) features: u64,
+    #[prost(bool, tag = "16")]
+    pub(in crate::protocol::wire) is_tls_only: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -24,7 +24,7 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
+        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
     )]
     pub(super) body: Option<Body>,
 }
@@ -73,6 +73,8 @@ pub(super) enum Body {
     Consistent(Bytes),
     #[prost(bytes = "bytes", tag = "28")]
     Presence(Bytes),
+    #[prost(bytes = "bytes", tag = "29")]
+    Relay(Bytes),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -55,7 +55,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
     // A removed node must still hear of that, even if a new member has its name.
     if let Some(why) = membership
         .second_process(&caller)
-        .filter(|_| verdict != JoinDecision::Tell)
+        .filter(|_| !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss))
     {
         stranger.reply(&Reply::Wait(why.clone())).await?;
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
@@ -93,7 +93,8 @@ fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello) -> Rep
     match verdict {
         JoinDecision::Link(_) => Reply::Linked(own),
         JoinDecision::Note | JoinDecision::Ahead => Reply::Noted(own),
-        JoinDecision::Tell if is_cut => Reply::Noted(own),
+        JoinDecision::Tell | JoinDecision::Dismiss if is_cut => Reply::Noted(own),
+        JoinDecision::Dismiss => Reply::Removed(own),
         JoinDecision::Tell | JoinDecision::Admit => Reply::Snapshot(own, Box::new(node.snapshot())),
         JoinDecision::Propose(_) => {
             let mut why =

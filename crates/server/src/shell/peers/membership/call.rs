@@ -66,7 +66,7 @@ impl Call {
             let read = call.read(&FrameDecoder::new()).await;
             match read.context("no reply (is that a peer port, base port + 1, of this release?)")? {
                 Frame::Reply(reply) => Ok((reply.checked(), call)),
-                Frame::Hello(_) | Frame::Envelope(_) => bail!("it does not reply to the handshake"),
+                Frame::Hello(_) | Frame::Envelope(_) | Frame::Relay(_) => bail!("it does not reply to the handshake"),
             }
         })
         .await
@@ -155,7 +155,7 @@ impl Stranger {
         self.replaced.close();
         match frame {
             Frame::Hello(hello) => Ok(*hello),
-            Frame::Reply(_) | Frame::Envelope(_) => bail!("a message came before the handshake"),
+            Frame::Reply(_) | Frame::Envelope(_) | Frame::Relay(_) => bail!("a message came before the handshake"),
         }
     }
 

@@ -121,7 +121,11 @@ async fn call(
         Reply::Linked(hello) => (hello, Some(call)),
         Reply::Noted(hello) => (hello, None),
         Reply::Snapshot(hello, snapshot) => {
-            learn(membership, &hello, snapshot, source);
+            learn(membership, &hello, Some(snapshot), source);
+            (hello, None)
+        }
+        Reply::Removed(hello) => {
+            learn(membership, &hello, None, source);
             (hello, None)
         }
         Reply::NoCluster(..) => bail!("it has not joined yet"),
@@ -141,14 +145,22 @@ async fn call(
     Ok(call.map(|call| (hello, call)))
 }
 
-fn learn(membership: &Membership, teller: &Hello, snapshot: Box<Snapshot>, source: Source) {
+/// Acts on a snapshot, or without one on the news that this node was removed.
+fn learn(membership: &Membership, teller: &Hello, snapshot: Option<Box<Snapshot>>, source: Source) {
     let shell = &membership.shell;
     let mut engine = shell.engine.borrow_mut();
     if teller.standing.is_some_and(|its| engine.links.is_deaf_to(its.node)) {
         return;
     }
-    match membership.join_gate(&shell.common.ring()).learn(teller, &snapshot) {
-        Lesson::News => engine.snapshot(snapshot),
+    let ring = shell.common.ring();
+    let gate = membership.join_gate(&ring);
+    let lesson = match &snapshot {
+        Some(snapshot) => gate.learn(teller, snapshot),
+        None if gate.believes(teller) => Lesson::Removed,
+        None => Lesson::Nothing,
+    };
+    match lesson {
+        Lesson::News => snapshot.into_iter().for_each(|snapshot| engine.snapshot(snapshot)),
         Lesson::Removed if source == Source::Trusted => membership.depart(),
         Lesson::Removed | Lesson::Nothing => {}
     }
