@@ -4,8 +4,10 @@ mod cli;
 mod config;
 mod dev;
 mod logging;
+mod secrets;
 mod serve;
 mod shell;
+mod tls;
 
 use std::process::ExitCode;
 

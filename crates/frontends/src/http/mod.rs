@@ -3,6 +3,7 @@
 //! one table (`table/`).
 
 mod admin;
+pub mod api;
 mod batch;
 mod cluster;
 mod consistent;

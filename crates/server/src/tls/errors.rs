@@ -1,0 +1,49 @@
+//! Why TLS between two nodes has failed, in words for the operator of either end.
+
+use rustls::{AlertDescription, CertificateError, Error};
+
+use crate::tls::peers::Realm;
+
+/// The verdict of TLS inside an error of the socket; `None` if the connection merely broke.
+pub fn tls_error(error: &std::io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+/// What went wrong with the other node, and what to do.
+pub fn why_link_failed(error: &Error, realm: &Realm) -> String {
+    use AlertDescription::{BadCertificate, CertificateExpired, DecryptError, UnknownCA};
+    use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
+    let (name, is_of_tokens) = (realm.name.to_str(), realm.is_of_tokens());
+    let same_token = "give all nodes the same `token_file`; each logs its tokens' fingerprints when it reads them";
+    match error {
+        Error::InvalidCertificate(UnknownIssuer | BadSignature) if is_of_tokens => {
+            format!("its certificate comes from another token than this node's; {same_token}")
+        }
+        Error::AlertReceived(UnknownCA | BadCertificate | DecryptError) if is_of_tokens => {
+            format!("it does not trust this node's token; {same_token}")
+        }
+        Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            "its certificate is not signed by this node's `tls.peer_ca_file`; give all nodes the same authorities"
+                .into()
+        }
+        Error::InvalidCertificate(NotValidForNameContext { .. } | CertificateError::NotValidForName) => {
+            format!("its certificate lacks the name '{name}' (`tls.peer_name`); issue it one with that name")
+        }
+        Error::InvalidCertificate(why) => format!("its certificate is refused: {why}; renew its `tls.peer_cert_file`"),
+        Error::AlertReceived(UnknownCA | DecryptError) => {
+            "this node's certificate is not signed by its `tls.peer_ca_file`; give all nodes the same authorities"
+                .into()
+        }
+        Error::AlertReceived(CertificateExpired) => {
+            "by its clock this node's certificate is not valid today; renew `tls.peer_cert_file`, or set the clocks"
+                .into()
+        }
+        Error::AlertReceived(BadCertificate) => {
+            format!("it refuses this node's certificate; see that its `tls.peer_name` is '{name}' too")
+        }
+        Error::NoCertificatesPresented => {
+            "it shows no certificate; if it is a client, its port is base port + 2 for HTTP, + 3 for Redis".into()
+        }
+        other => format!("TLS has failed: {other}"),
+    }
+}
