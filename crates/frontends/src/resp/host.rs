@@ -1,8 +1,9 @@
 //! The host interface: what a connection needs from its node.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+use torc_core::access::{Denied, Identity, Rights};
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::Catalog;
@@ -77,6 +78,30 @@ pub trait Host {
     }
     /// The connection of this number has another name, which CLIENT LIST shows to others.
     fn on_name(&mut self, _id: u64, _name: &str) {}
+    /// Who the connection is now. Between two calls into the connection it may gain grants, and never loses one.
+    fn identity(&self) -> &Identity {
+        static OPEN: LazyLock<Identity> = LazyLock::new(|| Identity::keyless(Rights::Open));
+        &OPEN
+    }
+    /// Checks a key, at a secured node. If it fits, [`Self::identity`] is its user's from now on. If not, the identity
+    /// stays, but an anonymous client becomes a stranger: a wrong key never counts as none.
+    fn authenticate(&mut self, _user: Option<&[u8]>, _key: &[u8]) -> bool {
+        false
+    }
+    /// RESET: the connection has shown no key.
+    fn forget_identity(&mut self) {}
+    /// A command was refused for lack of a key or a grant.
+    fn on_denied(&mut self, _command: &'static str, _denied: &Denied) {}
+    /// A command that belongs into the audit log was let through. The bucket is empty if it concerns none.
+    fn audit(&mut self, _command: &'static str, _bucket: &str) {}
+    /// The user of a client of this node, at a secured node.
+    fn user_of(&self, _client: u64) -> Option<Arc<str>> {
+        None
+    }
+    /// True once the cluster has the feature `ACCESS`: every leader can then hold a script to its caller's channels.
+    fn has_access_feature(&self) -> bool {
+        false
+    }
 }
 
 /// What a node says about itself in INFO, CONFIG GET and CLIENT LIST.
