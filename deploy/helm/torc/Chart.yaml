@@ -1,0 +1,7 @@
+apiVersion: v2
+name: torc
+description: A distributed key-value store that speaks HTTP and the Redis protocol
+type: application
+version: 0.3.0
+appVersion: 0.3.0
+kubeVersion: ">=1.27.0-0"
