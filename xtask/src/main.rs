@@ -5,6 +5,7 @@ mod chaos;
 mod children;
 mod ci;
 mod client;
+mod dist;
 mod frameworks;
 mod fuzz;
 mod packages;
@@ -40,6 +41,8 @@ enum Task {
     Tidy,
     /// Make the clients ready that process tests use.
     Clients,
+    /// Make the tarball, the Debian package and the container image in target/artifacts.
+    Dist(dist::Options),
     /// Compare one node with Redis at the same durability, and measure three nodes.
     Bench(bench::Options),
     /// Run real nodes under load, ring changes and every kind of fault, and check what clients were promised.
@@ -75,6 +78,7 @@ fn main() -> ExitCode {
         Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
         Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready{clients}")),
+        Task::Dist(options) => dist::run(&root, &options),
         Task::Bench(options) => bench::run(&root, &options),
         Task::Frameworks(options) => frameworks::run(&root, &options),
         Task::Fuzz(options) => fuzz::run(&root, &options),

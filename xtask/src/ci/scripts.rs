@@ -20,6 +20,10 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
         children::run_aside(command.current_dir(&sources), &folder.join("output.txt"), STEP_TIME_MAX)
     };
     run(Command::new(folder.join("python/bin/ruff")).args(["check", "--no-cache"]))?;
+    let checks = root.join("deploy/checks");
+    run(Command::new(folder.join("python/bin/ruff"))
+        .args(["check", "--no-cache"])
+        .arg(checks))?;
     let modules = folder.join("node/node_modules");
     run(Command::new(modules.join(".bin/eslint")).env("NODE_PATH", &modules))?;
     Ok(String::new())

@@ -65,6 +65,7 @@ pub const PLAN: &[Round] = &[
         lanes: &[&[
             step("frameworks", &[], frameworks),
             step("redis-suite", &[], redis_suite),
+            step("dist", &[], crate::dist::step),
             step("failing-calls", &[], failing_calls),
             step("judge", &[], judge),
             step("upgrade", &[], upgrade),

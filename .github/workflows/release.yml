@@ -1,0 +1,127 @@
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    strategy:
+      matrix:
+        include:
+          - {arch: amd64, runner: ubuntu-24.04}
+          - {arch: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+
+      - name: The tag is the version, and the changelog has it
+        run: |
+          grep --line-regexp --fixed-strings "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+          grep --line-regexp --fixed-strings "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
+
+      # On Debian 12, because a newer glibc would keep the program from older systems. The checks make namespaces.
+      - name: Build and check
+        run: |
+          docker run --rm --entrypoint cat mambaorg/micromamba:2 /bin/micromamba > "$RUNNER_TEMP/micromamba"
+          chmod +x "$RUNNER_TEMP/micromamba"
+          docker run --rm --privileged --volume "$PWD:/src" --workdir /src \
+            --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" rust:1-bookworm \
+            sh -c 'git config --global safe.directory /src && cargo xtask dist --check --strict'
+
+      - name: Start the Compose file on a real engine
+        env:
+          COMPOSE_FILE: deploy/compose.yaml
+        run: |
+          trap 'docker compose logs; docker compose down --volumes' EXIT
+          docker load --input target/artifacts/torc-image.tar
+          docker compose up --wait --wait-timeout 300
+          docker compose cp n1:/etc/torc/password "$RUNNER_TEMP/password"
+          echo "Authorization: Bearer $(cat "$RUNNER_TEMP/password")" > "$RUNNER_TEMP/header"
+          curl --fail --header "@$RUNNER_TEMP/header" --request PUT --data bread localhost:7012/v1/kv/default/cart
+          curl --fail --header "@$RUNNER_TEMP/header" localhost:7022/v1/kv/default/cart | grep bread
+
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: ${{ matrix.arch }}
+          path: target/artifacts
+          if-no-files-found: error
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      attestations: write
+      contents: write
+      id-token: write
+      packages: write
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with:
+          path: built
+
+      - name: Gather the files
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          repository=ghcr.io/${GITHUB_REPOSITORY,,}
+          printf '%s\n' "VERSION=$version" "REPOSITORY=$repository" >> "$GITHUB_ENV"
+          mkdir release
+          for arch in amd64 arm64; do
+            (cd "built/$arch" && sha256sum --check SHA256SUMS)
+            mv "built/$arch"/*.deb "built/$arch"/*.tar.gz release
+            mv "built/$arch/torc-image.tar" "release/torc-image-$arch.tar"
+          done
+          sed --in-place "s|^image: \"\"|image: $repository:$version|" deploy/helm/torc/values.yaml
+          helm package deploy/helm/torc --destination release
+          cp deploy/compose.yaml release
+          (cd release && sha256sum -- * > ../SHA256SUMS)
+          mv SHA256SUMS release
+
+      - name: Push image and chart
+        id: push
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          image=$REPOSITORY:$VERSION
+          for arch in amd64 arm64; do
+            skopeo copy "oci-archive:release/torc-image-$arch.tar" "docker://$image-$arch"
+          done
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          digest=$(skopeo inspect --raw "docker://$image" | sha256sum)
+          echo "digest=sha256:${digest%% *}" >> "$GITHUB_OUTPUT"
+          helm push "release/torc-$VERSION.tgz" "oci://$REPOSITORY/charts"
+
+      - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
+        with:
+          subject-checksums: release/SHA256SUMS
+
+      - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
+        with:
+          subject-name: ${{ env.REPOSITORY }}
+          subject-digest: ${{ steps.push.outputs.digest }}
+          push-to-registry: true
+
+      - name: Draft the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          awk -v heading="## $VERSION" '/^## / { inside = ($0 == heading); next } inside' CHANGELOG.md > notes.md
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Torc $VERSION" --notes-file notes.md \
+            release/*

@@ -1,0 +1,114 @@
+//! `cargo xtask dist --check`: runs the programs in `deploy/checks`, which use the artifacts as their users would.
+//!
+//! Each has namespaces of its own for mounts, network and processes. So it reaches no other machine, installs nothing
+//! on this one, and leaves no process behind. A check that can't run here is named, and never counts as passed.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use clap::builder::PossibleValuesParser;
+
+use super::tools::Tool::{self, Conda, Debian};
+use super::{BUILD_TIME_MAX, Options, read, stage, tools};
+use crate::children;
+
+const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
+const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
+
+const FOR_ALL: &[Tool] = &[Debian("python3", "python3"), Debian("ip", "iproute2")];
+const CURL: Tool = Debian("curl", "curl");
+const REDIS_CLI: Tool = Debian("redis-cli", "redis-tools");
+const SKOPEO: Tool = Debian("skopeo", "skopeo");
+const SHELLCHECK: Tool = Conda("shellcheck", "shellcheck");
+
+/// The name of each check and of its program, and its tools.
+const CHECKS: &[(&str, &[Tool])] = &[
+    ("tarball", &[CURL, REDIS_CLI, Debian("objdump", "binutils")]),
+    ("source", &[CURL, REDIS_CLI]),
+    ("deb", &[Debian("lintian", "lintian"), SHELLCHECK]),
+    (
+        "unit",
+        &[Debian("systemd-analyze", "systemd"), Debian("strace", "strace")],
+    ),
+    ("image", &[SKOPEO]),
+    (
+        "compose",
+        &[SKOPEO, REDIS_CLI, Conda("docker-compose", "docker-compose=5.5")],
+    ),
+    (
+        "chart",
+        &[
+            SKOPEO,
+            REDIS_CLI,
+            Debian("openssl", "openssl"),
+            Conda("helm", "kubernetes-helm=4.2"),
+            Conda("kubectl", "kubernetes-client=1.34"),
+            Conda("kube-apiserver", "kubernetes-server=1.34"),
+            Conda("kube-controller-manager", "kubernetes-server=1.34"),
+            Conda("etcd", "etcd"),
+        ],
+    ),
+    ("workflow", &[Conda("actionlint", "actionlint=1.7"), SHELLCHECK]),
+];
+
+pub fn names() -> PossibleValuesParser {
+    PossibleValuesParser::new(CHECKS.iter().map(|(name, _)| *name))
+}
+
+/// Checks the artifacts in a folder, and sums up.
+pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<String> {
+    let (mut passed, mut failed, mut not_run) = (Vec::new(), Vec::new(), Vec::new());
+    for &(name, tools) in CHECKS {
+        if !options.only.is_empty() && !options.only.iter().any(|only| only == name) {
+            continue;
+        }
+        println!("-- {name}");
+        let started = Instant::now();
+        match prepare(root, tools).map(|path| run_one(root, artifacts, name, path)) {
+            Ok(Ok(())) => {
+                println!("-- {name}: ok in {:.1} s", started.elapsed().as_secs_f32());
+                passed.push(name);
+            }
+            Ok(Err(error)) => {
+                println!("-- {name}: FAILED: {error:#}");
+                failed.push(name);
+            }
+            Err(error) => {
+                println!("-- {name}: NOT RUN: {error:#}");
+                not_run.push(name);
+            }
+        }
+    }
+    let groups = [("passed", &passed), ("failed", &failed), ("NOT RUN", &not_run)];
+    let groups = groups.iter().filter(|(_, names)| !names.is_empty());
+    let summary = Vec::from_iter(groups.map(|(how, names)| format!("{how}: {}", names.join(", ")))).join("; ");
+    ensure!(failed.is_empty() && (not_run.is_empty() || !options.strict), summary);
+    Ok(summary)
+}
+
+/// Gives the check's `PATH`, or says why it can't run here.
+fn prepare(root: &Path, tools: &[Tool]) -> anyhow::Result<OsString> {
+    read(Command::new("unshare").args(NAMESPACES).arg("true")).context("only root can make its namespaces")?;
+    tools::provide(root, FOR_ALL.iter().chain(tools).copied())
+}
+
+fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow::Result<()> {
+    let folder = root.join("target/checks").join(name);
+    stage::empty(&folder)?;
+    if name == "source" {
+        // Out here, because cargo may need the network.
+        let words = ["install", "--locked", "--path", "crates/server", "--root"];
+        children::run(children::cargo(root).args(words).arg(&folder), BUILD_TIME_MAX)?;
+    }
+    let mut check = Command::new("unshare");
+    check.args(NAMESPACES).args(["python3", "-B", "-u"]);
+    check.arg(root.join(format!("deploy/checks/{name}.py"))).arg(artifacts);
+    // The caller's settings, such as TORC_ADDR, KUBECONFIG or a proxy, must not reach it.
+    check.env_clear().env("PATH", path).env("HOME", &folder);
+    children::run(check.current_dir(&folder), CHECK_TIME_MAX)
+        .with_context(|| format!("its files and logs are in {}", folder.display()))?;
+    Ok(std::fs::remove_dir_all(&folder)?)
+}
