@@ -1,5 +1,6 @@
 //! What a Redis client sends, in two parts: no bytes panic, every command that is submitted is answered, and neither
-//! where the stream was cut nor whether reads were answered inside the call shows in the answers.
+//! where the stream was cut nor whether reads were answered inside the call shows in the answers. At a secured node
+//! no command of a stranger is submitted, and none of a reader writes.
 #![no_main]
 
 use std::collections::VecDeque;
@@ -7,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
+use torc_core::access::{Identity, Rights};
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog};
@@ -21,14 +23,16 @@ static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(
 
 static SEALS: LazyLock<Seals> = LazyLock::new(Seals::public);
 
-#[derive(Default)]
 struct Node {
+    identity: Identity,
     is_at_hand: bool,
     waiting: VecDeque<(Ticket, Command)>,
 }
 
 impl Host for Node {
     fn submit(&mut self, ticket: Ticket, command: Command) {
+        assert_ne!(self.identity.rights, Rights::Stranger);
+        assert!(self.identity.rights == Rights::Open || !writes(&command));
         self.waiting.push_back((ticket, command));
     }
 
@@ -40,6 +44,25 @@ impl Host for Node {
     fn show_now(&mut self, _: BucketId, _: &[u8], _: &Options, _: &mut dyn FnMut(Option<&Bytes>)) -> bool {
         // A hash is no string.
         false
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// Half of all keys are a reader's.
+    fn authenticate(&mut self, _: Option<&[u8]>, key: &[u8]) -> bool {
+        let fits = key.len() % 2 == 1;
+        if fits {
+            self.identity.rights = Rights::Granted(["read:*".parse().expect("a grant")].into());
+        }
+        fits
+    }
+
+    fn forget_identity(&mut self) {
+        if self.identity.rights != Rights::Open {
+            self.identity.rights = Rights::Stranger;
+        }
     }
 
     fn catalog(&self) -> &Arc<Catalog> {
@@ -60,6 +83,20 @@ impl Host for Node {
 
     fn random(&mut self) -> u64 {
         u64::MAX
+    }
+}
+
+/// True if it changes an available bucket.
+fn writes(command: &Command) -> bool {
+    match command {
+        Command::Put(_) | Command::Update(_) | Command::Clear(_) | Command::Import(_) => true,
+        Command::Batch(batch) => batch.commands.iter().any(writes),
+        Command::Get(_)
+        | Command::View(_)
+        | Command::List(_)
+        | Command::Keys(_)
+        | Command::Inspect(_)
+        | Command::Call(_) => false,
     }
 }
 
@@ -102,10 +139,11 @@ fn outcome(command: &Command) -> Outcome {
     }
 }
 
-fn answers(parts: &[&[u8]], is_at_hand: bool) -> Vec<u8> {
+fn answers(parts: &[&[u8]], is_at_hand: bool, rights: Rights) -> Vec<u8> {
     let mut node = Node {
         is_at_hand,
-        ..Node::default()
+        identity: Identity::keyless(rights),
+        waiting: VecDeque::new(),
     };
     let mut connection = Connection::new(1, "fuzz".into());
     let mut input = BytesMut::new();
@@ -137,7 +175,8 @@ fuzz_target!(|data: &[u8]| {
         return;
     };
     let (first, second) = stream.split_at(usize::from(at).min(stream.len()));
-    let whole = answers(&[stream], false);
-    assert_eq!(whole, answers(&[first, second], false));
-    assert_eq!(whole, answers(&[stream], true));
+    let whole = answers(&[stream], false, Rights::Open);
+    assert_eq!(whole, answers(&[first, second], false, Rights::Open));
+    assert_eq!(whole, answers(&[stream], true, Rights::Open));
+    answers(&[first, second], false, Rights::Stranger);
 });

@@ -12,3 +12,7 @@ pub(crate) const GROWS: u8 = 8;
 pub(crate) const NO_SCRIPT: u8 = 16;
 /// It changes no key by itself, but must not run twice: it publishes, or calls other commands.
 pub const MAY_WRITE: u8 = 32;
+/// It neither reads nor changes the bucket.
+pub(crate) const NO_DATA: u8 = 64;
+/// It runs a script, which must be held to its caller's rights.
+pub const SCRIPT: u8 = 128;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::caller::Caller;
 use crate::limits::FUNCTION_NAME_BYTES_MAX;
 use crate::reply::Reply;
 
@@ -32,6 +33,8 @@ pub struct Task {
     pub arguments: Vec<Bytes>,
     /// For `math.random`.
     pub seed: u64,
+    /// For `redis.acl_check_cmd`. `None` may do everything.
+    pub caller: Option<Caller>,
 }
 
 /// How far a task goes.

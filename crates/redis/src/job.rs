@@ -9,6 +9,7 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Job, JobWriter, Language};
 
+use crate::caller::Caller;
 use crate::language::Redis;
 use crate::limits::WORDS_MAX;
 use crate::table::{Spec, find};
@@ -144,13 +145,25 @@ impl JobBuilder {
 
     /// Adds a command, its name first.
     pub fn push(&mut self, words: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: ExactSizeIterator>) {
+        self.push_for(None, words);
+    }
+
+    /// Adds a command, and what its caller may do. Leaders of release 0.3 know no callers.
+    pub fn push_for(
+        &mut self,
+        caller: Option<&Caller>,
+        words: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: ExactSizeIterator>,
+    ) {
         let words = words.into_iter();
         put_number(self.writer.out(), words.len() as u64);
         for (place, word) in words.enumerate() {
             if place == 0 && find(word.as_ref()).is_some_and(Spec::may_write) {
                 self.writer.set_may_write();
             }
-            put_bytes(self.writer.out(), word.as_ref());
+            match caller {
+                Some(caller) if place == 0 => put_bytes(self.writer.out(), &caller.sign(word.as_ref())),
+                _ => put_bytes(self.writer.out(), word.as_ref()),
+            }
         }
         self.commands += 1;
     }

@@ -45,9 +45,10 @@ impl Language for Redis {
 
 async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
     let (mut commands, mut encoder) = (job.commands().enumerate().peekable(), Encoder::default());
-    while let Some((place, words)) = commands.next() {
+    while let Some((place, mut words)) = commands.next() {
         let is_last = commands.peek().is_none();
         tx.is_single.set(place == 0 && is_last);
+        tx.begin(&mut words);
         answer(tx, &mut encoder, &tx.call(&words).await, 0)?;
         if is_last || tx.should_yield() {
             break;
@@ -77,7 +78,8 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         encoder.begin_array(out, job.count());
         true
     })?;
-    for words in job.commands() {
+    for mut words in job.commands() {
+        tx.begin(&mut words);
         answer(tx, &mut encoder, &tx.call(&words).await, 1)?;
     }
     Ok(())

@@ -5,6 +5,7 @@
 
 #![warn(unreachable_pub)]
 mod backup;
+mod caller;
 mod channels;
 mod collection;
 mod commands;
@@ -24,11 +25,12 @@ mod tx;
 mod word;
 
 pub use backup::Piece;
+pub use caller::Caller;
 pub use channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 pub use commands::collections::streams::{pin_job, pinned};
 pub use job::{JobBuilder, RedisJob};
 pub use language::Redis;
 pub use memory::Memory;
 pub use reply::{RedisReplies, Reply};
-pub use table::{Spec, commands, find, wait_of};
+pub use table::{Need, Spec, commands, find, wait_of};
 pub use torc_txn::{Job, JobLimits, Replies};

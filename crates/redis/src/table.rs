@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::commands::FILES;
 use crate::error::Result;
-use crate::flags::{MAY_WRITE, WRITE};
+use crate::flags::{MAY_WRITE, NO_DATA, READ, WRITE};
 use crate::reply::Reply;
 use crate::tx::Tx;
 
@@ -24,6 +24,36 @@ const NAME_BYTES_MAX: usize = 32;
 type Handler = for<'a> fn(&'a Tx, &'a [Bytes]) -> Pin<Box<dyn Future<Output = Result<Reply>> + 'a>>;
 type Wait = fn(&[Bytes]) -> Option<u64>;
 
+/// What a client of a secured node needs for a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// A key, and no grant.
+    Key,
+    /// These three are about the bucket.
+    Read,
+    Write,
+    Manage,
+    /// The channel at word 1.
+    Channel,
+}
+
+impl Need {
+    /// What the flags of a row say. A row whose flags say nothing does not compile.
+    pub(crate) const fn of(flags: u8) -> Self {
+        if flags & (WRITE | MAY_WRITE) != 0 {
+            Self::Write
+        } else if flags & READ != 0 {
+            Self::Read
+        } else {
+            assert!(
+                flags & NO_DATA != 0,
+                "a command says whether it reads, writes, or neither"
+            );
+            Self::Key
+        }
+    }
+}
+
 /// A command.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
@@ -33,6 +63,7 @@ pub struct Spec {
     pub arity: i8,
     /// See [`crate::flags`].
     pub flags: u8,
+    pub need: Need,
     /// First key, last key (negative: from the end), step. Zeros if no key has a fixed place.
     pub keys: (i8, i8, i8),
     /// As Redis groups commands.
@@ -52,6 +83,7 @@ macro_rules! spec {
             name: $name,
             arity: $arity,
             flags: $flags,
+            need: const { $crate::table::Need::of($flags) },
             keys: $keys,
             group: $group,
             summary: $summary,
@@ -82,6 +114,11 @@ impl Spec {
     /// True if some form of it waits.
     pub fn is_blocking(&self) -> bool {
         self.wait.is_some()
+    }
+
+    /// For a command that needs something other than its flags say.
+    pub(crate) const fn needing(self, need: Need) -> Self {
+        Self { need, ..self }
     }
 
     pub(crate) const fn blocking(self, wait: Wait) -> Self {

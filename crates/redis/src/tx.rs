@@ -1,12 +1,13 @@
 //! What a command sees: the job's records ([`torc_txn::Tx`]), and the other commands.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::limits::PAUSE_WORK;
 
+use crate::caller::Caller;
 use crate::error::{Error, Result};
 use crate::flags::GROWS;
 use crate::glob::Matching;
@@ -21,6 +22,7 @@ pub(crate) struct Tx {
     redis: Rc<Redis>,
     /// The job is a pipeline of one command.
     pub is_single: Cell<bool>,
+    caller: RefCell<Option<Caller>>,
 }
 
 impl Deref for Tx {
@@ -37,11 +39,22 @@ impl Tx {
             records,
             redis,
             is_single: Cell::new(false),
+            caller: RefCell::new(None),
         }
     }
 
     pub(crate) fn interpreter(&self) -> Option<&dyn Interpreter> {
         self.redis.interpreter.as_deref()
+    }
+
+    /// Who has sent the job's current command, if the job says so. Otherwise its node has checked all there is.
+    pub(crate) fn caller(&self) -> Option<Caller> {
+        self.caller.borrow().clone()
+    }
+
+    /// Makes these words of the job its current command.
+    pub(crate) fn begin(&self, words: &mut [Bytes]) {
+        self.caller.replace(Caller::take_from(words));
     }
 
     /// Runs a command, also from within another one. If the command fails, it has written nothing.

@@ -72,7 +72,7 @@ impl Lua {
             .or_else(|| DefaultStack::new(STACK_BYTES).ok())?;
         let (mut last_id, cache) = (self.last_id, self.cache.clone());
         let context = heap::numbering(&mut last_id, || {
-            Rc::new(Context::new(self.libraries.clone(), task.seed))
+            Rc::new(Context::new(self.libraries.clone(), task.seed, task.caller.clone()))
         });
         let fiber = Fiber::new(context.clone(), stack, STACK_BYTES, move |vm, _| {
             task::perform(vm, &cache, &task)

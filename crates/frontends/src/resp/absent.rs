@@ -14,7 +14,7 @@ pub(crate) struct Absent {
     pub instead: &'static str,
 }
 
-/// All of them, as of Redis 7.4.
+/// All of them, as of Redis 7.4. A secured node has ACL.
 #[rustfmt::skip]
 pub(crate) static ABSENT: &[Absent] = &[
     Absent {
@@ -83,7 +83,10 @@ mod tests {
         for absent in ABSENT {
             assert!(absent.names.is_sorted(), "{}", absent.what);
             for name in absent.names {
-                assert!(table::find(name.as_bytes()).is_none(), "{name} is there");
+                assert!(
+                    table::find(name.as_bytes()).is_none_or(|spec| spec.has(table::SECURED)),
+                    "{name} is there"
+                );
             }
             let names: Vec<String> = absent
                 .names

@@ -65,9 +65,14 @@ impl Call<'_> {
         self.session.bucket(self.host.catalog())
     }
 
-    /// The connection's bucket, if it is consistent.
+    /// The connection's bucket, if there is one that lists may show to this client.
+    pub(crate) fn visible_bucket(&mut self) -> Option<Arc<Bucket>> {
+        self.session.visible_bucket(self.host).cloned()
+    }
+
+    /// The connection's bucket, if it is consistent and the client may read it.
     pub(crate) fn consistent_bucket(&mut self) -> Option<BucketId> {
-        self.session.consistent_bucket(self.host.catalog())
+        self.session.readable_consistent_bucket(self.host)
     }
 
     /// What the node says about itself.
@@ -79,7 +84,7 @@ impl Call<'_> {
 
     /// The refusal of what only a consistent bucket can do.
     pub(crate) fn needs_agreement(&mut self, what: &str) -> Refused {
-        self.session.needs_agreement(what, self.host.catalog())
+        self.session.needs_agreement(what, self.host)
     }
 
     /// The key in word `index` of the connection's bucket.

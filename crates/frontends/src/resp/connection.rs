@@ -2,6 +2,7 @@
 //! earlier ones on its key are done; replies go out in request order. What waits is bounded: past the bounds the
 //! connection takes no more input.
 
+mod admission;
 mod backlog;
 mod dispatch;
 mod held;
@@ -141,8 +142,14 @@ impl Connection {
                             break None;
                         }
                     }
-                    Parsed::Nothing { bytes } if self.turn.is_empty() => drop(input.split_to(bytes)),
-                    Parsed::Incomplete if self.turn.is_empty() => return,
+                    Parsed::Nothing { bytes } if self.turn.is_empty() => {
+                        drop(input.split_to(bytes));
+                        self.count_skipped(bytes, host);
+                    }
+                    Parsed::Incomplete if self.turn.is_empty() => {
+                        self.turn_away_stranger(input.len(), host);
+                        return;
+                    }
                     end => break Some(end),
                 }
             };

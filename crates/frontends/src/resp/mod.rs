@@ -2,6 +2,7 @@
 //! clock, no async. The commands and their arities come from one table (`table.rs`).
 
 mod absent;
+mod access;
 mod answer;
 mod args;
 mod call;

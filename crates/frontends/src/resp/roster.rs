@@ -4,15 +4,16 @@
 //! This node's go into its presence table, and its peers' tables are kept here. A key is a tag and a name:
 //! ```text
 //! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE
-//! 3 | id, u64 BE → "address name"                       4 → nothing: Sentinel has clients
+//! 3 | id, u64 BE → "address name"      4 → nothing: Sentinel has clients      5 | id, u64 BE → user
 //! ```
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
+use torc_core::access::is_user_name;
 use torc_core::base::id::NodeId;
 use torc_core::protocol::presence::{Change, Update};
 use torc_redis::glob;
@@ -23,6 +24,7 @@ use crate::resp::matcher::MATCH_STEPS_MAX;
 const PATTERN: u8 = Kind::Pattern as u8;
 const CLIENT: u8 = 3;
 const SENTINEL: u8 = 4;
+const USER: u8 = 5;
 /// A peer's entry's memory beyond its key and value: a slot in two maps.
 const ENTRY_BYTES: usize = 256;
 /// An address and a client's name.
@@ -34,6 +36,8 @@ pub struct Roster {
     own: Mutex<Unsent>,
     others: Mutex<Others>,
     has_sentinel_clients: AtomicBool,
+    /// A client of this node has been a user's.
+    has_users: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +66,7 @@ impl Roster {
                 ..Others::default()
             }),
             has_sentinel_clients: AtomicBool::new(false),
+            has_users: AtomicBool::new(false),
         }
     }
 
@@ -85,6 +90,18 @@ impl Roster {
     /// It has gone.
     pub fn forget_client(&self, id: u64) {
         self.change(key(CLIENT, &id.to_be_bytes()), None);
+        self.note_user(id, None);
+    }
+
+    /// Sets whose a client of this node is. The default user is not passed on.
+    pub(super) fn note_user(&self, id: u64, user: Option<&str>) {
+        let user = user.filter(|user| is_user_name(user));
+        if user.is_some() {
+            self.has_users.store(true, Ordering::Relaxed);
+        }
+        if self.has_users.load(Ordering::Relaxed) {
+            self.change(key(USER, &id.to_be_bytes()), user.map(|user| user.to_owned().into()));
+        }
     }
 
     /// Sets the number of a name's subscribers at this node.
@@ -189,6 +206,13 @@ impl Roster {
         let entries = others.tables.values().flat_map(|table| tagged(table, CLIENT));
         entries.filter_map(|(key, value)| client(key, value)).collect()
     }
+
+    /// Their users, by number.
+    pub(super) fn users(&self) -> BTreeMap<u64, Arc<str>> {
+        let others = lock(&self.others);
+        let entries = others.tables.values().flat_map(|table| tagged(table, USER));
+        entries.filter_map(|(key, value)| user(key, value)).collect()
+    }
 }
 
 impl Others {
@@ -235,7 +259,7 @@ fn weight(key: &[u8], value: &[u8]) -> usize {
 }
 
 fn is_known(key: &[u8], value: &[u8]) -> bool {
-    count(key, value).is_some() || client(key, value).is_some()
+    count(key, value).is_some() || client(key, value).is_some() || user(key, value).is_some()
 }
 
 fn count(key: &[u8], value: &[u8]) -> Option<u64> {
@@ -250,6 +274,12 @@ fn client(key: &[u8], value: &[u8]) -> Option<(u64, String, String)> {
     let (address, name) = std::str::from_utf8(value).ok()?.split_once(' ')?;
     let is_plain = address.bytes().chain(name.bytes()).all(|byte| byte.is_ascii_graphic());
     (is_plain && value.len() <= VALUE_BYTES_MAX).then(|| (id, address.to_owned(), name.to_owned()))
+}
+
+fn user(key: &[u8], value: &[u8]) -> Option<(u64, Arc<str>)> {
+    let id = u64::from_be_bytes(key.strip_prefix(&[USER])?.try_into().ok()?);
+    let name = std::str::from_utf8(value).ok().filter(|name| is_user_name(name))?;
+    Some((id, name.into()))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -317,7 +347,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_changes_of_a_peer_add_no_line_and_leave_nothing_behind(
-            changes in vec((vec(0_u8..5, 0..10),
+            changes in vec((vec(0_u8..6, 0..10),
                 proptest::option::of(vec(prop_oneof![0_u8..3, 9_u8..12, 32_u8..35], 0..10))), 0..200),
         ) {
             let roster = Roster::new(1 << 20);

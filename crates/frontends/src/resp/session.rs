@@ -3,6 +3,7 @@
 use std::collections::LinkedList;
 use std::sync::Arc;
 
+use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
@@ -10,8 +11,10 @@ use torc_core::model::command::{Options, Target};
 
 use bytes::Bytes;
 
+use crate::resp::access;
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::channels::{Channels, Subscriber};
+use crate::resp::host::Host;
 use crate::resp::refused::Refused;
 use crate::resp::watches::Watches;
 use crate::resp::writer::Protocol;
@@ -52,6 +55,10 @@ pub(crate) struct Session {
     pub steps: usize,
     /// What it has published for subscribers that were behind, since it last waited for them.
     pub lead_bytes: usize,
+    /// What it has sent as a stranger.
+    pub stranger_bytes: usize,
+    /// How many it has shown in a row.
+    pub wrong_keys: u8,
     choice: Choice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
@@ -91,7 +98,30 @@ impl Choice {
 
     /// The choice of `TORC.USE bucket`.
     pub(crate) fn named(args: Args<'_>) -> Self {
-        Self::Named(args.shown(1))
+        Self::Named(Self::name_in(args))
+    }
+
+    /// The bucket of `TORC.USE bucket`.
+    pub(crate) fn name_in(args: Args<'_>) -> String {
+        args.shown(1)
+    }
+
+    /// The name that it stands for now, of a bucket that need not exist. `None` for a number out of range.
+    pub(crate) fn name<'a>(&'a self, catalog: &'a Catalog) -> Option<&'a str> {
+        match self {
+            Self::Database(number) => catalog.database(*number).map(|name| &**name),
+            Self::Named(name) => Some(name),
+        }
+    }
+
+    /// # Errors
+    /// It can't be chosen.
+    pub(crate) fn check(&self, catalog: &Catalog) -> Result<(), Refused> {
+        // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
+        if !matches!(self, Self::Database(number) if catalog.database(*number).is_some()) {
+            self.bucket(catalog)?;
+        }
+        Ok(())
     }
 
     /// The bucket that it stands for now.
@@ -118,9 +148,25 @@ pub(crate) struct Transaction {
     pub words_bytes: usize,
     /// One was refused: EXEC will be.
     pub is_refused: bool,
+    /// Only at a secured node.
+    pub checked: Option<Box<Checked>>,
+}
+
+/// What the commands of a transaction were checked against.
+#[derive(Debug)]
+pub(crate) struct Checked {
+    /// As it was at MULTI.
+    pub catalog: Arc<Catalog>,
+    /// What the last SELECT or TORC.USE among them will choose.
+    pub choice: Option<Choice>,
 }
 
 impl Transaction {
+    /// The bucket of its next command, if that is not the connection's.
+    pub(crate) fn choice(&self) -> Option<&Choice> {
+        self.checked.as_ref()?.choice.as_ref()
+    }
+
     /// Takes the first command.
     pub(crate) fn pop(&mut self) -> Option<OwnedArgs> {
         let command = self.commands.pop_front()?;
@@ -159,6 +205,8 @@ impl Session {
             subscriber: None,
             steps: 0,
             lead_bytes: 0,
+            stranger_bytes: 0,
+            wrong_keys: 0,
             choice: Choice::Database(0),
             bucket: None,
         }
@@ -178,10 +226,7 @@ impl Session {
     /// # Errors
     /// There is no such bucket.
     pub(crate) fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
-        // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
-        if !matches!(choice, Choice::Database(number) if catalog.database(number).is_some()) {
-            choice.bucket(catalog)?;
-        }
+        choice.check(catalog)?;
         (self.choice, self.bucket) = (choice, None);
         Ok(())
     }
@@ -206,19 +251,41 @@ impl Session {
         Ok(&self.bucket.insert(current).1)
     }
 
+    /// The name of the chosen bucket, which need not exist.
+    #[inline]
+    pub(crate) fn bucket_name<'a>(&'a self, catalog: &'a Arc<Catalog>) -> &'a str {
+        match &self.bucket {
+            Some((known, bucket)) if Arc::ptr_eq(known, catalog) => &bucket.name,
+            _ => self.choice.name(catalog).unwrap_or_default(),
+        }
+    }
+
+    /// The chosen bucket, if there is one that lists may show to this client.
+    pub(crate) fn visible_bucket(&mut self, host: &dyn Host) -> Option<&Arc<Bucket>> {
+        let bucket = self.bucket(host.catalog()).ok();
+        bucket.filter(|bucket| host.identity().rights.may_see(&bucket.name))
+    }
+
+    /// As [`Self::consistent_bucket`], for commands that need no grant: to them a forbidden bucket is not there.
+    pub(crate) fn readable_consistent_bucket(&mut self, host: &dyn Host) -> Option<BucketId> {
+        let bucket = self.consistent_bucket(host.catalog())?;
+        access::has(host, Need::Read(self.bucket_name(host.catalog()))).then_some(bucket)
+    }
+
     /// The chosen bucket, if it is consistent.
     pub(crate) fn consistent_bucket(&mut self, catalog: &Arc<Catalog>) -> Option<BucketId> {
         let bucket = self.bucket(catalog).ok()?;
         (bucket.mode == Mode::Consistent).then_some(bucket.id)
     }
 
-    /// The refusal of what only a consistent bucket can do. It names one, and the ways to it.
-    pub(crate) fn needs_agreement(&self, what: &str, catalog: &Catalog) -> Refused {
+    /// The refusal of what only a consistent bucket can do. It names one that the client may see, and the ways to it.
+    pub(crate) fn needs_agreement(&self, what: &str, host: &dyn Host) -> Refused {
+        let (catalog, rights) = (host.catalog(), &host.identity().rights);
         let own = match self.choice.bucket(catalog) {
             Ok(bucket) => &bucket.name,
             Err(refused) => return refused,
         };
-        let is_consistent = |bucket: &&Arc<Bucket>| bucket.mode == Mode::Consistent;
+        let is_consistent = |bucket: &&Arc<Bucket>| bucket.mode == Mode::Consistent && rights.may_see(&bucket.name);
         let mut databases = catalog.databases().iter();
         let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));
         let advice = match (numbered, catalog.iter().find(is_consistent)) {

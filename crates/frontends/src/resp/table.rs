@@ -5,9 +5,12 @@ use std::sync::LazyLock;
 
 use torc_redis::{Spec, flags};
 
+use crate::resp::access::Needs::{
+    self, Admin, AdminToChange, Key, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write,
+};
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::{
-    about, client, cluster, config, hashes, keys, messages, scans, sentinel, server, strings, torc, transactions,
+    about, auth, client, cluster, config, hashes, keys, messages, scans, sentinel, server, strings, torc, transactions,
 };
 use crate::resp::refused::Refused;
 
@@ -24,6 +27,8 @@ pub(crate) const WRITE: u16 = flags::WRITE as u16;
 pub(crate) const READ: u16 = flags::READ as u16;
 /// Constant time.
 pub(crate) const FAST: u16 = flags::FAST as u16;
+/// It runs a script.
+pub(crate) const SCRIPT: u16 = flags::SCRIPT as u16;
 /// In a consistent bucket it goes into a job.
 pub(crate) const DATA: u16 = 1 << 8;
 /// It goes into the job of a transaction, although the connection runs it otherwise.
@@ -38,7 +43,20 @@ pub(crate) const NO_MULTI: u16 = 1 << 12;
 pub(crate) const IN_TURN: u16 = 1 << 13;
 /// A subscriber may send it in RESP2.
 pub(crate) const SUBSCRIBED: u16 = 1 << 14;
+/// Only a secured node has it.
+pub(crate) const SECURED: u16 = 1 << 15;
 const LISTENS: u16 = NO_MULTI | IN_TURN | SUBSCRIBED;
+
+/// The commands of which the audit log has some form.
+const AUDITED: &[&str] = &[
+    "config",
+    "flushall",
+    "flushdb",
+    "function",
+    "script",
+    "torc.export",
+    "torc.import",
+];
 
 /// A command.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +67,9 @@ pub(crate) struct CommandSpec {
     pub arity: i8,
     /// Those above, and those of `torc_redis`.
     pub flags: u16,
+    /// What a client of a secured node must have.
+    pub needs: Needs,
+    pub is_audited: bool,
     /// First key, last key (negative: from the end), step; zeros: none.
     pub keys: (i8, i8, i8),
     /// As Redis groups them.
@@ -65,6 +86,8 @@ impl CommandSpec {
             name: spec.name,
             arity: spec.arity,
             flags: u16::from(spec.flags) | DATA | if spec.is_blocking() { BLOCKING } else { 0 },
+            needs: Needs::of(spec.need),
+            is_audited: false,
             keys: spec.keys,
             group: spec.group,
             summary: spec.summary,
@@ -99,7 +122,7 @@ const ONE: (i8, i8, i8) = (1, 1, 1);
 const ALL: (i8, i8, i8) = (1, -1, 1);
 
 const fn spec(
-    name: &'static str,
+    (name, needs): (&'static str, Needs),
     arity: i8,
     flags: u16,
     keys: (i8, i8, i8),
@@ -111,6 +134,8 @@ const fn spec(
         name,
         arity,
         flags,
+        needs,
+        is_audited: false,
         keys,
         group,
         summary,
@@ -144,58 +169,72 @@ static AVAILABLE: &[(&str, Handler)] = &[
 /// The commands that a connection runs itself, in any bucket.
 #[rustfmt::skip]
 static OWN: &[CommandSpec] = &[
-    spec("wait", 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
-    spec("command", -1, 0, NONE, "server", about::command, "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
-    spec("config", -2, 0, NONE, "server", config::config,
+    spec(("wait", Key), 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
+    spec(("command", Key), -1, 0, NONE, "server", about::command,
+        "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
+    spec(("config", AdminToChange), -2, 0, NONE, "server", config::config,
         "GET of what clients ask for; torc.toml is the configuration"),
-    spec("debug", -2, 0, NONE, "server", server::debug, "Not in Torc"),
-    spec("info", -1, 0, NONE, "server", about::info, "About this node"),
-    spec("time", 1, FAST, NONE, "server", server::time, "Seconds since 1970 and microseconds"),
-    spec("role", 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
-    spec("sentinel", -2, 0, NONE, "sentinel", sentinel::sentinel, "Which node to use, and which others there are"),
-    spec("cluster", -1, 0, NONE, "cluster", cluster::cluster, "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT \
-        MYID"),
-    spec("asking", 1, FAST, NONE, "cluster", cluster::asking, "With redis_cluster: OK"),
-    spec("readonly", 1, FAST | IN_TURN, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
-    spec("readwrite", 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
-    spec("auth", -2, FAST, NONE, "connection", client::auth, "As a Redis without a password"),
-    spec("client", -2, 0, NONE, "connection", client::client,
+    spec(("debug", Admin), -2, 0, NONE, "server", server::debug, "Not in Torc"),
+    spec(("info", Key), -1, 0, NONE, "server", about::info, "About this node"),
+    spec(("time", Key), 1, FAST, NONE, "server", server::time, "Seconds since 1970 and microseconds"),
+    spec(("role", Key), 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
+    spec(("sentinel", Key), -2, 0, NONE, "sentinel", sentinel::sentinel,
+        "Which node to use, and which others there are"),
+    spec(("cluster", Key), -1, 0, NONE, "cluster", cluster::cluster,
+        "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT MYID"),
+    spec(("asking", Key), 1, FAST, NONE, "cluster", cluster::asking, "With redis_cluster: OK"),
+    spec(("readonly", Key), 1, FAST | IN_TURN, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
+    spec(("readwrite", Key), 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
+    spec(("acl", Key), -2, SECURED, NONE, "server", auth::acl, "WHOAMI; `torc user` manages users"),
+    spec(("auth", Nothing), -2, FAST, NONE, "connection", auth::auth,
+        "Shows a key, which an unsecured node does not need"),
+    spec(("client", Key), -2, 0, NONE, "connection", client::client,
         "About connections: ID INFO LIST GETNAME SETNAME SETINFO"),
-    spec("echo", 2, FAST, NONE, "connection", server::echo, "Its argument"),
-    spec("hello", -1, FAST, NONE, "connection", client::hello, "Chooses the protocol: 2 or 3, AUTH, SETNAME"),
-    spec("ping", -1, FAST | SUBSCRIBED, NONE, "connection", server::ping, "PONG"),
-    spec("quit", -1, FAST | AT_ONCE | SUBSCRIBED, NONE, "connection", server::quit, "Closes the connection"),
-    spec("reset", 1, FAST | AT_ONCE | IN_TURN | SUBSCRIBED, NONE, "connection", client::reset, "As if just connected"),
-    spec("select", 2, FAST, NONE, "connection", client::select, "Chooses a bucket by its database number"),
-    spec("discard", 1, FAST | AT_ONCE | IN_TURN, NONE, "transactions", transactions::discard,
+    spec(("echo", Key), 2, FAST, NONE, "connection", server::echo, "Its argument"),
+    spec(("hello", Nothing), -1, FAST, NONE, "connection", client::hello,
+        "Chooses the protocol: 2 or 3, AUTH, SETNAME"),
+    spec(("ping", Key), -1, FAST | SUBSCRIBED, NONE, "connection", server::ping, "PONG"),
+    spec(("quit", Nothing), -1, FAST | AT_ONCE | SUBSCRIBED, NONE, "connection", server::quit, "Closes the connection"),
+    spec(("reset", Key), 1, FAST | AT_ONCE | IN_TURN | SUBSCRIBED, NONE, "connection", client::reset,
+        "As if just connected"),
+    spec(("select", Key), 2, FAST, NONE, "connection", client::select, "Chooses a bucket by its database number"),
+    spec(("discard", Key), 1, FAST | AT_ONCE | IN_TURN, NONE, "transactions", transactions::discard,
         "Forgets what MULTI queued"),
-    spec("exec", 1, AT_ONCE | IN_TURN, NONE, "transactions", transactions::exec,
+    spec(("exec", Key), 1, AT_ONCE | IN_TURN, NONE, "transactions", transactions::exec,
         "Runs what MULTI queued; atomically in a consistent bucket"),
-    spec("multi", 1, FAST | AT_ONCE, NONE, "transactions", transactions::multi, "Queues commands for EXEC"),
-    spec("unwatch", 1, FAST | IN_TURN, NONE, "transactions", transactions::unwatch, "Forgets the watched keys"),
-    spec("watch", -2, FAST | AT_ONCE | IN_TURN, ALL, "transactions", transactions::watch,
+    spec(("multi", Key), 1, FAST | AT_ONCE, NONE, "transactions", transactions::multi, "Queues commands for EXEC"),
+    spec(("unwatch", Key), 1, FAST | IN_TURN, NONE, "transactions", transactions::unwatch, "Forgets the watched keys"),
+    spec(("watch", Read), -2, FAST | AT_ONCE | IN_TURN, ALL, "transactions", transactions::watch,
         "Lets EXEC fail if one of the keys is written"),
-    spec("torc.get", 2, READ, ONE, "torc", torc::get, "Context and values of a key"),
-    spec("torc.put", 4, WRITE, ONE, "torc", torc::put, "Replaces what the context has seen; answers the new context"),
-    spec("torc.quorum", 3, FAST, NONE, "torc", torc::quorum, "This connection's r and w"),
-    spec("torc.ready", 1, FAST, NONE, "torc", sentinel::ready, "OK, or why this node can't serve"),
-    spec("torc.use", 2, FAST, NONE, "torc", torc::use_bucket, "Chooses this connection's bucket"),
-    spec("publish", 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish,
+    spec(("torc.get", Read), 2, READ, ONE, "torc", torc::get, "Context and values of a key"),
+    spec(("torc.put", Write), 4, WRITE, ONE, "torc", torc::put,
+        "Replaces what the context has seen; answers the new context"),
+    spec(("torc.quorum", Key), 3, FAST, NONE, "torc", torc::quorum, "This connection's r and w"),
+    spec(("torc.ready", Key), 1, FAST, NONE, "torc", sentinel::ready, "OK, or why this node can't serve"),
+    spec(("torc.use", NamedBucket), 2, FAST, NONE, "torc", torc::use_bucket, "Chooses this connection's bucket"),
+    spec(("publish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish,
         "Sends a message to the subscribers at all nodes"),
-    spec("spublish", 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish, "PUBLISH to a shard channel"),
-    spec("pubsub", -2, 0, NONE, "pubsub", messages::pubsub, "About the subscriptions at all nodes"),
-    spec("subscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to channels"),
-    spec("psubscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to patterns"),
-    spec("ssubscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to shard channels"),
-    spec("unsubscribe", -1, LISTENS, NONE, "pubsub", messages::unsubscribe, "Stops listening to channels"),
-    spec("punsubscribe", -1, LISTENS, NONE, "pubsub", messages::unsubscribe, "Stops listening to patterns"),
-    spec("sunsubscribe", -1, LISTENS, NONE, "pubsub", messages::unsubscribe, "Stops listening to shard channels"),
+    spec(("spublish", Publish), 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish,
+        "PUBLISH to a shard channel"),
+    spec(("pubsub", Key), -2, 0, NONE, "pubsub", messages::pubsub, "About the subscriptions at all nodes"),
+    spec(("subscribe", Subscribe), -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to channels"),
+    spec(("psubscribe", Patterns), -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to patterns"),
+    spec(("ssubscribe", Subscribe), -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to shard channels"),
+    spec(("unsubscribe", Key), -1, LISTENS, NONE, "pubsub", messages::unsubscribe, "Stops listening to channels"),
+    spec(("punsubscribe", Key), -1, LISTENS, NONE, "pubsub", messages::unsubscribe, "Stops listening to patterns"),
+    spec(("sunsubscribe", Key), -1, LISTENS, NONE, "pubsub", messages::unsubscribe,
+        "Stops listening to shard channels"),
 ];
 
 /// All commands.
 pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
     let on_data = torc_redis::commands().filter(|spec| OWN.iter().all(|own| own.name != spec.name));
-    on_data.map(CommandSpec::on_data).chain(OWN.iter().copied()).collect()
+    let all = on_data.map(CommandSpec::on_data).chain(OWN.iter().copied());
+    all.map(|spec| CommandSpec {
+        is_audited: AUDITED.contains(&spec.name),
+        ..spec
+    })
+    .collect()
 });
 
 type Index = [Option<&'static CommandSpec>; SLOTS];

@@ -16,7 +16,7 @@ use twox_hash::XxHash3_64;
 
 use crate::commands::keys::type_name;
 use crate::flags::{GROWS, NO_SCRIPT, READ, WRITE};
-use crate::table::{NONE, ONE, Spec, spec};
+use crate::table::{NONE, Need, ONE, Spec, spec};
 
 const VERSION: u8 = 1;
 /// Stands in the place of a kind for a library of functions.
@@ -31,7 +31,8 @@ const UNFINISHED: &[u8] = b"\xfftorc-import:";
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.export", -2, READ | NO_SCRIPT, NONE, "torc", export::export, "Serves GET /v1/records"),
-    spec!("torc.import", 3, WRITE | GROWS | NO_SCRIPT, ONE, "torc", import::import, "Serves PUT /v1/records"),
+    spec!("torc.import", 3, WRITE | GROWS | NO_SCRIPT, ONE, "torc", import::import, "Serves PUT /v1/records")
+        .needing(Need::Manage),
 ];
 
 /// A key, a part of a large one, or a library of functions.

@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use crate::channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 use crate::error::{Error, Result};
-use crate::flags::{FAST, MAY_WRITE, READ, WRITE};
+use crate::flags::{FAST, MAY_WRITE, NO_DATA, READ, WRITE};
 use crate::reply::Reply;
-use crate::table::{NONE, Spec, spec};
+use crate::table::{NONE, Need, Spec, spec};
 use crate::tx::Tx;
 use crate::word::Word;
 
@@ -15,11 +15,13 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("dbsize", 1, READ | FAST, NONE, "server", dbsize, "How many keys the bucket has"),
     spec!("flushall", -1, WRITE, NONE, "server", flush, "Deletes all keys of this bucket, and of no other"),
     spec!("flushdb", -1, WRITE, NONE, "server", flush, "Deletes all keys of this bucket"),
-    spec!("time", 1, FAST, NONE, "server", time, "Seconds and microseconds since 1970"),
-    spec!("echo", 2, FAST, NONE, "connection", ping, "Answers its argument"),
-    spec!("ping", -1, FAST, NONE, "connection", ping, "Answers PONG, or its argument"),
-    spec!("publish", 3, MAY_WRITE | FAST, NONE, "pubsub", publish, "Sends a message to a channel"),
-    spec!("spublish", 3, MAY_WRITE | FAST, NONE, "pubsub", publish, "Sends a message to a shard channel"),
+    spec!("time", 1, NO_DATA | FAST, NONE, "server", time, "Seconds and microseconds since 1970"),
+    spec!("echo", 2, NO_DATA | FAST, NONE, "connection", ping, "Answers its argument"),
+    spec!("ping", -1, NO_DATA | FAST, NONE, "connection", ping, "Answers PONG, or its argument"),
+    spec!("publish", 3, MAY_WRITE | FAST, NONE, "pubsub", publish, "Sends a message to a channel")
+        .needing(Need::Channel),
+    spec!("spublish", 3, MAY_WRITE | FAST, NONE, "pubsub", publish, "Sends a message to a shard channel")
+        .needing(Need::Channel),
 ];
 
 async fn dbsize(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
@@ -58,6 +60,9 @@ async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     } else {
         b""
     };
+    if let Some(caller) = tx.caller() {
+        caller.check_channel(&words[1])?;
+    }
     if is_sentinel_channel(&words[1]) {
         return Err(Error::fixed(SENTINEL_CHANNEL_REFUSAL));
     }

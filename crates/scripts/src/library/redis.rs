@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_redis::Reply;
+use torc_redis::{Need as Needed, Reply};
 
 use crate::library::buffer::PIECE_BYTES;
 use crate::library::{Call, Functions, Results, none, one};
@@ -141,12 +141,21 @@ fn set_replication(call: &Call) -> Results {
     }
 }
 
-/// Torc has no users, so every command that exists is allowed.
+/// Says whether the caller's grants cover a command. It may read the bucket, or the script would not run.
 fn is_allowed(call: &Call) -> Results {
-    match torc_redis::find(&call.text(1)?) {
-        Some(_) => one(true),
-        None => Err(refuse(call, "Invalid command passed to redis.acl_check_cmd()")),
-    }
+    let Some(spec) = torc_redis::find(&call.text(1)?) else {
+        return Err(refuse(call, "Invalid command passed to redis.acl_check_cmd()"));
+    };
+    let Some(caller) = &call.vm.context.caller else {
+        return one(true);
+    };
+    one(match spec.need {
+        Needed::Key | Needed::Read => true,
+        Needed::Write => caller.may_write(),
+        // No script can call such a command.
+        Needed::Manage => false,
+        Needed::Channel => caller.may_publish(&call.text(2)?),
+    })
 }
 
 fn log(call: &Call) -> Results {

@@ -18,6 +18,8 @@ pub(crate) use errors::Result;
 pub(crate) use errors::{Fault, Raised};
 pub(crate) use fiber::{Fiber, Need, Resume};
 
+use torc_redis::Caller;
+
 use crate::heap::Suspects;
 use crate::library::{Call, Libraries, Registry};
 use crate::limits::{CALLS_MAX, SLICE_STEPS};
@@ -34,6 +36,7 @@ pub(crate) struct Context {
     pub suspects: Suspects,
     /// The state of `math.random`.
     pub chance: Cell<u64>,
+    pub caller: Option<Caller>,
     pub is_resp3: Cell<bool>,
     pub log_lines: Cell<usize>,
     pub json_settings: OnceCell<Rc<Table>>,
@@ -44,11 +47,12 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(crate) fn new(libraries: Rc<Libraries>, seed: u64) -> Context {
+    pub(crate) fn new(libraries: Rc<Libraries>, seed: u64, caller: Option<Caller>) -> Context {
         let (globals, suspects) = (Table::new().frozen(), Suspects::default());
         suspects.add(&globals);
         Context {
             libraries,
+            caller,
             globals,
             suspects,
             chance: Cell::new(seed),

@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use bytes::Bytes;
+use torc_core::access::{Need, Rights, allows};
 
 use super::{Channels, Kind, MESSAGE_BYTES, UNREAD_BYTES_MAX, held_by};
+use crate::resp::access;
 use crate::resp::refused::Refused;
 use crate::resp::writer::Writer;
 
@@ -141,17 +143,20 @@ pub(crate) struct Subscriber {
     inbox: Arc<Inbox>,
     /// By kind.
     names: [BTreeSet<Bytes>; 3],
+    /// A pattern of Sentinel's clients may match more than these allow.
+    pub rights: Rights,
     bytes: usize,
 }
 
 impl Subscriber {
     /// The connection of this number, before its first subscription.
-    pub(crate) fn new(id: u64, channels: Arc<Channels>) -> Self {
+    pub(crate) fn new(id: u64, channels: Arc<Channels>, rights: Rights) -> Self {
         Self {
             id,
             channels,
             inbox: Arc::default(),
             names: Default::default(),
+            rights,
             bytes: 0,
         }
     }
@@ -159,6 +164,16 @@ impl Subscriber {
     /// What it has subscribed to.
     pub(crate) fn names(&self, kind: Kind) -> &BTreeSet<Bytes> {
         &self.names[kind as usize]
+    }
+
+    /// The connection has other rights. False if they don't cover its subscriptions.
+    pub(crate) fn pass_to(&mut self, rights: &Rights) -> bool {
+        self.rights = rights.clone();
+        let channels = self.names(Kind::Channel).iter().chain(self.names(Kind::Shard));
+        let patterns = self.names(Kind::Pattern).iter();
+        let patterns = patterns.map(|pattern| access::need_of_pattern(pattern, &self.channels.roster));
+        let mut needs = channels.map(|channel| Need::Subscribe(channel)).chain(patterns);
+        needs.all(|need| allows(rights, need).is_ok())
     }
 
     /// What its subscriptions hold in memory.
@@ -215,6 +230,9 @@ impl Subscriber {
         for message in messages {
             let Message { kind, name, content } = &*message;
             let Content { channel, text, .. } = &**content;
+            if *kind == Kind::Pattern && allows(&self.rights, Need::Subscribe(channel)).is_err() {
+                continue;
+            }
             let words: &[&[u8]] = match kind {
                 Kind::Channel => &[b"message", channel, text],
                 Kind::Pattern => &[b"pmessage", name, channel, text],

@@ -1,10 +1,11 @@
 //! COMMAND and INFO, which clients send before they start work.
 
+use crate::resp::access;
 use crate::resp::answer::{Answer, Keyspace};
 use crate::resp::call::{Call, Plan};
 use crate::resp::channels::Kind;
 use crate::resp::refused::Refused;
-use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, WRITE};
+use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, SECURED, WRITE};
 use crate::resp::writer::Writer;
 
 /// The Redis version that Torc follows.
@@ -12,28 +13,31 @@ pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
 /// `COMMAND [COUNT | DOCS name … | INFO name … | LIST | GETKEYS command …]`
 pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let is_open = access::is_open(call.host);
+    let is_offered = |spec: &&CommandSpec| !(is_open && spec.has(SECURED));
+    let all = || COMMANDS.iter().filter(is_offered);
     if call.args.len() == 1 {
-        call.reply.array(COMMANDS.len());
-        for spec in COMMANDS.iter() {
+        call.reply.array(all().count());
+        for spec in all() {
             row(spec, &mut call.reply);
         }
         return Ok(Plan::Replied);
     }
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let named: Vec<_> = (2..call.args.len())
-        .map(|index| table::find(call.args.at(index)))
+        .map(|index| table::find(call.args.at(index)).filter(is_offered))
         .collect();
     match subcommand.as_slice() {
-        b"count" if named.is_empty() => call.reply.integer(COMMANDS.len() as i64),
+        b"count" if named.is_empty() => call.reply.integer(all().count() as i64),
         b"list" if named.is_empty() => {
-            call.reply.array(COMMANDS.len());
-            for spec in COMMANDS.iter() {
+            call.reply.array(all().count());
+            for spec in all() {
                 call.reply.bulk(spec.name.as_bytes());
             }
         }
         b"info" => {
             let shown = if named.is_empty() {
-                COMMANDS.iter().map(Some).collect()
+                all().map(Some).collect()
             } else {
                 named
             };
@@ -47,7 +51,7 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
         }
         b"docs" => {
             let shown: Vec<&CommandSpec> = if named.is_empty() {
-                COMMANDS.iter().collect()
+                all().collect()
             } else {
                 named.into_iter().flatten().collect()
             };
@@ -289,11 +293,12 @@ pub(crate) fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
 
 /// A bucket that the connection has chosen by name is its database 0.
 fn keyspace(call: &mut Call<'_>, text: String, is_named: bool) -> Keyspace {
-    let own = call.bucket().ok().cloned();
-    let catalog = call.host.catalog();
+    let own = call.visible_bucket();
+    let (catalog, rights) = (call.host.catalog(), &call.host.identity().rights);
     let buckets = catalog.databases().iter().filter_map(|(&number, name)| {
         let own = own.as_ref().filter(|_| call.session.database() == u64::from(number));
-        Some((number.into(), &**own.or_else(|| catalog.named(name))?))
+        let bucket = own.or_else(|| catalog.named(name))?;
+        rights.may_see(&bucket.name).then_some((number.into(), &**bucket))
     });
     Keyspace::new(text, buckets, is_named, &*call.host)
 }

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use torc_core::access::{DEFAULT_USER, Denied, Need};
 use torc_redis::number;
 
+use crate::resp::access;
 use crate::resp::call::{Call, Plan};
 use crate::resp::channels::{Kind, VISIT_STEPS};
 use crate::resp::commands::about::{REDIS_VERSION, mode};
+use crate::resp::commands::auth;
 use crate::resp::refused::Refused;
 use crate::resp::session::Choice;
 use crate::resp::writer::Protocol;
@@ -21,36 +24,11 @@ pub(crate) fn select(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
-/// `AUTH [user] password`: as a Redis without a password.
-pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    match call.args.len() {
-        2 => Err(Refused::of(
-            "ERR AUTH <password> called without any password configured for the default user. Are you sure your \
-             configuration is correct?",
-        )),
-        3 => {
-            check_user(call, 1)?;
-            call.reply.ok();
-            Ok(Plan::Replied)
-        }
-        _ => Err(Refused::SYNTAX),
-    }
-}
-
-/// The default user needs no password, and there is no other.
-fn check_user(call: &Call<'_>, index: usize) -> Result<(), Refused> {
-    if call.args.at(index) == b"default" {
-        return Ok(());
-    }
-    Err(Refused::of(
-        "WRONGPASS invalid username-password pair or user is disabled.",
-    ))
-}
-
 /// `HELLO [protover [AUTH username password] [SETNAME clientname]]`
 pub(crate) fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let mut protocol = call.session.protocol;
-    let mut name = None;
+    let (mut name, mut credentials) = (None, None);
+    let is_open = access::is_open(call.host);
     if call.args.len() > 1 {
         protocol = match number::integer(call.args.at(1)) {
             Some(2) => Protocol::Resp2,
@@ -64,16 +42,33 @@ pub(crate) fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
         while index < call.args.len() {
             let left = call.args.len() - index - 1;
             if call.args.is(index, "auth") && left >= 2 {
-                check_user(call, index + 1)?;
+                if is_open {
+                    auth::check_default_user(call.args.at(index + 1))?;
+                } else {
+                    credentials = Some((call.args.at(index + 1), call.args.at(index + 2)));
+                }
                 index += 3;
             } else if call.args.is(index, "setname") && left >= 1 {
                 name = Some(name_at(call, index + 1)?);
                 index += 2;
-            } else {
+            } else if is_open {
                 let option = call.args.shown(index);
                 return Err(Refused::of(format!("ERR Syntax error in HELLO option '{option}'")));
+            } else {
+                // The word may be a key.
+                return Err(Refused::of(
+                    "ERR Syntax error in HELLO option; it takes AUTH <user> <key> and SETNAME <name>",
+                ));
             }
         }
+    }
+    if let Some((user, key)) = credentials {
+        if let Some(refused) = auth::authenticate(call, Some(user), key) {
+            return Ok(refused);
+        }
+    } else if !access::has(call.host, Need::Key) {
+        call.host.on_denied(call.spec.name, &Denied::Unauthenticated);
+        return Err(Refused::of(auth::HELLO_WITHOUT_KEY));
     }
     call.session.protocol = protocol;
     if let Some(name) = name {
@@ -103,6 +98,8 @@ pub(crate) fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
 /// `RESET`
 pub(crate) fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.reset();
+    call.host.forget_identity();
+    call.session.channels.roster.note_user(call.session.id, None);
     set_name(call, String::new());
     call.reply.protocol = Protocol::Resp2;
     call.reply.simple("RESET");
@@ -205,7 +202,7 @@ fn own_line(call: &Call<'_>) -> String {
     };
     format!(
         "id={} addr={} laddr= fd=0 name={} age=0 idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 \
-         events=r cmd={} user=default resp={} lib-name={} lib-ver={}\n",
+         events=r cmd={} user={} resp={} lib-name={} lib-ver={}\n",
         session.id,
         session.address,
         session.name,
@@ -217,13 +214,15 @@ fn own_line(call: &Call<'_>) -> String {
             .as_ref()
             .map_or(-1, |transaction| transaction.commands.len() as i64),
         call.spec.name,
+        call.host.identity().user,
         if session.protocol == Protocol::Resp3 { 3 } else { 2 },
         session.library,
         session.library_version,
     )
 }
 
-/// This connection in full. Of the others, at this node and at its peers: number, address and name.
+/// This connection in full. Of the others, at this node and at its peers: number, address, name and user.
+/// Without `monitor`, only those of the same user.
 fn list(call: &mut Call<'_>) -> Result<String, Refused> {
     let mut only: Option<BTreeSet<i64>> = None;
     if call.args.len() > 2 {
@@ -249,15 +248,21 @@ fn list(call: &mut Call<'_>) -> Result<String, Refused> {
     others.extend(call.session.channels.roster.clients());
     call.session.steps += others.len() * VISIT_STEPS;
     others.sort_unstable();
+    let (sees_all, users) = (
+        access::has(call.host, Need::Monitor),
+        call.session.channels.roster.users(),
+    );
     for (id, address, name) in others {
         if !is_shown(id) {
             continue;
         }
+        let user = call.host.user_of(id).or_else(|| users.get(&id).cloned());
         if id == own {
             text.push_str(&own_line(call));
-        } else {
+        } else if sees_all || user.as_ref() == Some(&call.host.identity().user) {
+            let user = user.as_deref().unwrap_or(DEFAULT_USER);
             text.push_str(&format!(
-                "id={id} addr={address} fd=0 name={name} flags=N user=default\n"
+                "id={id} addr={address} fd=0 name={name} flags=N user={user}\n"
             ));
         }
     }

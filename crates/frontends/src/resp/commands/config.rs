@@ -66,7 +66,7 @@ fn read(call: &mut Call<'_>) -> Result<(), Refused> {
 
 /// What a Redis would say that behaves as this node does, in the connection's bucket. Clients act on it.
 fn parameters(call: &mut Call<'_>) -> Vec<(&'static str, String)> {
-    let (facts, bucket) = (call.facts(), call.bucket().ok().cloned());
+    let (facts, bucket) = (call.facts(), call.visible_bucket());
     let (append_only, append_sync) = match bucket.as_ref().map(|bucket| (bucket.storage, bucket.durability)) {
         Some((StorageClass::Memory, _)) => ("no", "no"),
         Some((StorageClass::Disk, Durability::Buffered)) => ("yes", "everysec"),

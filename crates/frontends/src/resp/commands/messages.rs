@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::access::Need;
 use torc_redis::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 
+use crate::resp::access;
 use crate::resp::call::{Call, Plan};
 use crate::resp::channels::{Kind, NAME_BYTES_MAX, Subscriber, VISIT_STEPS};
 use crate::resp::matcher::keep_matching;
@@ -56,8 +58,14 @@ fn with_subscriber<T>(call: &mut Call<'_>, change: impl FnOnce(&mut Call<'_>, &m
         "ssubscribe" | "sunsubscribe" => Kind::Shard,
         _ => Kind::Channel,
     };
-    let known = call.session.subscriber.take();
-    let mut subscriber = known.unwrap_or_else(|| Subscriber::new(call.session.id, Arc::clone(&call.session.channels)));
+    let rights = call.host.identity().rights.clone();
+    let mut subscriber = match call.session.subscriber.take() {
+        Some(mut known) => {
+            known.rights = rights;
+            known
+        }
+        None => Subscriber::new(call.session.id, Arc::clone(&call.session.channels), rights),
+    };
     let result = change(call, &mut subscriber, kind);
     call.session.subscriber = (!subscriber.is_over()).then_some(subscriber);
     result
@@ -113,7 +121,8 @@ pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
-/// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`
+/// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`. What is
+/// not granted has no subscribers.
 pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let kind = if subcommand.starts_with(b"shard") {
@@ -121,11 +130,12 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     } else {
         Kind::Channel
     };
-    let channels = &call.session.channels;
+    let (channels, host) = (&call.session.channels, &*call.host);
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
             let (mut names, pattern) = (channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"));
             call.session.steps += names.len() * VISIT_STEPS;
+            names.retain(|name| access::has(host, Need::Subscribe(name)));
             keep_matching(&mut names, |name| name, &[pattern], &mut call.session.steps).map_err(Refused::of)?;
             call.reply.array(names.len());
             for name in &names {
@@ -136,13 +146,21 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
             call.reply.array((words - 2) * 2);
             for name in call.args.words().skip(2) {
                 call.reply.bulk(name);
-                call.reply.integer(channels.subscribers(kind, name) as i64);
+                let is_granted = access::has(host, Need::Subscribe(name));
+                call.reply.integer(if is_granted {
+                    channels.subscribers(kind, name) as i64
+                } else {
+                    0
+                });
             }
         }
         (b"numpat", 2) => {
-            let count = call.session.channels.names(Kind::Pattern).len();
-            call.session.steps += count * VISIT_STEPS;
-            call.reply.integer(count as i64);
+            let patterns = channels.names(Kind::Pattern);
+            call.session.steps += patterns.len() * VISIT_STEPS;
+            let granted = patterns
+                .iter()
+                .filter(|pattern| access::has(host, Need::Pattern(pattern)));
+            call.reply.integer(granted.count() as i64);
         }
         (b"help", 2) => {
             call.reply.array(3);

@@ -1,6 +1,7 @@
 //! Command handlers: one file per group, one function per command.
 
 pub(crate) mod about;
+pub(crate) mod auth;
 pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod config;

@@ -2,19 +2,22 @@
 //! available bucket they run as a pipeline does, and other clients may read and write in between.
 
 use std::collections::LinkedList;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::access::{Denied, Need, Permit, allows};
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Mode;
-use torc_redis::{Job, JobBuilder, JobLimits, RedisJob};
+use torc_redis::{Job, JobBuilder, RedisJob};
 
+use crate::resp::access;
 use crate::resp::answer::{Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::call::{Call, Plan};
 use crate::resp::host::Host;
 use crate::resp::refused::Refused;
-use crate::resp::session::{Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
-use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI};
+use crate::resp::session::{Checked, Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
+use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
 use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
 
 /// The memory that each command of a transaction first reserves for its reply. With too little, the whole transaction
@@ -26,28 +29,75 @@ pub(crate) fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR MULTI calls can not be nested"));
     }
-    call.session.transaction = Some(Transaction::default());
+    let checked = (!access::is_open(call.host)).then(|| {
+        let catalog = Arc::clone(call.host.catalog());
+        Box::new(Checked { catalog, choice: None })
+    });
+    call.session.transaction = Some(Transaction {
+        checked,
+        ..Transaction::default()
+    });
     call.session.reads_stale = false;
     call.reply.ok();
     Ok(Plan::Replied)
+}
+
+/// The bucket that a command chooses.
+fn choice_of(spec: &CommandSpec, args: Args<'_>) -> Option<Choice> {
+    match spec.name {
+        "select" => Choice::database(args).ok(),
+        "torc.use" => Some(Choice::named(args)),
+        _ => None,
+    }
+}
+
+/// Decides a command of a transaction, which an earlier one may have moved to another bucket.
+///
+/// # Errors
+/// What the client lacks.
+pub(crate) fn check(
+    spec: &CommandSpec,
+    args: Args<'_>,
+    moved_to: Option<&Choice>,
+    session: &Session,
+    host: &dyn Host,
+) -> Result<Permit, Denied> {
+    let (catalog, rights) = (host.catalog(), &host.identity().rights);
+    // Whether a transaction may enter a bucket tells its mode.
+    if let Some(next) = choice_of(spec, args)
+        && let Some(name) = next.name(catalog)
+    {
+        return allows(rights, Need::Read(name));
+    }
+    let bucket = moved_to.map_or(session.bucket_name(catalog), |choice| {
+        choice.name(catalog).unwrap_or_default()
+    });
+    access::check(spec, args, rights, bucket, &session.channels.roster)
+}
+
+/// True for AUTH, and for HELLO with that option.
+fn may_change_user(spec: &CommandSpec, args: Args<'_>) -> bool {
+    spec.name == "auth" || (spec.name == "hello" && (2..args.len()).any(|index| args.is(index, "auth")))
 }
 
 /// Keeps a command for EXEC.
 ///
 /// # Errors
 /// The transaction can't have this command.
-pub(crate) fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, host: &dyn Host) -> Result<(), Refused> {
+pub(crate) fn queue(
+    _: Permit,
+    spec: &CommandSpec,
+    args: Args<'_>,
+    session: &mut Session,
+    host: &dyn Host,
+) -> Result<(), Refused> {
     let catalog = host.catalog();
-    let bucket = session.consistent_bucket(catalog);
-    if spec.has(NO_MULTI) {
+    let bucket = session.readable_consistent_bucket(host);
+    if spec.has(NO_MULTI) || (may_change_user(spec, args) && !access::is_open(host)) {
         return Err(Refused::of("ERR Command not allowed inside a transaction"));
     }
-    let choice = match spec.name {
-        "select" => Choice::database(args).ok(),
-        "torc.use" => Some(Choice::named(args)),
-        _ => None,
-    };
-    if let Some(next) = choice.and_then(|choice| choice.bucket(catalog).ok())
+    let choice = choice_of(spec, args);
+    if let Some(next) = choice.as_ref().and_then(|choice| choice.bucket(catalog).ok())
         && (next.mode == Mode::Consistent).then_some(next.id) != bucket
     {
         return Err(Refused::of(
@@ -72,6 +122,11 @@ pub(crate) fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, h
             )));
         }
         transaction.commands.push_back(owned);
+        if let Some(checked) = &mut transaction.checked
+            && let Some(choice) = choice.filter(|choice| choice.check(catalog).is_ok())
+        {
+            checked.choice = Some(choice);
+        }
     }
     Ok(())
 }
@@ -93,30 +148,66 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
         ));
     }
+    // Elsewhere each command is decided again when it runs, and only a new catalog can change the answer.
+    if let Some(checked) = &transaction.checked
+        && (bucket.is_some() || !Arc::ptr_eq(&checked.catalog, call.host.catalog()))
+    {
+        check_again(call, &transaction, bucket.is_some())?;
+    }
     match (watches.into_keys(), bucket) {
         (None, _) => {
             call.reply.nil_array();
             Ok(Plan::Replied)
         }
-        (Some(watched), Some(bucket)) => as_job(bucket, &watched, transaction.commands, call.host.job_limits()),
+        (Some(watched), Some(bucket)) => as_job(call, bucket, &watched, transaction.commands),
         (Some(_), None) => Ok(Plan::Transaction(transaction)),
     }
 }
 
+/// Decides all commands against the buckets that they reach now. Those of a job reach the connection's, whatever the
+/// transaction chooses.
+fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> Result<(), Refused> {
+    let mut moved_to = None;
+    for args in transaction.commands.iter().map(OwnedArgs::args) {
+        let Some(spec) = table::find(args.at(0)) else { continue };
+        if let Err(denied) = check(spec, args, moved_to.as_ref(), call.session, call.host) {
+            return Err(aborted(&access::refusal(spec, &denied, call.host)));
+        }
+        let is_followed = |choice: &Choice| !is_job && choice.check(call.host.catalog()).is_ok();
+        moved_to = choice_of(spec, args).filter(is_followed).or(moved_to);
+    }
+    Ok(())
+}
+
+fn aborted(why: &Refused) -> Refused {
+    Refused::of(format!("EXECABORT Transaction discarded because of: {}", why.0))
+}
+
 fn as_job(
+    call: &mut Call<'_>,
     bucket: BucketId,
     watched: &[(Bytes, u64)],
     commands: LinkedList<OwnedArgs>,
-    limits: JobLimits,
 ) -> Result<Plan, Refused> {
+    let (catalog, limits) = (Arc::clone(call.host.catalog()), call.host.job_limits());
+    let name = call.session.bucket_name(&catalog);
     let mut builder = JobBuilder::transaction(watched);
     let mut own = Vec::with_capacity(commands.len());
     for command in commands {
-        let is_in_job = table::find(command.args().at(0)).is_some_and(|spec| spec.has(DATA) || spec.has(IN_JOB));
-        if is_in_job {
-            builder.push(command.args().words());
+        let args = command.args();
+        let Some(spec) = table::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) else {
+            own.push(Some(command));
+            continue;
+        };
+        let caller = spec.has(SCRIPT).then(|| access::caller(name, call.host)).transpose();
+        builder.push_for(caller.map_err(|why| aborted(&why))?.flatten().as_ref(), args.words());
+        if builder.bytes() > limits.job_bytes {
+            break;
         }
-        own.push((!is_in_job).then_some(command));
+        if spec.is_audited {
+            access::audit(spec, args, name, call.host);
+        }
+        own.push(None);
     }
     if builder.bytes() > limits.job_bytes {
         return Err(Refused::job_too_large("transaction", limits));

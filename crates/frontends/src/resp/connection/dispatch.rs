@@ -1,18 +1,21 @@
 //! Dispatch: sends a command into a transaction, into a job, back to wait for its turn, or to its handler.
 
+use std::sync::Arc;
+
+use torc_core::access::{Need, Permit};
 use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::Mode;
 
 use super::Connection;
 use super::backlog::Step;
-use crate::resp::absent;
+use crate::resp::access::{self, Needs};
 use crate::resp::args::Args;
 use crate::resp::call::Call;
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
 use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
 use crate::resp::refused::Refused;
-use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
+use crate::resp::table::{AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI};
 use crate::resp::writer::Writer;
 
 /// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
@@ -21,8 +24,6 @@ const TURN_STEPS_MAX: usize = 1 << 20;
 const COMMAND_STEPS: usize = 32;
 /// The steps that each of its arguments counts.
 const WORD_STEPS: usize = 16;
-/// The most arguments of a command that the connection answers itself, which it does without a pause.
-const OWN_WORDS_MAX: usize = 1 << 14;
 
 impl Connection {
     /// True if other clients should have their turn before [`Self::receive`] is called again.
@@ -36,6 +37,7 @@ impl Connection {
     pub(super) fn look_ahead<'a>(&mut self, commands: impl Iterator<Item = Args<'a>>, host: &dyn Host) {
         if let Ok(bucket) = self.session.bucket(host.catalog())
             && bucket.mode == Mode::Available
+            && access::has(host, Need::Read(&bucket.name))
         {
             let mut keys = commands.filter(|args| args.len() > 1).map(|args| args.at(1));
             host.look_ahead(bucket.id, &mut keys);
@@ -48,55 +50,38 @@ impl Connection {
             return self.backlog.push_front(Step::Command(args.to_owned()));
         }
         self.session.steps += COMMAND_STEPS + WORD_STEPS * args.len();
-        let spec = match self.look_up(args) {
-            Ok(spec) => spec,
+        let (spec, permit) = match self.admit(args, bytes, host) {
+            Ok(admitted) => admitted,
             Err(refused) => return self.refuse_before_start(&refused),
         };
         if self.session.transaction.is_some() && !spec.has(AT_ONCE) {
-            return match transactions::queue(spec, args, &mut self.session, host) {
+            return match transactions::queue(permit, spec, args, &mut self.session, host) {
                 Ok(()) => self.answer(|writer| writer.simple("QUEUED")),
                 Err(refused) => self.refuse_before_start(&refused),
             };
         }
+        if spec.is_audited {
+            let catalog = Arc::clone(host.catalog());
+            access::audit(spec, args, self.session.bucket_name(&catalog), host);
+        }
         if spec.has(DATA)
             && let Some(bucket) = self.session.consistent_bucket(host.catalog())
         {
-            return self.gather(bucket, spec, args, bytes, host);
+            return self.gather(permit, bucket, spec, args, bytes, host);
         }
         self.seal();
-        if spec.has(IN_TURN) && !self.slots.is_empty() {
+        // A revocation finds a connection by its current key, so nothing of an earlier user may be left running.
+        let may_change_user = || spec.needs == Needs::Nothing && !spec.has(AT_ONCE) && !access::is_open(host);
+        if (spec.has(IN_TURN) || may_change_user()) && !self.slots.is_empty() {
             self.backlog.push_front(Step::Command(args.to_owned()));
             return self.backlog.push_front(Step::Wait);
         }
-        self.handle(spec, args, bytes, host);
+        self.handle(permit, spec, args, bytes, host);
     }
 
-    fn look_up(&self, args: Args<'_>) -> Result<&'static CommandSpec, Refused> {
-        let Some(spec) = table::find(args.at(0)) else {
-            return Err(absent::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
-        };
-        if !spec.takes(args.len()) {
-            return Err(Refused::arity(spec.name));
-        }
-        if args.len() > OWN_WORDS_MAX && spec.is_own() {
-            return Err(Refused::of(format!(
-                "TOOLARGE '{}' may have {OWN_WORDS_MAX} words; split it into several commands",
-                spec.name
-            )));
-        }
-        if self.session.only_listens() && !spec.has(SUBSCRIBED) {
-            return Err(Refused::of(format!(
-                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
-                 this context",
-                spec.name
-            )));
-        }
-        Ok(spec)
-    }
-
-    fn handle(&mut self, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
+    fn handle(&mut self, _: Permit, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
         let Some(handler) = spec.handler else {
-            let refused = self.session.needs_agreement(spec.name, host.catalog());
+            let refused = self.session.needs_agreement(spec.name, host);
             return self.refuse(&refused);
         };
         let is_front = self.slots.is_empty();
@@ -133,10 +118,13 @@ impl Connection {
 
     /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is
     /// dropped as it comes, and the connection goes on.
-    pub(super) fn refuse_too_long(&mut self, too_long: TooLong, host: &dyn Host) {
+    pub(super) fn refuse_too_long(&mut self, too_long: TooLong, host: &mut dyn Host) {
+        if self.turn_away_stranger(usize::MAX, host) {
+            return;
+        }
         let words = match too_long {
             TooLong::String(bytes) => {
-                let bucket = self.session.bucket(host.catalog());
+                let bucket = self.session.visible_bucket(host);
                 let limit = bucket.map_or(VALUE_BYTES_MAX, |bucket| bucket.value_bytes_max);
                 format!("TOOLARGE the value has {bytes} bytes; the bucket allows {limit} (value_bytes_max)")
             }
@@ -153,15 +141,4 @@ impl Connection {
         }
         self.refuse(refused);
     }
-}
-
-fn unknown_command(args: Args<'_>) -> Refused {
-    let mut text = format!("ERR unknown command '{}', with args beginning with: ", args.shown(0));
-    for index in 1..args.len() {
-        if text.len() >= 128 {
-            break;
-        }
-        text.push_str(&format!("'{}' ", args.shown(index)));
-    }
-    Refused::of(text)
 }

@@ -7,21 +7,23 @@
 //! refused if the memory budget has none.
 
 use bytes::Bytes;
+use torc_core::access::Permit;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Cause, Failure, Outcome};
-use torc_redis::{JobBuilder, JobLimits, RedisJob, RedisReplies, Reply};
+use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, RedisReplies, Reply};
 
 use super::Connection;
 use super::backlog::{Backlog, Step};
 use super::held::SHORT_REPLY_BYTES;
+use crate::resp::access;
 use crate::resp::answer::{Answer, Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::refused::{Refused, of_failure};
 use crate::resp::slots::{Order, ReplyLength, Slots, State};
-use crate::resp::table::{BLOCKING, CommandSpec};
+use crate::resp::table::{BLOCKING, CommandSpec, SCRIPT};
 use crate::resp::writer::{Protocol, Writer};
 
 /// A job gathers no more than this. Other clients of the bucket wait while it runs.
@@ -94,12 +96,21 @@ impl Connection {
     /// Puts a command, which came in so many bytes, into the next job. One that may block gets a job of its own.
     pub(super) fn gather(
         &mut self,
+        _: Permit,
         bucket: BucketId,
         spec: &CommandSpec,
         args: Args<'_>,
         bytes: usize,
         host: &dyn Host,
     ) {
+        let caller = spec
+            .has(SCRIPT)
+            .then(|| access::caller(self.session.bucket_name(host.catalog()), host));
+        let caller = match caller.transpose() {
+            Ok(caller) => caller.flatten(),
+            Err(refused) => return self.refuse(&refused),
+        };
+        let bytes = bytes + caller.as_ref().map_or(0, Caller::bytes);
         if bytes > JobLimits::SMALL.job_bytes && bytes > host.job_limits().job_bytes {
             return self.refuse(&Refused::job_too_large("command", host.job_limits()));
         }
@@ -125,7 +136,7 @@ impl Connection {
             came_at: host.now(),
             is_stale: self.session.reads_stale,
         });
-        next.builder.push(args.words());
+        next.builder.push_for(caller.as_ref(), args.words());
     }
 
     pub(super) fn gathered_bytes(&self) -> usize {

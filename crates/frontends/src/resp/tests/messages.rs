@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use super::node::Client;
+use torc_core::access::Rights;
+
 use crate::resp::channels::{Kind, Subscriber};
 use crate::resp::{Channels, Connection};
 
@@ -168,7 +170,7 @@ fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_close
 fn the_places_of_a_message_in_all_inboxes_count() {
     let channels = Arc::new(Channels::new(2 << 20));
     let stuck = (0..1_000).map(|id| {
-        let mut subscriber = Subscriber::new(id, Arc::clone(&channels));
+        let mut subscriber = Subscriber::new(id, Arc::clone(&channels), Rights::Open);
         assert!(subscriber.add(Kind::Channel, b"c").is_ok());
         subscriber
     });

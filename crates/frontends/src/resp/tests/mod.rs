@@ -1,5 +1,6 @@
 //! Tests of the Redis frontend, against a whole node with an in-memory store: what a client sends, and what it gets.
 
+mod access;
 mod discovery;
 mod hash_scans;
 mod jobs;

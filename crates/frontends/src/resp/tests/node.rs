@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use torc_core::access::{Identity, Rights};
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::{self, Cluster, Member};
@@ -42,6 +43,9 @@ pub(crate) struct World {
     pub discovery: Arc<Discovery>,
     /// Some member is of release 0.2.
     pub has_old_member: bool,
+    pub identity: Identity,
+    /// Command and bucket of each line of the audit log.
+    pub audited: Vec<String>,
 }
 
 impl World {
@@ -77,6 +81,8 @@ impl World {
             hash_cursors: HashCursors::default(),
             discovery: Arc::default(),
             has_old_member: false,
+            identity: Identity::keyless(Rights::Open),
+            audited: Vec::new(),
             waiting: VecDeque::new(),
             outcomes: BTreeMap::new(),
             next_request: 0,
@@ -243,6 +249,32 @@ impl Host for World {
 
     fn has_short_cursors(&self) -> bool {
         !self.has_old_member
+    }
+
+    fn has_access_feature(&self) -> bool {
+        !self.has_old_member
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn authenticate(&mut self, _: Option<&[u8]>, key: &[u8]) -> bool {
+        let found = super::access::identity_of(key);
+        if self.identity.rights == Rights::Anonymous {
+            self.forget_identity();
+        }
+        found.map(|identity| self.identity = identity).is_some()
+    }
+
+    fn forget_identity(&mut self) {
+        if self.identity.rights != Rights::Open {
+            self.identity = Identity::keyless(Rights::Stranger);
+        }
+    }
+
+    fn audit(&mut self, command: &'static str, bucket: &str) {
+        self.audited.push(format!("{command} {bucket}"));
     }
 
     fn discovery(&self) -> Arc<Discovery> {

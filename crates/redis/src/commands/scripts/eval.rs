@@ -20,7 +20,8 @@ const HELP: &[&str] = &[
 pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (invocation, (flags, lua)) = (Invocation::of(words)?, split(&words[1])?);
     let sha = texts::sha_of(tx, &words[1]).await;
-    if !tx.moment().is_full && texts::find(tx, &sha).await.is_none() {
+    let may_keep = !tx.moment().is_full && tx.caller().is_none_or(|caller| caller.may_write());
+    if may_keep && texts::find(tx, &sha).await.is_none() {
         examine(tx, Goal::Check, lua.clone()).await?;
         texts::keep(tx, Shelf::Evaluated, &sha, &words[1]).await;
     }

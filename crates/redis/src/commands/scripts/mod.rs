@@ -10,10 +10,10 @@ mod texts;
 use bytes::Bytes;
 
 use crate::error::{Error, Result};
-use crate::flags::{MAY_WRITE, NO_SCRIPT, READ};
+use crate::flags::{MAY_WRITE, NO_SCRIPT, READ, SCRIPT};
 use crate::limits::{SCRIPT_BYTES_MAX, SHEBANG_BYTES_MAX};
 use crate::reply::Reply;
-use crate::table::{NONE, Spec, spec};
+use crate::table::{NONE, Need, Spec, spec};
 use crate::word::Word;
 
 const WRITES: u8 = MAY_WRITE | NO_SCRIPT;
@@ -21,14 +21,17 @@ const READS: u8 = READ | NO_SCRIPT;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
-    spec!("eval", -3, WRITES, NONE, "scripting", eval::eval, "Runs a Lua script as one step"),
-    // It stores its text for EVALSHA_RO.
-    spec!("eval_ro", -3, WRITES, NONE, "scripting", eval::eval, "Runs a Lua script that only reads"),
-    spec!("evalsha", -3, WRITES, NONE, "scripting", eval::eval_sha, "Runs the script with this SHA-1"),
-    spec!("evalsha_ro", -3, READS, NONE, "scripting", eval::eval_sha, "EVALSHA for a script that only reads"),
+    spec!("eval", -3, WRITES | SCRIPT, NONE, "scripting", eval::eval, "Runs a Lua script as one step"),
+    // It stores its text for EVALSHA_RO, if its caller may write.
+    spec!("eval_ro", -3, WRITES | SCRIPT, NONE, "scripting", eval::eval, "Runs a Lua script that only reads")
+        .needing(Need::Read),
+    spec!("evalsha", -3, WRITES | SCRIPT, NONE, "scripting", eval::eval_sha, "Runs the script with this SHA-1"),
+    spec!("evalsha_ro", -3, READS | SCRIPT, NONE, "scripting", eval::eval_sha,
+        "EVALSHA for a script that only reads"),
     spec!("script", -2, WRITES, NONE, "scripting", eval::script, "Loads, looks for and forgets scripts"),
-    spec!("fcall", -3, WRITES, NONE, "scripting", functions::call, "Calls a function of a library as one step"),
-    spec!("fcall_ro", -3, READS, NONE, "scripting", functions::call, "Calls a function that only reads"),
+    spec!("fcall", -3, WRITES | SCRIPT, NONE, "scripting", functions::call,
+        "Calls a function of a library as one step"),
+    spec!("fcall_ro", -3, READS | SCRIPT, NONE, "scripting", functions::call, "Calls a function that only reads"),
     spec!("function", -2, WRITES, NONE, "scripting", functions::function, "Loads, lists and deletes libraries"),
 ];
 

@@ -76,6 +76,7 @@ impl<'a> Invocation<'a> {
             keys: self.keys.to_vec(),
             arguments: self.arguments.to_vec(),
             seed: tx.random(),
+            caller: tx.caller(),
         };
         Ok(drive(tx, task, is_read_only).await?.0)
     }

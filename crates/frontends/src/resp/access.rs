@@ -1,0 +1,168 @@
+//! Access control: what a command needs, given its words and its bucket, and Redis's errors for a client that lacks it.
+//! `torc_core::access::allows` decides. A bucket is checked by its name, so it need not exist.
+
+use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows, is_sentinel_channel};
+use torc_redis::Caller;
+
+use crate::resp::args::Args;
+use crate::resp::host::Host;
+use crate::resp::refused::Refused;
+use crate::resp::roster::Roster;
+use crate::resp::session::Choice;
+use crate::resp::table::CommandSpec;
+
+/// Some clients compare more than the prefix with Redis's.
+pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";
+
+/// What a row of the command table needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Needs {
+    /// Even a stranger may.
+    Nothing,
+    /// A key, and no grant.
+    Key,
+    /// These three are about the connection's bucket.
+    Read,
+    Write,
+    Manage,
+    /// To read the bucket that it names.
+    NamedBucket,
+    /// The channel at word 1.
+    Publish,
+    /// Each of its channels.
+    Subscribe,
+    /// Each of its patterns.
+    Patterns,
+    Admin,
+    /// A key for GET and HELP, and `admin` for other subcommands.
+    AdminToChange,
+}
+
+impl Needs {
+    pub(crate) fn of(need: torc_redis::Need) -> Self {
+        match need {
+            torc_redis::Need::Key => Self::Key,
+            torc_redis::Need::Read => Self::Read,
+            torc_redis::Need::Write => Self::Write,
+            torc_redis::Need::Manage => Self::Manage,
+            torc_redis::Need::Channel => Self::Publish,
+        }
+    }
+}
+
+/// True at an unsecured node.
+pub(crate) fn is_open(host: &dyn Host) -> bool {
+    matches!(host.identity().rights, Rights::Open)
+}
+
+/// True if the connection has what is needed. For lists and hints, which leave out the rest.
+pub(crate) fn has(host: &dyn Host, need: Need<'_>) -> bool {
+    allows(&host.identity().rights, need).is_ok()
+}
+
+/// Decides a command, which has as many words as its arity promises.
+///
+/// # Errors
+/// What the client lacks.
+#[inline]
+pub(crate) fn check(
+    spec: &CommandSpec,
+    args: Args<'_>,
+    rights: &Rights,
+    bucket: &str,
+    roster: &Roster,
+) -> Result<Permit, Denied> {
+    let each = |decide: &dyn Fn(&[u8]) -> Result<Permit, Denied>| {
+        let mut others = args.words().skip(2);
+        others.try_fold(decide(args.at(1))?, |_, name| decide(name))
+    };
+    match spec.needs {
+        Needs::Nothing => allows(rights, Need::Nothing),
+        Needs::Key => allows(rights, Need::Key),
+        Needs::Read => allows(rights, Need::Read(bucket)),
+        Needs::Write => allows(rights, Need::Write(bucket)),
+        Needs::Manage => allows(rights, Need::Manage(bucket)),
+        Needs::NamedBucket => allows(rights, Need::Read(&Choice::name_in(args))),
+        Needs::Publish => allows(rights, Need::Publish(args.at(1))),
+        Needs::Subscribe => each(&|channel| allows(rights, Need::Subscribe(channel))),
+        Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
+        Needs::AdminToChange if args.is(1, "get") || args.is(1, "help") => allows(rights, Need::Key),
+        Needs::Admin | Needs::AdminToChange => allows(rights, Need::Admin),
+    }
+}
+
+/// Sentinel's clients need no grant, and some listen through patterns: Lettuce through `*`, node-redis through
+/// `switch-master`, `[-+]sdown` and the like. A subscriber gets only the messages of its channels through any pattern.
+pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], roster: &Roster) -> Need<'a> {
+    let is_for_events = match pattern {
+        b"*" => roster.has_sentinel_clients(),
+        b"switch-master" => true,
+        [b'[', b'-', b'+', b']', event @ ..] => is_sentinel_channel(&[b"+", event].concat()),
+        [b'+' | b'-', ..] => is_sentinel_channel(pattern),
+        _ => false,
+    };
+    if is_for_events {
+        Need::Key
+    } else {
+        Need::Pattern(pattern)
+    }
+}
+
+/// Tells the host of a refusal, and returns the client's error.
+#[cold]
+pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) -> Refused {
+    host.on_denied(spec.name, denied);
+    match (denied, spec.needs) {
+        (Denied::Unauthenticated, _) => Refused::of(NO_KEY),
+        (_, Needs::Publish | Needs::Subscribe | Needs::Patterns) => {
+            Refused::of(format!("NOPERM No permissions to access a channel: {denied}"))
+        }
+        _ => Refused::of(format!(
+            "NOPERM User {} has no permissions to run the '{}' command: {denied}",
+            host.identity().user,
+            spec.name
+        )),
+    }
+}
+
+/// Tells the host of a command that is about to run, if the audit log has a line for it.
+#[cold]
+pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut dyn Host) {
+    let (command, bucket) = match spec.name {
+        _ if is_open(host) => return,
+        "config" if args.is(1, "set") => ("config set", ""),
+        "config" if args.is(1, "resetstat") => ("config resetstat", ""),
+        "function" if args.is(1, "flush") => ("function flush", bucket),
+        "script" if args.is(1, "flush") => ("script flush", bucket),
+        "config" | "function" | "script" => return,
+        name => (name, bucket),
+    };
+    host.audit(command, bucket);
+}
+
+/// What the leader must know of the client to run its script. The jobs of an unsecured node say nothing of it.
+///
+/// # Errors
+/// A script would have to be held to some channels, and a leader may be too old for that.
+pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Refused> {
+    if is_open(host) {
+        return Ok(None);
+    }
+    let has_all_channels = has(host, Need::Pattern(b"*"));
+    if !host.has_access_feature() {
+        // Older leaders keep scripts from Sentinel's events too.
+        return has_all_channels
+            .then_some(None)
+            .ok_or_else(|| Refused::of("NOPERM until all nodes are upgraded, a script needs the grant 'channels:*'"));
+    }
+    let may_write = has(host, Need::Write(bucket));
+    Ok(Some(match &host.identity().rights {
+        Rights::Granted(grants) if !has_all_channels => Caller::new(may_write, grants.iter().filter_map(channels_of)),
+        _ => Caller::new(may_write, has_all_channels.then_some("*")),
+    }))
+}
+
+fn channels_of(grant: &Grant) -> Option<String> {
+    let text = matches!(grant, Grant::Channels(_)).then(|| grant.to_string())?;
+    text.split_once(':').map(|(_, names)| names.to_owned())
+}

@@ -1,0 +1,78 @@
+//! Authentication: AUTH, the same within HELLO, and ACL. No reply repeats a word of theirs.
+
+use crate::resp::access;
+use crate::resp::call::{Call, Plan};
+use crate::resp::refused::Refused;
+
+/// After this many wrong keys in a row the connection is closed.
+const TRIES_MAX: u8 = 3;
+const WRONG_KEY: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+pub(crate) const HELLO_WITHOUT_KEY: &str = "NOAUTH HELLO must be called with the client already authenticated, \
+    otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP \
+    protocol version at the same time";
+
+/// `AUTH [user] key`. An unsecured node answers as a Redis without a password.
+pub(crate) fn auth(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let (user, key) = match call.args.len() {
+        2 => (None, call.args.at(1)),
+        3 => (Some(call.args.at(1)), call.args.at(2)),
+        _ => return Err(Refused::SYNTAX),
+    };
+    if access::is_open(call.host) {
+        check_default_user(user.ok_or(Refused::of(
+            "ERR AUTH <password> called without any password configured for the default user. Are you sure your \
+             configuration is correct?",
+        ))?)?;
+    } else if let Some(refused) = authenticate(call, user, key) {
+        return Ok(refused);
+    }
+    call.reply.ok();
+    Ok(Plan::Replied)
+}
+
+/// At an unsecured node the default user needs no password, and there is no other.
+///
+/// # Errors
+/// WRONGPASS.
+pub(crate) fn check_default_user(user: &[u8]) -> Result<(), Refused> {
+    (user == b"default").then_some(()).ok_or(Refused::of(WRONG_KEY))
+}
+
+/// Shows a key to a secured node. If the command ends here, its error is written, and this is its plan.
+pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<Plan> {
+    let fits = call.host.authenticate(user, key);
+    let (session, identity) = (&mut *call.session, call.host.identity());
+    // A client could not tell that some of its subscriptions have ended.
+    let has_lost = (session.subscriber.as_mut()).is_some_and(|subscriber| !subscriber.pass_to(&identity.rights));
+    if has_lost {
+        session.subscriber = None;
+    }
+    if !fits {
+        session.wrong_keys += 1;
+        call.reply.error(WRONG_KEY);
+        let is_last = has_lost || session.wrong_keys >= TRIES_MAX;
+        return Some(if is_last { Plan::RepliedLast } else { Plan::Replied });
+    }
+    (session.wrong_keys, session.stranger_bytes) = (0, 0);
+    session.channels.roster.note_user(session.id, Some(&identity.user));
+    has_lost.then(|| {
+        call.reply
+            .error("NOPERM the connection has subscriptions that its new user may not have, so it is closed");
+        Plan::RepliedLast
+    })
+}
+
+/// `ACL WHOAMI`
+pub(crate) fn acl(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    match (call.args.at(1).to_ascii_lowercase().as_slice(), call.args.len()) {
+        (b"whoami", 2) => call.reply.bulk(call.host.identity().user.as_bytes()),
+        (b"help", 2) => call.reply.lines(&["ACL WHOAMI"]),
+        (b"whoami" | b"help", _) => return Err(call.subcommand_arity()),
+        _ => {
+            return Err(Refused::of(
+                "ERR ACL has only WHOAMI in Torc; manage users with `torc user`",
+            ));
+        }
+    }
+    Ok(Plan::Replied)
+}

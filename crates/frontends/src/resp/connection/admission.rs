@@ -1,0 +1,140 @@
+//! Admission: finds a command's row and gets its permit. A stranger learns nothing of other commands than those that
+//! authenticate, and may send little.
+
+use torc_core::access::{Denied, Need, Permit, Rights, allows};
+
+use super::Connection;
+use crate::resp::absent;
+use crate::resp::access::{self, NO_KEY, Needs};
+use crate::resp::args::Args;
+use crate::resp::commands::transactions;
+use crate::resp::host::Host;
+use crate::resp::refused::Refused;
+use crate::resp::table::{self, AT_ONCE, CommandSpec, SECURED, SUBSCRIBED};
+
+/// The most arguments of a command that the connection answers itself, which it does without a pause.
+const OWN_WORDS_MAX: usize = 1 << 14;
+/// What a client may send before it has authenticated.
+const STRANGER_BYTES_MAX: usize = 16 << 10;
+/// Each of its commands counts at least this much, so that the errors that it leaves unread are bounded too.
+const STRANGER_COMMAND_BYTES_MIN: usize = 64;
+
+impl Connection {
+    /// The row and the permit of a command that came in so many bytes.
+    #[inline]
+    pub(super) fn admit(
+        &mut self,
+        args: Args<'_>,
+        bytes: usize,
+        host: &mut dyn Host,
+    ) -> Result<(&'static CommandSpec, Permit), Refused> {
+        let rights = &host.identity().rights;
+        if matches!(rights, Rights::Stranger) {
+            return self.admit_stranger(args, bytes, host);
+        }
+        let is_open = matches!(rights, Rights::Open);
+        let spec = self.look_up(args, is_open)?;
+        let decided = if is_open {
+            // This covers every command, and needs no bucket's name.
+            allows(rights, Need::Admin)
+        } else if let Some(transaction) = self.session.transaction.as_ref().filter(|_| !spec.has(AT_ONCE)) {
+            transactions::check(spec, args, transaction.choice(), &self.session, host)
+        } else {
+            let bucket = self.session.bucket_name(host.catalog());
+            access::check(spec, args, rights, bucket, &self.session.channels.roster)
+        };
+        match decided {
+            Ok(permit) => Ok((spec, permit)),
+            Err(denied) => {
+                if spec.name == "watch" {
+                    self.session.watches.fail();
+                }
+                Err(access::refusal(spec, &denied, host))
+            }
+        }
+    }
+
+    #[cold]
+    fn admit_stranger(
+        &mut self,
+        args: Args<'_>,
+        bytes: usize,
+        host: &mut dyn Host,
+    ) -> Result<(&'static CommandSpec, Permit), Refused> {
+        self.session.stranger_bytes += bytes.max(STRANGER_COMMAND_BYTES_MIN);
+        if self.session.stranger_bytes > STRANGER_BYTES_MAX {
+            self.is_closing = true;
+            return Err(Refused::of(too_much()));
+        }
+        let found = table::find(args.at(0));
+        let is_for_strangers = found.is_some_and(|spec| spec.needs == Needs::Nothing);
+        match allows(
+            &Rights::Stranger,
+            if is_for_strangers { Need::Nothing } else { Need::Key },
+        ) {
+            Ok(permit) => Ok((self.look_up(args, false)?, permit)),
+            Err(denied) => {
+                // An unknown name may be a key in the wrong place.
+                host.on_denied(found.map_or("unknown", |spec| spec.name), &denied);
+                Err(Refused::of(NO_KEY))
+            }
+        }
+    }
+
+    /// Counts input that held no command, if it was a stranger's.
+    pub(super) fn count_skipped(&mut self, bytes: usize, host: &dyn Host) {
+        if host.identity().rights == Rights::Stranger {
+            self.session.stranger_bytes += bytes;
+        }
+    }
+
+    /// Closes a stranger's connection if it has no room for a partial command of so many bytes. True if it did.
+    pub(super) fn turn_away_stranger(&mut self, bytes: usize, host: &mut dyn Host) -> bool {
+        let is_over = self.session.stranger_bytes.saturating_add(bytes) > STRANGER_BYTES_MAX
+            && host.identity().rights == Rights::Stranger;
+        if is_over {
+            host.on_denied("unknown", &Denied::Unauthenticated);
+            self.close(too_much());
+        }
+        is_over
+    }
+
+    #[inline]
+    fn look_up(&self, args: Args<'_>, is_open: bool) -> Result<&'static CommandSpec, Refused> {
+        let Some(spec) = table::find(args.at(0)).filter(|spec| !(is_open && spec.has(SECURED))) else {
+            return Err(absent::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
+        };
+        if !spec.takes(args.len()) {
+            return Err(Refused::arity(spec.name));
+        }
+        if args.len() > OWN_WORDS_MAX && spec.is_own() {
+            return Err(Refused::of(format!(
+                "TOOLARGE '{}' may have {OWN_WORDS_MAX} words; split it into several commands",
+                spec.name
+            )));
+        }
+        if self.session.only_listens() && !spec.has(SUBSCRIBED) {
+            return Err(Refused::of(format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
+                 this context",
+                spec.name
+            )));
+        }
+        Ok(spec)
+    }
+}
+
+fn too_much() -> String {
+    format!("{NO_KEY} A client may send {STRANGER_BYTES_MAX} bytes before AUTH")
+}
+
+fn unknown_command(args: Args<'_>) -> Refused {
+    let mut text = format!("ERR unknown command '{}', with args beginning with: ", args.shown(0));
+    for index in 1..args.len() {
+        if text.len() >= 128 {
+            break;
+        }
+        text.push_str(&format!("'{}' ", args.shown(index)));
+    }
+    Refused::of(text)
+}
