@@ -14,6 +14,7 @@ use std::net::{SocketAddr, TcpStream};
 use super::mix::Kind;
 use super::protocol::{Protocol, Reply, Verdict};
 use super::recorder::Recorder;
+use super::socket::{Socket, Tls};
 use super::source::Source;
 use super::value::Values;
 
@@ -61,6 +62,7 @@ struct WriteBack {
 /// What a connection works with besides itself: its worker's parts.
 pub(crate) struct Workbench<'a, P> {
     pub protocol: &'a P,
+    pub tls: Option<&'a Tls>,
     /// Operations.
     pub source: Source<'a>,
     /// Measurements.
@@ -71,11 +73,10 @@ pub(crate) struct Workbench<'a, P> {
 }
 
 /// One connection.
-#[derive(Debug)]
 pub(crate) struct Connection {
     /// The node that it is with, and those that it turns to, one after the other, when it loses one.
     nodes: Vec<SocketAddr>,
-    stream: Option<TcpStream>,
+    stream: Option<Socket>,
     /// How far it is.
     pub link: Link,
     out: Vec<u8>,
@@ -139,13 +140,13 @@ impl Connection {
 
     /// Starts connecting; the caller registers the stream. A refusal that is known at once counts and is retried later.
     pub(crate) fn connect<P>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) -> Option<&TcpStream> {
-        match start_connecting(self.nodes[0]) {
+        match start_connecting(self.nodes[0]).and_then(|stream| Socket::new(stream, self.nodes[0], bench.tls)) {
             Ok(stream) => {
                 self.link = Link::Connecting { since_ns: now_ns };
                 if self.connected_before {
                     bench.recorder.reconnects += 1;
                 }
-                Some(self.stream.insert(stream))
+                Some(&self.stream.insert(stream).tcp)
             }
             Err(error) => {
                 self.lose("cannot connect", &error.to_string(), now_ns, bench);
@@ -158,7 +159,7 @@ impl Connection {
     pub(crate) fn on_writable<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
         let Some(stream) = &self.stream else { return };
         match self.link {
-            Link::Connecting { .. } => match stream.take_error() {
+            Link::Connecting { .. } => match stream.tcp.take_error() {
                 Ok(None) => {
                     self.connected_before = true;
                     self.waiting_since_ns = now_ns;
@@ -379,6 +380,9 @@ impl Connection {
         }
         self.out.clear();
         self.written = 0;
+        if let Some(Err(error)) = self.stream.as_mut().map(Socket::flush) {
+            self.lose("connection lost", &error.to_string(), now_ns, bench);
+        }
     }
 
     /// Gives up on an answer, or a connection attempt, that takes longer than the timeout; tries again when a pause is

@@ -16,7 +16,7 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 const BODY_BYTES_MAX: usize = 1 << 30;
 
 /// HTTP with everything constant encoded beforehand.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Http {
     get_prefix: Vec<u8>,
     set_prefix: Vec<u8>,
@@ -42,6 +42,16 @@ impl Http {
             get_suffix: format!("{}\r\n", suffix(get_query)).into_bytes(),
             set_suffix: format!("{}content-length: ", suffix(set_query)).into_bytes(),
         }
+    }
+
+    /// The same with a key in each request.
+    pub(crate) fn with_key(mut self, key: Option<&[u8]>) -> Http {
+        let Some(key) = key else { return self };
+        for suffix in [&mut self.get_suffix, &mut self.set_suffix] {
+            let headers = memchr(b'\n', suffix).map_or(0, |end| end + 1);
+            suffix.splice(headers..headers, [b"authorization: Bearer ", key, b"\r\n"].concat());
+        }
+        self
     }
 }
 

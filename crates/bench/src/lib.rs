@@ -25,6 +25,7 @@ mod report;
 mod resp;
 mod scatter;
 mod schedule;
+mod socket;
 mod source;
 mod value;
 mod worker;
@@ -35,6 +36,7 @@ mod tests;
 
 use std::net::{SocketAddr, TcpStream};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -49,6 +51,7 @@ use random::Random;
 use recorder::Recorder;
 use report::{Report, Setup};
 use resp::Resp;
+use socket::Tls;
 use source::Work;
 use value::Values;
 
@@ -58,12 +61,18 @@ const FIRST_CONNECT: Duration = Duration::from_secs(3);
 const FAILED: u8 = 1;
 const BAD_USAGE: u8 = 2;
 
-/// Runs `torc bench`, over HTTP against `default_address` unless the arguments name nodes. The exit code is 0 if any
-/// operation succeeded, 1 if none did or nothing answers, and 2 for bad usage.
-pub fn run(mut args: BenchArgs, default_address: impl FnOnce() -> String) -> anyhow::Result<ExitCode> {
-    if args.resp.is_empty() && args.http.is_empty() {
-        args.http.push(default_address());
-    }
+/// What a secured node asks for.
+#[derive(Default)]
+pub struct Login<'a> {
+    /// How nodes are verified; `None` for plain text.
+    pub tls: Option<Arc<rustls::ClientConfig>>,
+    /// Without TLS, it goes only to this machine.
+    pub key: Option<&'a [u8]>,
+}
+
+/// Runs `torc bench` against the nodes that the arguments name. The exit code is 0 if any operation succeeded, 1 if
+/// none did or nothing answers, and 2 for bad usage.
+pub fn run(args: BenchArgs, login: Login<'_>) -> anyhow::Result<ExitCode> {
     let problems = args.problems();
     if !problems.is_empty() {
         for problem in problems {
@@ -78,6 +87,16 @@ pub fn run(mut args: BenchArgs, default_address: impl FnOnce() -> String) -> any
             return Ok(ExitCode::from(BAD_USAGE));
         }
     };
+    let named = args.resp.iter().chain(&args.http);
+    let tls = login.tls.map(|config| Tls::new(config, named)).transpose()?;
+    let remote = addresses
+        .iter()
+        .find(|address| !address.ip().to_canonical().is_loopback());
+    if let Some(remote) = remote.filter(|_| login.key.is_some() && tls.is_none()) {
+        anyhow::bail!(
+            "the key was not sent to {remote}: it goes to another machine only by TLS; give the profile a CA"
+        );
+    }
     let disk = args.fsync_dir.as_deref().map(disk::measure).transpose()?;
     for pid in &args.server_pid {
         process::cpu_of(*pid).with_context(|| format!("--server-pid {pid}"))?;
@@ -101,11 +120,11 @@ pub fn run(mut args: BenchArgs, default_address: impl FnOnce() -> String) -> any
             &query("w", &args.w),
             &args.http[0],
         );
-        run_protocol(&args, &http, &addresses, disk)?
+        run_protocol(&args, &http.with_key(login.key), &addresses, tls.as_ref(), disk)?
     } else {
         let quorums = args.r.as_deref().zip(args.w.as_deref());
         let resp = Resp::new(prefix, args.bucket.as_deref(), args.database, quorums);
-        run_protocol(&args, &resp, &addresses, disk)?
+        run_protocol(&args, &resp.with_key(login.key), &addresses, tls.as_ref(), disk)?
     };
     if args.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
@@ -147,6 +166,7 @@ fn run_protocol<P: Protocol>(
     args: &BenchArgs,
     protocol: &P,
     addresses: &[SocketAddr],
+    tls: Option<&Tls>,
     disk: Option<disk::Disk>,
 ) -> anyhow::Result<(Report, Recorder)> {
     let mut random = Random::new(args.seed);
@@ -166,6 +186,7 @@ fn run_protocol<P: Protocol>(
         name,
         protocol,
         addresses,
+        tls,
         work,
         keys,
         values: &values,

@@ -10,6 +10,7 @@ use super::protocol::Protocol;
 use super::random::{Random, spread};
 use super::recorder::{Recorder, Window};
 use super::report::{Measured, ServerProcess};
+use super::socket::Tls;
 use super::source::{Shared, Source, Work};
 use super::value::Values;
 use super::worker::{Gauge, Pace, work};
@@ -27,6 +28,8 @@ pub(crate) struct Phase<'a, P> {
     pub name: &'static str,
     pub protocol: &'a P,
     pub addresses: &'a [SocketAddr],
+    /// `None`: plain text.
+    pub tls: Option<&'a Tls>,
     /// What every worker does.
     pub work: Work,
     /// Keys that exist at its start.
@@ -122,7 +125,7 @@ impl<P: Protocol> Phase<'_, P> {
                     std::thread::Builder::new()
                         .name(format!("bench-{index}"))
                         .spawn_scoped(scope, move || {
-                            work(self.protocol, nodes, source, self.values, &pace, gauge)
+                            work(self.protocol, self.tls, nodes, source, self.values, &pace, gauge)
                                 .map(|recorder| (recorder, epoch.elapsed()))
                         })?,
                 );

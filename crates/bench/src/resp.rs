@@ -12,7 +12,7 @@ use super::protocol::{Malformed, Protocol, Refusal, Reply, Verdict};
 const LENGTH_MAX: i64 = 1 << 30;
 
 /// RESP with everything constant encoded beforehand.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Resp {
     get_prefix: Vec<u8>,
     set_prefix: Vec<u8>,
@@ -64,6 +64,16 @@ impl Resp {
             greeting,
             greeting_replies,
         }
+    }
+
+    /// The same with `AUTH` before all else.
+    pub(crate) fn with_key(mut self, key: Option<&[u8]>) -> Resp {
+        let Some(key) = key else { return self };
+        let rest = std::mem::take(&mut self.greeting);
+        append_command(&mut self.greeting, &[b"AUTH", key]);
+        self.greeting.extend(rest);
+        self.greeting_replies += 1;
+        self
     }
 }
 

@@ -101,6 +101,7 @@ fn phase<'a, P>(protocol: &'a P, addresses: &'a [SocketAddr], values: &'a Values
         name: "test",
         protocol,
         addresses,
+        tls: None,
         work: Work::Mixed(mix, KeyChooser::new(Distribution::Uniform, 1_000)),
         keys: 1_000,
         values,

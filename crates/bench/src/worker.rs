@@ -18,6 +18,7 @@ use super::connection::{Connection, Link, Workbench};
 use super::protocol::Protocol;
 use super::recorder::{Recorder, Window};
 use super::schedule::Schedule;
+use super::socket::Tls;
 use super::source::Source;
 use super::value::Values;
 
@@ -60,6 +61,7 @@ pub(crate) struct Pace {
 /// Runs one worker to its end and gives back its measurements. `nodes`: for each connection, those that it may be with.
 pub(crate) fn work<P: Protocol>(
     protocol: &P,
+    tls: Option<&Tls>,
     nodes: Vec<Vec<SocketAddr>>,
     source: Source<'_>,
     values: &Values,
@@ -78,6 +80,7 @@ pub(crate) fn work<P: Protocol>(
         connections: nodes.into_iter().map(Connection::new).collect(),
         bench: Workbench {
             protocol,
+            tls,
             source,
             recorder: Recorder::new(pace.window),
             values,

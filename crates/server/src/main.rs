@@ -3,15 +3,17 @@
 mod cli;
 mod config;
 mod dev;
+mod http_client;
 mod logging;
 mod secrets;
 mod serve;
 mod shell;
 mod tls;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -35,6 +37,20 @@ enum Task {
     Bench(torc_bench::BenchArgs),
     #[command(flatten)]
     Client(cli::Command),
+    /// Make the secret by which nodes trust one another
+    #[command(subcommand)]
+    Token(cli::token::TokenCommand),
+    /// Print the script that completes torc's commands in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages into a directory
+    #[command(hide = true)]
+    Manpages {
+        /// The directory
+        dir: PathBuf,
+    },
 }
 
 /// Reads `~` as all other paths of this program do.
@@ -51,13 +67,18 @@ fn version() -> &'static str {
 }
 
 fn main() -> ExitCode {
-    let Torc { common, task } = Torc::parse();
+    let matches = Torc::command().get_matches();
+    let Torc { mut common, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    common.prefer_flags(&matches);
     let result = match task {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
         #[cfg(target_os = "linux")]
-        Task::Bench(args) => torc_bench::run(args, || common.address()),
+        Task::Bench(args) => cli::bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),
+        Task::Token(command) => cli::token::run(&command, common.json),
+        Task::Completions { shell } => Ok(cli::manuals::completions(shell, Torc::command())),
+        Task::Manpages { dir } => cli::manuals::manpages(&dir, Torc::command()),
     };
     logging::flush();
     result.unwrap_or_else(|error| {

@@ -1,102 +1,194 @@
 //! Address resolution: chooses the node that the commands talk to.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::client::Client;
 use super::terminal::note;
 use crate::config::{Config, HTTP_PORT, Layers, home, join_host};
+use crate::http_client::{Credentials, Endpoint};
 
 /// The default HTTP address of `torc serve`.
 const SERVE: &str = "127.0.0.1:7002";
 /// The default HTTP address of the first node of `torc dev`.
 pub const DEV_ADDRESS: &str = "127.0.0.1:7012";
+/// A secured node's socket, in its data directory.
+pub const ADMIN_SOCKET: &str = "admin.sock";
+/// Those of the node that `torc setup` makes.
+const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
+const INSTALLED_SOCKET: &str = "/var/lib/torc/admin.sock";
 /// The timeout for probing whether a node is there.
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// `HOST:PORT`, also as a browser or curl would write it.
+/// Whether an admin socket may be chosen. Whoever brings a profile means to act as its user.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Sockets {
+    Tried,
+    Ignored,
+}
+
+/// Where a node of this machine serves HTTP.
+#[derive(PartialEq, Eq, Debug)]
+struct Local {
+    address: String,
+    /// Only a secured node has one.
+    socket: Option<PathBuf>,
+}
+
+/// `HOST:PORT`, also as a browser or curl would write it, or `unix:PATH`.
 ///
 /// # Errors
 /// What is wrong with it, and what to write.
-pub fn parse(text: &str) -> Result<String, String> {
+pub fn parse(text: &str) -> Result<Endpoint, String> {
     let text = text.trim();
-    if text.starts_with("https://") {
-        return Err("nodes speak HTTP without TLS in this version; leave out https://".to_owned());
+    // `unix:7002` is a host of that name.
+    if let Some(path) = text
+        .strip_prefix("unix:")
+        .filter(|path| !path.is_empty() && path.parse::<u16>().is_err())
+    {
+        return Ok(Endpoint::Unix(home::resolve(path)?));
     }
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let (address, endpoint): (_, fn(String) -> Endpoint) = match text.strip_prefix("https://") {
+        Some(address) => (address, Endpoint::Tls),
+        None => (text.strip_prefix("http://").unwrap_or(text), Endpoint::Plain),
+    };
+    let address = address.trim_end_matches('/');
     match address.rsplit_once(':') {
-        Some((host, port)) if !host.is_empty() && !address.contains('/') && port.parse::<u16>().is_ok() => {
-            Ok(address.to_owned())
+        Some((host, port)) if !host.is_empty() && !address.contains(['/', '@']) && port.parse::<u16>().is_ok() => {
+            Ok(endpoint(address.to_owned()))
         }
         _ => Err(format!(
-            "write HOST:PORT, such as {SERVE}; a node's HTTP port is its base port + 2"
+            "write HOST:PORT, such as {SERVE}, or https://HOST:PORT, or unix:PATH; a node's HTTP port is its base port \
+             + 2"
         )),
     }
 }
 
 /// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a
-/// `torc serve` on this machine, or else a `torc dev`, of which the user is told.
-pub fn find(json: bool) -> String {
-    // With a mistyped TORC_ADDR, the command would silently go to another cluster.
-    if let Some(warning) = crate::config::ignored_variables().filter(|_| !json) {
-        note(&format!("torc: {warning}"));
-    }
-    let variable = |name: &str| {
-        Some((
-            name.to_owned(),
-            std::env::var(name).ok().filter(|text| !text.is_empty())?,
-        ))
+/// `torc serve` on this machine, or else a `torc dev`, of which the user is told, or else the installed node's socket.
+pub fn find(sockets: Sockets, json: bool) -> Endpoint {
+    let tell = |words: String| {
+        if !json {
+            note(&format!("torc: {words}"));
+        }
     };
-    let mut variables = BTreeMap::from_iter(
-        ["TORC_CONFIG", "TORC_HOST", "TORC_BASE_PORT"]
-            .into_iter()
-            .filter_map(variable),
-    );
-    if !variables.is_empty() {
-        variables.extend(variable("TORC_NAME"));
+    // With a mistyped TORC_ADDR, the command would silently go to another cluster.
+    crate::config::ignored_variables().into_iter().for_each(tell);
+    let texts = std::env::vars_os().filter_map(|(name, text)| name.into_string().ok().zip(text.into_string().ok()));
+    let variables = BTreeMap::from_iter(texts.filter(|(_, text)| !text.is_empty()));
+    if ["TORC_CONFIG", "TORC_HOST", "TORC_BASE_PORT"]
+        .iter()
+        .any(|name| variables.contains_key(*name))
+    {
         // The file may be readable for the node's user alone.
         match configured(&variables) {
-            Ok(address) => return address,
-            Err(why) if !json => note(&format!("torc: {why}; the usual addresses are tried")),
-            Err(_) => {}
+            Ok(Local {
+                socket: Some(socket), ..
+            }) if sockets == Sockets::Tried && !is_barred(&socket) => {
+                return Endpoint::Unix(socket);
+            }
+            Ok(node) => return Endpoint::Plain(node.address),
+            Err(why) => tell(format!("{why}; the usual addresses are tried")),
         }
     }
-    let address = choose(is_served);
-    if address != SERVE && !json {
-        note(&format!(
-            "torc: asking {address}, since nothing serves {SERVE}; --addr or TORC_ADDR names another node"
-        ));
+    let socket = Path::new(INSTALLED_SOCKET);
+    let has_socket = sockets == Sockets::Tried && socket.exists();
+    match choose(is_served) {
+        Some(SERVE) if has_socket && !is_barred(socket) && wants_key() => Endpoint::Unix(socket.into()),
+        Some(SERVE) => Endpoint::Plain(SERVE.into()),
+        Some(address) => {
+            tell(format!(
+                "asking {address}, since nothing serves {SERVE}; --addr or TORC_ADDR names another node"
+            ));
+            Endpoint::Plain(address.into())
+        }
+        None if has_socket => Endpoint::Unix(socket.into()),
+        None => {
+            if sockets == Sockets::Tried && is_barred(socket) {
+                tell(format!(
+                    "only root may try {INSTALLED_SOCKET}; for a secured node, use sudo or --profile"
+                ));
+            }
+            Endpoint::Plain(SERVE.into())
+        }
     }
-    address.to_owned()
+}
+
+fn is_barred(socket: &Path) -> bool {
+    UnixStream::connect(socket).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+}
+
+/// True if the node at the default address is secured. Asking it would leave a refusal in its audit log, so the
+/// installed configuration is read first.
+fn wants_key() -> bool {
+    let installed = configured(&[("TORC_CONFIG".into(), INSTALLED_CONFIG.into())].into());
+    installed.is_ok_and(|node| node.address == SERVE && node.socket.is_some())
+        || Client::probe(&Endpoint::Plain(SERVE.into()), &Credentials::default(), "/v1/buckets")
+            .is_ok_and(|answer| answer.status == 401)
 }
 
 /// Only `host` and `base_port` are validated: the rest may be completed by the flags of `torc serve`.
-fn configured(variables: &BTreeMap<String, String>) -> Result<String, String> {
-    let mut layers = Layers::default();
+fn configured(variables: &BTreeMap<String, String>) -> Result<Local, String> {
+    let (mut layers, mut file) = (Layers::default(), toml::Table::new());
     if let Some(path) = variables.get("TORC_CONFIG") {
         let unusable = |why: &str| format!("cannot read {path}, which TORC_CONFIG names: {why}");
         let text = std::fs::read_to_string(home::expand(path)).map_err(|error| unusable(&error.to_string()))?;
-        let table = text.parse::<toml::Table>().map_err(|error| unusable(error.message()))?;
-        let own = own_entry(&table, variables.get("TORC_NAME"))
+        file = text.parse::<toml::Table>().map_err(|error| unusable(error.message()))?;
+        let own = own_entry(&file, variables.get("TORC_NAME"))
             .cloned()
             .unwrap_or_default();
         let wanted = own
             .into_iter()
-            .chain(table)
+            .chain(file.clone())
             .filter(|(name, _)| name == "host" || name == "base_port");
         layers.file(path, &toml::Table::from_iter(wanted).to_string());
     }
-    layers.environment(variables);
+    let mut wanted = variables.clone();
+    wanted.retain(|name, _| name == "TORC_HOST" || name == "TORC_BASE_PORT");
+    layers.environment(&wanted);
     if let Some(problem) = layers.problems.first() {
         return Err(format!("{}: {}", problem.what, problem.why));
     }
     let config: Config = layers.table.try_into().map_err(|error| format!("{error}"))?;
+    Ok(Local {
+        address: local_address(&config),
+        socket: admin_socket(&file, variables),
+    })
+}
+
+/// Where a node's own machine finds its HTTP port.
+pub fn local_address(config: &Config) -> String {
     let host = match config.host.parse() {
         Ok(IpAddr::V4(host)) if host.is_unspecified() => "127.0.0.1",
         Ok(IpAddr::V6(host)) if host.is_unspecified() => "::1",
         _ => &config.host,
     };
-    Ok(join_host(host, config.base_port + HTTP_PORT))
+    join_host(host, config.base_port + HTTP_PORT)
+}
+
+/// The socket of a node that is secured, by its settings or by flags that are unknown here.
+fn admin_socket(file: &toml::Table, variables: &BTreeMap<String, String>) -> Option<PathBuf> {
+    let path = |name: &str| {
+        let variable = variables.get(&format!("TORC_{}", name.to_uppercase().replace('.', "_")));
+        let in_file = match name.split_once('.') {
+            Some((outer, inner)) => file.get(outer).and_then(|table| table.get(inner)),
+            None => file.get(name),
+        };
+        variable
+            .map(String::as_str)
+            .or_else(|| in_file?.as_str())
+            .map(home::expand)
+    };
+    let dir = path("dir").unwrap_or_else(|| Config::default().dir);
+    let socket = path("admin_socket").unwrap_or_else(|| dir.join(ADMIN_SOCKET));
+    let is_secured = ["token_file", "password_file", "tls.peer_cert_file"]
+        .iter()
+        .any(|name| path(name).is_some());
+    (is_secured || (path("dir").is_some() && UnixStream::connect(&socket).is_ok())).then_some(socket)
 }
 
 /// What `[[members]]` says of the node itself.
@@ -114,17 +206,8 @@ fn own_entry<'a>(file: &'a toml::Table, name: Option<&String>) -> Option<&'a tom
     entries.find(|entry| name_in(entry) == name)
 }
 
-/// The first address that accepts connections, or else the last.
-pub fn first_served(addresses: &[String]) -> &String {
-    let (last, others) = addresses.split_last().expect("there is an address");
-    others.iter().find(|address| is_served(address)).unwrap_or(last)
-}
-
-fn choose(is_served: impl Fn(&str) -> bool) -> &'static str {
-    [SERVE, DEV_ADDRESS]
-        .into_iter()
-        .find(|address| is_served(address))
-        .unwrap_or(SERVE)
+fn choose(is_served: impl Fn(&str) -> bool) -> Option<&'static str> {
+    [SERVE, DEV_ADDRESS].into_iter().find(|address| is_served(address))
 }
 
 /// True if a process accepts connections there, even a frozen one.
@@ -140,8 +223,8 @@ mod tests {
     #[test]
     fn torc_dev_is_asked_only_if_it_alone_is_there() {
         let asked = |served: &[&str]| choose(|address| served.contains(&address));
-        assert_eq!(asked(&[DEV_ADDRESS]), DEV_ADDRESS);
-        assert_eq!([asked(&[SERVE, DEV_ADDRESS]), asked(&[])], [SERVE; 2]);
+        assert_eq!(asked(&[DEV_ADDRESS]), Some(DEV_ADDRESS));
+        assert_eq!([asked(&[SERVE, DEV_ADDRESS]), asked(&[])], [Some(SERVE), None]);
     }
 
     #[test]
@@ -149,8 +232,9 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&file, "\u{feff}host = \"10.0.0.1\"\nbase_port = 8000\nsecret = 7\n").expect("writable");
         let config = ("TORC_CONFIG", file.path().to_str().expect("text"));
-        let found =
-            |pairs: &[(&str, &str)]| configured(&pairs.iter().map(|pair| (pair.0.into(), pair.1.into())).collect());
+        let found = |pairs: &[(&str, &str)]| {
+            configured(&pairs.iter().map(|pair| (pair.0.into(), pair.1.into())).collect()).map(|node| node.address)
+        };
         assert_eq!(found(&[config]).as_deref(), Ok("10.0.0.1:8002"));
         assert_eq!(found(&[config, ("TORC_HOST", "::")]).as_deref(), Ok("[::1]:8002"));
         assert_eq!(found(&[("TORC_HOST", "0.0.0.0")]).as_deref(), Ok(SERVE));
@@ -166,9 +250,11 @@ mod tests {
     #[test]
     fn an_address_may_be_written_as_a_url() {
         for text in ["localhost:7012", "http://localhost:7012", "http://localhost:7012/"] {
-            assert_eq!(parse(text).as_deref(), Ok("localhost:7012"));
+            assert_eq!(parse(text), Ok(Endpoint::Plain("localhost:7012".into())));
         }
-        assert_eq!(parse("[::1]:7012").as_deref(), Ok("[::1]:7012"));
+        assert_eq!(parse("[::1]:7012"), Ok(Endpoint::Plain("[::1]:7012".into())));
+        assert_eq!(parse("https://kv:7002/"), Ok(Endpoint::Tls("kv:7002".into())));
+        assert_eq!(parse("unix:/run/a.sock"), Ok(Endpoint::Unix("/run/a.sock".into())));
     }
 
     #[test]
@@ -180,9 +266,10 @@ mod tests {
             "http://localhost",
             "localhost:http",
             "localhost:7012/v1",
+            "https://ana@localhost:7012",
+            "unix:",
         ] {
             assert!(parse(text).is_err_and(|told| told.contains("HOST:PORT")), "{text}");
         }
-        assert!(parse("https://localhost:7012").is_err_and(|told| told.contains("TLS")));
     }
 }

@@ -1,76 +1,72 @@
-//! A small HTTP/1.1 client: one connection, one request at a time.
+//! The commands' blocking client of one node. It tells a request that was never sent from one whose fate is unknown,
+//! and a node that hangs from one that works.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
-use serde_json::Value;
-use tokio::net::TcpStream;
+use http::Method;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
-use super::wrong_port;
+use super::{denial, wrong_port};
+pub use crate::http_client::Answer;
+use crate::http_client::{Connection, Credentials, Endpoint, SendError};
 
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Longer than any deadline a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
 /// The timeout of a liveness probe.
 const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// An answer, whatever its status.
-#[derive(Debug)]
-pub struct Answer {
-    /// The HTTP status.
-    pub status: u16,
-    pub headers: HeaderMap,
-    /// The whole body.
-    pub body: Bytes,
-}
-
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// Nothing was sent.
+    /// Nothing was sent: the node may be down.
+    #[error("{0}")]
     NotSent(String),
+    /// Nothing was sent, for lack of trust or permission. Waiting does not cure that.
+    #[error("{why}")]
+    Barred { error: &'static str, why: String },
     /// The request, or a part of it, was sent: what became of it is unknown.
+    #[error("{0}")]
     Lost(String),
 }
 
 /// A connection to one node, made when it is first needed.
 pub struct Client {
-    address: String,
+    endpoint: Endpoint,
+    credentials: Credentials,
     runtime: Runtime,
-    sender: Option<SendRequest<Full<Bytes>>>,
+    connection: Option<Connection>,
     /// Other nodes could be asked, so one that hangs is not waited for.
     has_others: bool,
 }
 
 impl Client {
-    /// A client of the node whose HTTP port is at `address`.
+    /// A client of the node whose HTTP API is at `endpoint`.
     ///
     /// # Errors
     /// If the system lacks the resources.
-    pub fn new(address: &str) -> std::io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    pub fn new(endpoint: &Endpoint, credentials: &Credentials) -> std::io::Result<Self> {
         Ok(Self {
-            address: address.to_owned(),
-            runtime,
-            sender: None,
+            endpoint: endpoint.clone(),
+            credentials: credentials.clone(),
+            runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
+            connection: None,
             has_others: false,
         })
     }
 
-    /// The node's HTTP address.
-    pub fn address(&self) -> &str {
-        &self.address
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    pub fn credentials(&self) -> &Credentials {
+        &self.credentials
     }
 
     /// The next requests go to this node.
-    pub fn turn_to(&mut self, address: &str, has_others: bool) {
-        if self.address != address {
-            (self.address, self.sender) = (address.to_owned(), None);
+    pub fn turn_to(&mut self, endpoint: &Endpoint, has_others: bool) {
+        if self.endpoint != *endpoint {
+            (self.endpoint, self.connection) = (endpoint.clone(), None);
         }
         self.has_others = has_others;
     }
@@ -86,146 +82,121 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Answer, CallError> {
-        let request = request(&self.address, method, target, headers, body)?;
         let Self {
-            address,
+            endpoint,
+            credentials,
             runtime,
-            sender,
+            connection,
             has_others,
         } = self;
         runtime.block_on(async {
-            let kept = sender.take().filter(|open| !open.is_closed());
+            let kept = connection.take().filter(|open| !open.is_closed());
             let is_new = kept.is_none();
             let mut open = match kept {
                 Some(open) => open,
                 None => {
                     // A frozen node accepts connections, and a write sent to it could not be retried on another node.
                     if *has_others {
-                        look_at(address).await.map_err(CallError::NotSent)?;
+                        look_at(endpoint, credentials).await?;
                     }
-                    connect(address).await?
+                    connect(endpoint, credentials).await?
                 }
             };
             let answer = tokio::select! {
-                answer = exchange(&mut open, request) => answer,
-                why = until_silent(address), if *has_others => return Err(CallError::Lost(why)),
+                answer = exchange(&mut open, method, target, headers, body) => answer,
+                why = until_silent(endpoint, credentials), if *has_others => return Err(CallError::Lost(why)),
             };
             match answer {
-                Err(CallError::Lost(why)) if is_new => Err(CallError::Lost(wrong_port::of_loss(address, why).await)),
+                Err(CallError::Lost(why)) if is_new => Err(CallError::Lost(wrong_port::of_loss(endpoint, why).await)),
                 Err(error) => Err(error),
                 Ok(answer) => {
-                    *sender = Some(open);
+                    *connection = Some(open);
                     Ok(answer)
                 }
             }
         })
     }
 
-    /// One GET on a connection of its own, inside a running program.
+    /// One request without a key, on a connection of its own, inside a running program.
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn ask(address: &str, target: &str) -> Result<Answer, CallError> {
-        Self::send(address, Method::GET, target, Bytes::new()).await
+    pub async fn send(endpoint: &Endpoint, method: Method, target: &str, body: Bytes) -> Result<Answer, CallError> {
+        let mut connection = connect(endpoint, &Credentials::default()).await?;
+        exchange(&mut connection, method, target, &[], body).await
     }
 
-    /// The same for any request.
+    /// The same for a GET.
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn send(address: &str, method: Method, target: &str, body: Bytes) -> Result<Answer, CallError> {
-        let request = request(address, method, target, &[], body)?;
-        exchange(&mut connect(address).await?, request).await
+    pub async fn ask(endpoint: &Endpoint, target: &str) -> Result<Answer, CallError> {
+        Self::send(endpoint, Method::GET, target, Bytes::new()).await
     }
 
-    /// One GET of a node that `/v1/cluster` lists, which need not be the one that commands talk to.
+    /// One GET that a sound node answers at once, on a connection of its own.
     ///
     /// # Errors
     /// [`CallError`].
-    pub fn ask_member(node: &Value, target: &str) -> Result<Answer, CallError> {
-        let host = node["host"].as_str().unwrap_or_default();
-        let address = format!("{host}:{}", node["base_port"].as_u64().unwrap_or(0) + 2);
-        let client = Self::new(&address).map_err(|error| CallError::NotSent(error.to_string()))?;
-        let answer = async { timeout(LOOK_TIME_MAX, Self::ask(&address, target)).await };
-        client.runtime.block_on(answer).unwrap_or_else(|_| {
-            let seconds = LOOK_TIME_MAX.as_secs();
-            Err(CallError::Lost(format!("{address} gave no answer in {seconds} s")))
+    pub fn probe(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Result<Answer, CallError> {
+        let client = Self::new(endpoint, credentials).map_err(|error| CallError::NotSent(error.to_string()))?;
+        client.runtime.block_on(async {
+            let answer = timeout(LOOK_TIME_MAX, get(endpoint, credentials, target)).await;
+            answer.unwrap_or_else(|_| Err(CallError::Lost(silence(endpoint))))
         })
     }
 }
 
-/// Fails unless the node answers at all.
-async fn look_at(address: &str) -> Result<(), String> {
-    match timeout(LOOK_TIME_MAX, Client::ask(address, "/healthz")).await {
+async fn get(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Result<Answer, CallError> {
+    let mut connection = connect(endpoint, credentials).await?;
+    exchange(&mut connection, Method::GET, target, &[], Bytes::new()).await
+}
+
+fn silence(endpoint: &Endpoint) -> String {
+    format!("{endpoint} gave no answer in {} s", LOOK_TIME_MAX.as_secs())
+}
+
+/// Fails unless the node answers at all. The caller's request is not sent then.
+async fn look_at(endpoint: &Endpoint, credentials: &Credentials) -> Result<(), CallError> {
+    match timeout(LOOK_TIME_MAX, get(endpoint, credentials, "/healthz")).await {
         Ok(Ok(_)) => Ok(()),
-        Ok(Err(CallError::NotSent(why))) => Err(why),
-        Ok(Err(CallError::Lost(why))) => Err(wrong_port::of_loss(address, why).await),
-        Err(_) => Err(format!("{address} gave no answer in {} s", LOOK_TIME_MAX.as_secs())),
+        Ok(Err(CallError::Lost(why))) => Err(CallError::NotSent(wrong_port::of_loss(endpoint, why).await)),
+        Ok(Err(error)) => Err(error),
+        Err(_) => Err(CallError::NotSent(silence(endpoint))),
     }
 }
 
 /// Tells a node that hangs from one that works on a long request.
-async fn until_silent(address: &str) -> String {
+async fn until_silent(endpoint: &Endpoint, credentials: &Credentials) -> String {
     loop {
         sleep(LOOK_TIME_MAX).await;
-        if let Err(why) = look_at(address).await {
-            return why;
+        if let Err(why) = look_at(endpoint, credentials).await {
+            return why.to_string();
         }
     }
 }
 
-fn request(
-    address: &str,
+async fn connect(endpoint: &Endpoint, credentials: &Credentials) -> Result<Connection, CallError> {
+    let opened = Connection::open(endpoint, credentials).await;
+    opened.map_err(|error| denial::of_connection(&error, endpoint, credentials))
+}
+
+async fn exchange(
+    connection: &mut Connection,
     method: Method,
     target: &str,
     headers: &[(&str, &str)],
     body: Bytes,
-) -> Result<Request<Full<Bytes>>, CallError> {
-    let mut request = Request::builder().method(method).uri(target).header("host", address);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    request
-        .body(Full::new(body))
-        .map_err(|error| CallError::NotSent(error.to_string()))
-}
-
-async fn connect(address: &str) -> Result<SendRequest<Full<Bytes>>, CallError> {
-    let not_sent = |why: String| CallError::NotSent(format!("cannot connect to {address}: {why}"));
-    let stream = match timeout(CONNECT_TIME_MAX, TcpStream::connect(address)).await {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return Err(not_sent(error.to_string())),
-        Err(_) => return Err(not_sent(format!("no answer in {} s", CONNECT_TIME_MAX.as_secs()))),
-    };
-    let _ = stream.set_nodelay(true);
-    let (sender, connection) = handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| not_sent(error.to_string()))?;
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
-async fn exchange(sender: &mut SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<Answer, CallError> {
-    let lost = |why: String| CallError::Lost(format!("the connection was lost before the answer came: {why}"));
-    let work = async {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(|error| lost(error.to_string()))?;
-        let (parts, body) = response.into_parts();
-        let body = body
-            .collect()
-            .await
-            .map_err(|error| lost(error.to_string()))?
-            .to_bytes();
-        Ok(Answer {
-            status: parts.status.as_u16(),
-            headers: parts.headers,
-            body,
-        })
-    };
-    match timeout(ANSWER_TIME_MAX, work).await {
-        Ok(result) => result,
+) -> Result<Answer, CallError> {
+    match timeout(
+        ANSWER_TIME_MAX,
+        connection.send(method, target, headers, body, usize::MAX),
+    )
+    .await
+    {
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(error @ SendError::Malformed(_))) => Err(CallError::NotSent(error.to_string())),
+        Ok(Err(error @ SendError::Lost(_))) => Err(CallError::Lost(error.to_string())),
         Err(_) => Err(CallError::Lost(format!("no answer in {} s", ANSWER_TIME_MAX.as_secs()))),
     }
 }

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::json;
 use torc_redis::Piece;
 
-use super::bucket::shown;
+use super::bucket::{path, shown};
 use super::failure::{Failure, Intent};
 use super::lines::{Content, Line};
 use super::output::Output;
@@ -157,6 +157,12 @@ struct Directory<'a> {
 impl<'a> Directory<'a> {
     fn begin(path: &'a Path, session: &mut Session) -> Result<Self, Failure> {
         let mut settings = Settings::of_cluster(session)?;
+        if !settings.has_databases() && !session.json {
+            note(
+                "note: this backup has only the buckets that the key may read; and without `monitor`, it does not say \
+                 which bucket is which Redis database",
+            );
+        }
         std::fs::create_dir_all(path).map_err(unwritable)?;
         // Such a file may be the only copy of a dropped bucket, so it stays.
         let mut left_over = buckets_in(path).map_err(unwritable)?;
@@ -200,7 +206,7 @@ fn copy(
     scribes: &mut Scribes,
     mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let is_consistent = session.group_of(bucket)?.is_some();
+    let is_consistent = session.json_of(&path(bucket))?["mode"] == "consistent";
     let (mut last_key, mut pieces) = (String::new(), Pieces::default());
     each_page(
         bucket,

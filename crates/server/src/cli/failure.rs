@@ -86,6 +86,7 @@ impl Failure {
                 "unreachable",
                 format!("{why}; is the node running? --addr names another"),
             ),
+            CallError::Barred { error, why } => Self::local(error, why),
             CallError::Lost(why) if intent == Intent::Read => Self::local("connection_lost", why),
             CallError::Lost(why) => {
                 let message = if intent == Intent::Change {
@@ -97,6 +98,20 @@ impl Failure {
                 Self { code: UNKNOWN, error }
             }
         }
+    }
+
+    /// Fails if a revocation is made, but these members have not confirmed it. `danger` says what they may still do.
+    pub fn unless_all_know(unaware: &[String], danger: &str) -> Result<(), Self> {
+        if unaware.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "the change is made, but not confirmed by {}: a node that runs and is cut off may {danger} until it is \
+             reached; stop it if that can't wait",
+            unaware.join(", ")
+        );
+        let error = json!({"error": "unconfirmed", "message": message, "outcome": "unknown", "unaware": unaware});
+        Err(Self { code: UNKNOWN, error })
     }
 
     /// What happened, in words.

@@ -2,11 +2,14 @@
 
 mod address;
 mod admin;
+#[cfg(target_os = "linux")]
+pub mod bench;
 mod bucket;
 mod client;
 mod cluster;
 mod consent;
 mod delete;
+mod denial;
 mod export;
 mod failure;
 mod get;
@@ -16,11 +19,14 @@ mod lines;
 mod list;
 mod load;
 mod lock;
+pub mod manuals;
+mod members;
 mod nodes;
 mod output;
 mod percent;
 mod pieces;
 mod pool;
+mod profile;
 mod progress;
 mod proof;
 mod put;
@@ -29,25 +35,36 @@ mod sources;
 mod status;
 mod terminal;
 mod text;
+mod tls;
+pub mod token;
+mod user;
 mod values;
 mod wrong_port;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use clap::{Args, Subcommand};
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Subcommand};
 use http::Method;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use torc_core::base::limits::TIMEOUT_MS_MAX;
 
-pub use address::DEV_ADDRESS;
-pub use client::{Answer, CallError, Client};
+use crate::config::home;
+use crate::http_client::Endpoint;
+use address::Sockets;
+pub use address::{ADMIN_SOCKET, DEV_ADDRESS};
+pub use client::{Answer, Client};
 pub use cluster::shared_buckets;
 use failure::{Failure, Intent};
 use nodes::Nodes;
-pub use terminal::plain_lines;
-use terminal::print_line;
+use profile::Profile;
+use terminal::note;
+pub use terminal::{plain_lines, print_line, shell_word};
 
 /// How long a bulk operation keeps retrying a request that failed temporarily.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -55,11 +72,21 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Which node, and how to answer.
 #[derive(Clone, Debug, Args)]
 pub struct Common {
-    /// The node to talk to: its HTTP address. Of several, the next is asked when one is down [default: the node of
-    /// TORC_CONFIG, else 127.0.0.1:7002 or, of `torc dev`, :7012]
+    /// The node to talk to: its HTTP address, https://HOST:PORT or unix:PATH. Of several, the next is asked when one
+    /// is down [default: those of --profile, else the node of TORC_CONFIG, else 127.0.0.1:7002, :7012 of `torc dev`, or
+    /// unix:/var/lib/torc/admin.sock]
     #[arg(long, global = true, value_name = "HOST:PORT,...", env = "TORC_ADDR", value_delimiter = ',',
         value_parser = address::parse)]
-    addr: Vec<String>,
+    addr: Vec<Endpoint>,
+
+    /// The file with a secured cluster's addresses, its CA and your key; `torc user create --save-profile` writes one
+    #[arg(long, global = true, value_name = "FILE", env = "TORC_PROFILE",
+        value_parser = OsStringValueParser::new().try_map(home::resolve))]
+    profile: Option<PathBuf>,
+
+    /// TORC_ADDR counts only if the profile has no addresses.
+    #[arg(skip)]
+    prefers_profile: bool,
 
     /// Answer in JSON; errors too
     #[arg(long, global = true)]
@@ -67,21 +94,45 @@ pub struct Common {
 }
 
 impl Common {
-    /// The first node that takes connections, for work that stays with one.
-    #[cfg_attr(
-        not(target_os = "linux"),
-        expect(dead_code, reason = "only `torc bench` stays with one node")
-    )]
-    pub fn address(&self) -> String {
-        address::first_served(&self.addresses()).clone()
+    /// Lets `--profile` beat TORC_ADDR. Where that names the admin socket, the profile's user would else act as admin.
+    pub fn prefer_flags(&mut self, matches: &ArgMatches) {
+        let is_flag = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
+        self.prefers_profile = is_flag("profile") && !is_flag("addr");
     }
 
-    fn addresses(&self) -> Vec<String> {
-        if self.addr.is_empty() {
-            vec![address::find(self.json)]
-        } else {
-            self.addr.clone()
+    fn profile_path(&self) -> Option<&PathBuf> {
+        self.profile.as_ref().filter(|path| !path.as_os_str().is_empty())
+    }
+
+    fn profile(&self) -> Result<Profile, Failure> {
+        let Some(path) = self.profile_path() else {
+            return Ok(Profile::default());
+        };
+        let unusable = |error| Failure::local("bad_profile", format!("the profile {}: {error:#}", path.display()));
+        let profile = Profile::read(path).map_err(unusable)?;
+        let warning = profile.key_file.as_deref().and_then(crate::secrets::exposure_warning);
+        if let Some(warning) = warning.filter(|_| !self.json) {
+            note(&format!("torc: warning: {warning}"));
         }
+        Ok(profile)
+    }
+
+    /// The nodes to ask, in order; at least one.
+    fn endpoints(&self, profile: &Profile) -> Vec<Endpoint> {
+        let endpoints = if !profile.endpoints.is_empty() && (self.addr.is_empty() || self.prefers_profile) {
+            profile.endpoints.clone()
+        } else if !self.addr.is_empty() {
+            self.addr.clone()
+        } else if self.profile_path().is_some() {
+            vec![address::find(Sockets::Ignored, self.json)]
+        } else {
+            vec![address::find(Sockets::Tried, self.json)]
+        };
+        let secured = |endpoint| match endpoint {
+            Endpoint::Plain(address) if profile.is_tls => Endpoint::Tls(address),
+            other => other,
+        };
+        endpoints.into_iter().map(secured).collect()
     }
 }
 
@@ -102,6 +153,12 @@ pub enum Command {
     /// Show the cluster, and change its members
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Create users, and change their keys and grants
+    #[command(subcommand)]
+    User(user::UserCommand),
+    /// Print or rotate the CA by which clients trust the nodes
+    #[command(subcommand)]
+    Tls(tls::TlsCommand),
     /// Show the state of one node
     Status,
     /// Show or change how a node's background work goes
@@ -156,9 +213,17 @@ impl Session {
         )
     }
 
-    /// The group of a bucket as the node sees it; `None` unless the bucket is consistent.
+    /// `/v1/cluster`, for commands that can do without it: null if the key lacks `monitor`.
+    pub fn cluster_if_granted(&mut self) -> Result<Value, Failure> {
+        match self.json_of("/v1/cluster") {
+            Err(why) if why.error["error"] == "forbidden" => Ok(Value::Null),
+            cluster => cluster,
+        }
+    }
+
+    /// The group of a bucket as the node sees it; `None` unless the bucket is consistent and the key has `monitor`.
     pub fn group_of(&mut self, bucket: &str) -> Result<Option<Value>, Failure> {
-        let cluster = self.json_of("/v1/cluster")?;
+        let cluster = self.cluster_if_granted()?;
         let mut groups = cluster["groups"].as_array().into_iter().flatten();
         Ok(groups.find(|group| group["bucket"] == bucket).cloned())
     }
@@ -207,10 +272,25 @@ fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
     parsed.map_err(|error| Failure::local("bad_answer", format!("{target} answered no JSON: {error}")))
 }
 
+/// An answer as one of the API's documents.
+fn typed<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
+    // The error would quote a value, which may be a key.
+    let unreadable = |_| {
+        Failure::local(
+            "bad_answer",
+            "the node's answer lacks a field; use the torc of its release",
+        )
+    };
+    T::deserialize(answer).map_err(unreadable)
+}
+
 pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
-    let addresses = common.addresses();
+    let profile = match common.profile() {
+        Ok(profile) => profile,
+        Err(failure) => return Ok(failure.report(common.json)),
+    };
     let mut session = Session {
-        nodes: Nodes::new(addresses, common.json)?,
+        nodes: Nodes::new(common.endpoints(&profile), &profile.credentials, common.json)?,
         json: common.json,
     };
     let result = match command {
@@ -220,6 +300,8 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Command::List(args) => list::run(&args, &mut session),
         Command::Bucket(command) => bucket::run(&command, &mut session),
         Command::Cluster(command) => cluster::run(&command, &mut session),
+        Command::User(command) => user::run(&command, &mut session),
+        Command::Tls(command) => tls::run(&command, &mut session),
         Command::Status => status::run(&mut session),
         Command::Admin(args) => admin::run(&args, &mut session),
         Command::Inspect(args) => inspect::run(&args, &mut session),

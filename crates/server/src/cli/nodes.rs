@@ -11,7 +11,8 @@ use http::Method;
 use super::client::{Answer, CallError, Client};
 use super::failure::{FAILED, Failure, Intent};
 use super::terminal::note;
-use super::wrong_port;
+use super::{denial, wrong_port};
+use crate::http_client::{Credentials, Endpoint};
 
 /// One connection to one of several nodes.
 pub struct Nodes {
@@ -21,7 +22,7 @@ pub struct Nodes {
 
 /// What all connections of a command share, so that they find a dead node only once.
 struct List {
-    addresses: Vec<String>,
+    addresses: Vec<Endpoint>,
     current: AtomicUsize,
     /// Standard error is for JSON alone.
     is_quiet: bool,
@@ -29,8 +30,8 @@ struct List {
 
 impl Nodes {
     /// Begins with the first of the addresses, of which there must be one.
-    pub fn new(addresses: Vec<String>, is_quiet: bool) -> io::Result<Self> {
-        let client = Client::new(&addresses[0])?;
+    pub fn new(addresses: Vec<Endpoint>, credentials: &Credentials, is_quiet: bool) -> io::Result<Self> {
+        let client = Client::new(&addresses[0], credentials)?;
         let list = Arc::new(List {
             addresses,
             current: AtomicUsize::new(0),
@@ -43,13 +44,17 @@ impl Nodes {
     pub fn another(&self) -> io::Result<Self> {
         Ok(Self {
             list: Arc::clone(&self.list),
-            client: Client::new(self.address())?,
+            client: Client::new(self.endpoint(), self.credentials())?,
         })
     }
 
     /// The node that was asked last.
-    pub fn address(&self) -> &str {
-        self.client.address()
+    pub fn endpoint(&self) -> &Endpoint {
+        self.client.endpoint()
+    }
+
+    pub fn credentials(&self) -> &Credentials {
+        self.client.credentials()
     }
 
     /// Asks each node at most once, until an answer has one of the expected statuses or another node would not help.
@@ -78,7 +83,18 @@ impl Nodes {
                     refusal.get_or_insert(failure);
                     continue;
                 }
-                Ok(answer) => return Err(Failure::answered(&answer)),
+                Ok(answer) => {
+                    return Err(denial::with_advice(
+                        Failure::answered(&answer),
+                        self.endpoint(),
+                        self.credentials(),
+                    ));
+                }
+                Err(CallError::Barred { error, why }) => {
+                    self.pass_over(at, &why);
+                    refusal.get_or_insert(Failure::local(error, why));
+                    continue;
+                }
                 Err(CallError::NotSent(why)) => (Failure::local("unreachable", why), true),
                 Err(lost) => (Failure::unanswered(lost, intent), intent == Intent::Read),
             };
@@ -88,7 +104,7 @@ impl Nodes {
             }
             silences.push(failure);
         }
-        Err(refusal.unwrap_or_else(|| none_answered(&silences, self.address())))
+        Err(refusal.unwrap_or_else(|| none_answered(&silences, self.endpoint())))
     }
 
     fn pass_over(&self, at: usize, why: &str) {
@@ -102,13 +118,13 @@ impl Nodes {
     }
 }
 
-fn none_answered(silences: &[Failure], last: &str) -> Failure {
+fn none_answered(silences: &[Failure], last: &Endpoint) -> Failure {
     let reasons = Vec::from_iter(silences.iter().map(Failure::message)).join("; ");
     if silences.iter().any(|failure| failure.error["error"] != "unreachable") {
         return Failure::local("connection_lost", reasons);
     }
     let failure = Failure::unanswered(CallError::NotSent(reasons), Intent::Read);
-    match wrong_port::of_refusal(last) {
+    match last.address().and_then(wrong_port::of_refusal) {
         Some(advice) => failure.with_advice(&advice),
         None => failure,
     }

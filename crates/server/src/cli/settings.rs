@@ -26,7 +26,7 @@ const BYTES_MAX: u64 = 16 << 20;
 pub struct Settings {
     /// As `/v1/buckets` shows them.
     buckets: Vec<Value>,
-    /// Names of buckets, by number.
+    /// Names of buckets, by number; empty if the key lacks `monitor`.
     databases: BTreeMap<u8, String>,
     /// What the export has written, by bucket. Releases before 0.3.0 wrote no such list.
     pub files: Option<BTreeMap<String, Sum>>,
@@ -39,7 +39,8 @@ impl Settings {
     /// Those that the cluster has now.
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
         let buckets = session.json_of("/v1/buckets")?["buckets"].take();
-        let databases = session.json_of("/v1/cluster")?["databases"].take();
+        let databases = session.cluster_if_granted()?["databases"].take();
+        let databases = if databases.is_null() { json!({}) } else { databases };
         serde_json::from_value(json!({ "buckets": buckets, "databases": databases }))
             .map_err(|error| Failure::local("bad_answer", format!("the node's buckets or databases: {error}")))
     }
@@ -68,6 +69,10 @@ impl Settings {
         let mut output = Output::create(&dir.join(FILE))?;
         output.write(format!("{}\n", serde_json::to_string_pretty(self)?).as_bytes())?;
         output.finish()
+    }
+
+    pub fn has_databases(&self) -> bool {
+        !self.databases.is_empty()
     }
 
     /// The names of the buckets.
@@ -110,6 +115,6 @@ impl Settings {
     pub fn databases_unlike(&self, other: &Self) -> impl Iterator<Item = (&u8, &String)> {
         // An operator will paste the name into a shell.
         let all = self.databases.iter().filter(|(_, bucket)| Bucket::is_name(bucket));
-        all.filter(|(number, bucket)| other.databases.get(number) != Some(bucket))
+        all.filter(|(number, bucket)| other.has_databases() && other.databases.get(number) != Some(bucket))
     }
 }

@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::http_client::Endpoint;
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
@@ -20,7 +21,8 @@ pub fn of_refusal(address: &str) -> Option<String> {
 }
 
 /// A better reason than `why` for a new connection that brought no answer, if the port tells one.
-pub async fn of_loss(address: &str, why: String) -> String {
+pub async fn of_loss(endpoint: &Endpoint, why: String) -> String {
+    let Endpoint::Plain(address) = endpoint else { return why };
     let first_byte = async {
         let mut stream = TcpStream::connect(address).await.ok()?;
         let request = format!("GET /healthz HTTP/1.1\r\nhost: {address}\r\n\r\n");

@@ -4,7 +4,7 @@ use super::fields::{FIELDS, variable};
 use super::layers::nearest;
 
 /// Read by the command line.
-const OTHERS: [&str; 2] = ["TORC_ADDR", "TORC_CONFIG"];
+const OTHERS: [&str; 3] = ["TORC_ADDR", "TORC_CONFIG", "TORC_PROFILE"];
 
 /// Names the variables of this process that begin with `TORC_` and set nothing. They are no problem: others may have
 /// made them, as Kubernetes does for a service called torc.

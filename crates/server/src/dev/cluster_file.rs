@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::plan::NodePlan;
 use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::http_client::Endpoint;
 
 /// One node of the file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -17,7 +18,10 @@ pub struct Entry {
     pub dir: String,
     peer: String,
     pub http: String,
-    resp: String,
+    pub resp: String,
+    /// Only in a secured cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    admin_socket: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -35,6 +39,15 @@ impl Entry {
             peer: node.address(PEER_PORT),
             http: node.address(HTTP_PORT),
             resp: node.address(RESP_PORT),
+            admin_socket: node.admin_socket().map(|path| path.display().to_string()),
+        }
+    }
+
+    /// Where it answers this program without a key.
+    pub fn endpoint(&self) -> Endpoint {
+        match &self.admin_socket {
+            Some(path) => Endpoint::Unix(path.into()),
+            None => Endpoint::Plain(self.http.clone()),
         }
     }
 }

@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::cluster_file::Entry;
-use crate::cli::{CallError, Client, shared_buckets};
+use crate::cli::{Client, shared_buckets};
 
 /// A database's number and its bucket.
 pub type Database = (u8, String);
@@ -22,9 +22,9 @@ pub fn parse(text: &str) -> Result<Database, &'static str> {
 /// Asks a node to set them. It answers when all nodes know.
 pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
     let body = json!(BTreeMap::from_iter(databases.to_vec())).to_string();
-    match Client::send(&node.http, Method::POST, "/v1/cluster/databases", body.into()).await {
+    match Client::send(&node.endpoint(), Method::POST, "/v1/cluster/databases", body.into()).await {
         Ok(answer) if answer.status == 204 => {
-            if let Ok(answer) = Client::ask(&node.http, "/v1/cluster").await {
+            if let Ok(answer) = Client::ask(&node.endpoint(), "/v1/cluster").await {
                 let cluster = serde_json::from_slice(&answer.body).unwrap_or_default();
                 for warning in databases
                     .iter()
@@ -39,6 +39,6 @@ pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
             "--database: {}",
             serde_json::from_slice::<Value>(&answer.body)?["message"]
         ),
-        Err(CallError::NotSent(why) | CallError::Lost(why)) => bail!("--database: {why}"),
+        Err(why) => bail!("--database: {why}"),
     }
 }

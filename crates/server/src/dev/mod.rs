@@ -8,6 +8,7 @@ mod plan;
 mod process;
 mod ready;
 mod scale;
+mod secure;
 mod supervisor;
 
 use std::path::PathBuf;
@@ -51,6 +52,18 @@ pub struct DevArgs {
     #[arg(long, value_name = "NUMBER=BUCKET,...", value_delimiter = ',', value_parser = databases::parse,
         conflicts_with = "add")]
     pub database: Vec<databases::Database>,
+
+    /// Give a new cluster a token, TLS and the admin `dev`; its key and a profile are kept in the directory
+    #[arg(long, conflicts_with_all = ["add", "insecure"])]
+    pub secure: bool,
+
+    /// The address to bind: 0.0.0.0 is for ports that a container publishes, and needs --secure or --insecure
+    #[arg(long, value_parser = [plan::LOOPBACK, plan::EVERYWHERE], default_value = plan::LOOPBACK, conflicts_with = "add")]
+    pub host: String,
+
+    /// Allow --host 0.0.0.0 without --secure: whoever reaches the ports may do everything
+    #[arg(long, conflicts_with = "add")]
+    pub insecure: bool,
 
     /// Serve `POST /v1/faults` on every node
     #[arg(long)]

@@ -7,13 +7,16 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
+use crate::cli::ADMIN_SOCKET;
 use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, migration_command, needs_migration};
 use crate::shell::Departure;
 
 use super::scale::{self, Scale};
-use super::{DevArgs, STOP_TIME_MAX, by_hand, cluster_file};
+use super::{DevArgs, STOP_TIME_MAX, by_hand, cluster_file, secure};
 
 pub(super) const NODES_MAX: u16 = 64;
+pub(super) const LOOPBACK: &str = "127.0.0.1";
+pub(super) const EVERYWHERE: &str = "0.0.0.0";
 const NODES_DEFAULT: u16 = 3;
 /// Ports from one node's base port to the next.
 const PORTS_APART: u16 = 10;
@@ -31,6 +34,9 @@ pub struct NodePlan {
     pub base_port: u16,
     /// Its data directory, with `torc.toml` and `log`.
     pub dir: PathBuf,
+    is_secured: bool,
+    /// Flags of `torc serve` for this run alone: a directory must not remember that it was open to others.
+    pub flags: Vec<&'static str>,
 }
 
 /// The cluster that is to run.
@@ -43,6 +49,9 @@ pub struct Plan {
     pub nodes: Vec<NodePlan>,
     /// Node i has the base port that is 10·i above this.
     pub base_port: u16,
+    /// Only a secured cluster has one.
+    pub token_file: Option<PathBuf>,
+    flags: Vec<&'static str>,
     is_in_memory: bool,
     redis: Option<RedisMode>,
     allows_faults: bool,
@@ -54,7 +63,12 @@ pub struct Plan {
 impl NodePlan {
     /// `127.0.0.1:port` of one of the node's ports.
     pub fn address(&self, port: u16) -> String {
-        format!("127.0.0.1:{}", self.base_port + port)
+        format!("{LOOPBACK}:{}", self.base_port + port)
+    }
+
+    /// `None` unless it is secured.
+    pub fn admin_socket(&self) -> Option<PathBuf> {
+        self.is_secured.then(|| self.dir.join(ADMIN_SOCKET))
     }
 
     /// True if its directory says that it is no member any more.
@@ -100,18 +114,22 @@ impl Plan {
         check_formats(dir)?;
         let lock = lock(dir)?;
         fs::write(dir.join(LOCK), args.base_port.to_string())?;
+        let mut numbers = held(dir);
+        let token_file = secure::token_file(dir, args.secure, numbers.is_empty())?;
+        let flags = serve_flags(args, token_file.is_some())?;
         let mut plan = Self {
             dir: dir.to_owned(),
             temporary,
             nodes: Vec::new(),
             base_port: args.base_port,
+            token_file,
+            flags,
             is_in_memory: args.memory,
             redis: args.redis,
             allows_faults: args.allow_faults,
             scale: args.scale,
             _lock: lock,
         };
-        let mut numbers = held(dir);
         if numbers.is_empty() {
             let usual = args.scale.map_or(NODES_DEFAULT, |scale| scale.min);
             numbers.extend(1..=args.nodes.unwrap_or(usual));
@@ -171,6 +189,8 @@ impl Plan {
             base_port: self.base_port + PORTS_APART * number,
             dir: self.dir.join(&name),
             name,
+            is_secured: self.token_file.is_some(),
+            flags: self.flags.clone(),
         })
     }
 
@@ -288,6 +308,9 @@ impl Plan {
         table.insert("dir".into(), text(&node.dir.display().to_string()));
         table.insert("base_port".into(), Value::Integer(node.base_port.into()));
         table.insert("allow_faults".into(), Value::Boolean(self.allows_faults));
+        if let Some(file) = &self.token_file {
+            table.insert("token_file".into(), text(&file.display().to_string()));
+        }
         if let Some(secret) = secret {
             table.entry("secret").or_insert_with(|| secret.clone());
         }
@@ -340,6 +363,22 @@ impl Plan {
 
 fn name(number: u16) -> String {
     format!("n{number}")
+}
+
+fn serve_flags(args: &DevArgs, is_secured: bool) -> anyhow::Result<Vec<&'static str>> {
+    ensure!(
+        !(is_secured && args.insecure),
+        "this cluster was made with --secure; leave out --insecure"
+    );
+    let mut flags = Vec::from_iter(args.insecure.then_some("--insecure"));
+    if args.host == EVERYWHERE {
+        ensure!(
+            is_secured || args.insecure,
+            "--host is {EVERYWHERE}: others can reach that; add --secure, or --insecure on a network that you trust"
+        );
+        flags.extend(["--host", EVERYWHERE, "--advertise", LOOPBACK]);
+    }
+    Ok(flags)
 }
 
 /// Refuses a cluster of Torc 0.1.0, before anything is written.

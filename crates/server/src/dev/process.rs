@@ -74,6 +74,7 @@ fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
         "RACK",
         "CAPACITY",
         "LOG",
+        "ADMIN_SOCKET",
     ] {
         // What belongs to one node must not reach all of them.
         command.env_remove(format!("TORC_{variable}"));
@@ -83,6 +84,7 @@ fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
         .arg("--config")
         .arg(node.config())
         .arg("--exit-with-parent")
+        .args(&node.flags)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(errors)

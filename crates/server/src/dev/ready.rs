@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use torc_core::cluster::voters_wanted;
 
 use super::cluster_file::Entry;
-use crate::cli::{CallError, Client};
+use crate::cli::Client;
 use crate::config::HTTP_PORT;
 
 /// How long nodes may take.
@@ -64,12 +64,12 @@ pub async fn members(node: &Entry) -> Result<Vec<Value>, String> {
 }
 
 async fn ask(node: &Entry, target: &str) -> Result<Value, String> {
-    match timeout(ANSWER_TIME_MAX, Client::ask(&node.http, target)).await {
+    match timeout(ANSWER_TIME_MAX, Client::ask(&node.endpoint(), target)).await {
         Ok(Ok(answer)) if answer.status == 200 => {
             serde_json::from_slice(&answer.body).map_err(|error| error.to_string())
         }
         Ok(Ok(answer)) => Err(String::from_utf8_lossy(&answer.body).trim().to_owned()),
-        Ok(Err(CallError::NotSent(why) | CallError::Lost(why))) => Err(why),
+        Ok(Err(why)) => Err(why.to_string()),
         Err(_) => Err("it does not answer".to_owned()),
     }
 }

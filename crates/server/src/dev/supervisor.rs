@@ -16,7 +16,7 @@ use super::cluster_file::{self, Entry};
 use super::databases::{self, Database};
 use super::plan::Plan;
 use super::process::{Process, ended, first_death, last_words};
-use super::{STOP_TIME_MAX, by_hand, control, ready};
+use super::{STOP_TIME_MAX, by_hand, control, ready, secure};
 
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// How often it checks whether somebody has started a dead node by hand.
@@ -97,11 +97,21 @@ impl Supervisor {
         if let Some(first) = entries.first().filter(|_| !databases.is_empty()) {
             databases::set(databases, first).await?;
         }
+        let login = match entries.first().filter(|_| self.plan.token_file.is_some()) {
+            Some(first) => Some(secure::Login::make(&self.plan.dir, first, &entries).await?),
+            None => None,
+        };
         if as_json {
-            println!("{}", serde_json::json!({ "nodes": entries }));
+            let mut told = serde_json::json!({ "nodes": entries });
+            if let Some(login) = &login {
+                told["login"] = serde_json::json!(login);
+            }
+            println!("{told}");
         } else {
             cluster_file::print(&entries);
-            if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
+            if let Some(login) = &login {
+                login.print(&entries[0]);
+            } else if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
                 println!("torc finds it after: export TORC_ADDR={}", first.http);
             }
         }

@@ -9,7 +9,7 @@ use http::Method;
 use indicatif::{HumanBytes, HumanDuration};
 use serde_json::{Value, json};
 
-use super::{items, number};
+use super::{items, number, security};
 use crate::cli::bucket::{pair, shown};
 use crate::cli::consent::Consent;
 use crate::cli::failure::{Failure, Intent};
@@ -77,6 +77,9 @@ pub(super) fn begin(mut change_request: Value, consent: &Consent, session: &mut 
         &plan,
         "The change has begun. `torc cluster status` shows how far it is.",
     );
+    if items(&plan["removes"]).next().is_some() && !session.json && security::is_secured(session) {
+        print_line(security::AFTER_REMOVAL);
+    }
     Ok(())
 }
 
@@ -155,6 +158,9 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
     let plan = session.json_of(RESCUE)?;
     if !session.json {
         items(&plan["warnings"]).for_each(|warning| print_line(&shown(warning)));
+        if security::is_secured(session) {
+            print_line(security::BEFORE_RESCUE);
+        }
     }
     consent.ask("This can't be undone. Rescue?", session.json)?;
     let done = session.send(

@@ -2,6 +2,7 @@
 
 mod change;
 mod reports;
+mod security;
 mod status;
 mod wait;
 
@@ -90,6 +91,8 @@ pub enum ClusterCommand {
     },
     /// Found the cluster group or consistent buckets anew when a majority of their voters is lost for good
     Rescue(Consent),
+    /// Finish securing a cluster that began without a token: make the clients' CA, and permit users
+    Secure(Consent),
 }
 
 pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
@@ -132,6 +135,7 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
         ClusterCommand::Wait(args) => wait::run(args, session),
         ClusterCommand::MayStop { name, timeout } => wait::may_stop(name, *timeout, session),
         ClusterCommand::Rescue(consent) => change::rescue(consent, session),
+        ClusterCommand::Secure(consent) => security::secure(consent, session),
     }
 }
 

@@ -3,10 +3,11 @@
 
 use serde_json::Value;
 
-use super::status::{ask, not_ready};
+use super::status::not_ready;
 use super::{items, number};
 use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
+use crate::cli::members::Members;
 
 /// The reports of the live members.
 pub(super) struct Reports<'a> {
@@ -27,10 +28,10 @@ struct Report<'a> {
 
 impl<'a> Reports<'a> {
     /// Asks all members concurrently, so that their timeouts overlap.
-    pub(super) fn gather(cluster: &'a Value) -> Self {
+    pub(super) fn gather(cluster: &'a Value, members: &Members) -> Self {
         let all = std::thread::scope(|scope| {
             let alive = items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive");
-            let asked = Vec::from_iter(alive.map(|node| scope.spawn(|| Report::of(node))));
+            let asked = Vec::from_iter(alive.map(|node| scope.spawn(|| Report::of(node, members))));
             asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
         });
         let is_changing = cluster["state"] != "settled";
@@ -125,15 +126,15 @@ impl<'a> Reports<'a> {
 }
 
 impl<'a> Report<'a> {
-    fn of(node: &'a Value) -> Self {
-        let why = ask(node, "/readyz").err();
+    fn of(node: &'a Value, members: &Members) -> Self {
+        let why = members.ask(node, "/readyz").err();
         let is_silent = why.as_ref().is_some_and(Failure::is_lost);
         let is_unreachable = is_silent || why.as_ref().is_some_and(|why| why.error["error"] == "unreachable");
         let told = |target| {
             if is_unreachable {
                 Value::Null
             } else {
-                ask(node, target).unwrap_or_default()
+                members.ask(node, target).unwrap_or_default()
             }
         };
         Self {

@@ -7,11 +7,11 @@ use indicatif::{HumanBytes, HumanDuration};
 use serde_json::Value;
 
 use super::reports::Reports;
-use super::{items, number};
+use super::{items, number, security};
 use crate::cli::bucket::shown;
-use crate::cli::client::{CallError, Client};
-use crate::cli::failure::{Failure, Intent};
-use crate::cli::{Session, json_in, print_line};
+use crate::cli::failure::Failure;
+use crate::cli::members::Members;
+use crate::cli::{Session, print_line};
 
 pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     let mut cluster = session.json_of("/v1/cluster")?;
@@ -19,15 +19,16 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
         print_line(&cluster.to_string());
         return Ok(());
     }
+    let members = Members::of(session);
     if cluster["leader"].is_null() {
-        cluster["leader"] = leader_by_voter(&cluster).unwrap_or_default();
+        cluster["leader"] = leader_by_voter(&cluster, &members).unwrap_or_default();
     }
     let [name, epoch, partitions, state] =
         ["cluster", "ring_epoch", "partitions", "state"].map(|part| shown(&cluster[part]));
     print_line(&format!(
         "cluster {name}, ring epoch {epoch}, {partitions} partitions: {state}"
     ));
-    let reports = Reports::gather(&cluster);
+    let reports = Reports::gather(&cluster, &members);
     print_line(&table(&cluster, &reports));
     for group in items(&cluster["groups"]).filter(|group| group["state"] != "unused") {
         print_line(&group_line(group));
@@ -49,7 +50,7 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     if state == "aborted" {
         print_line("Shares may be uneven, and lost copies are not replaced. To resume, run `torc cluster apply`.");
     }
-    for line in reports.warnings() {
+    for line in security::lines(&cluster, session).into_iter().chain(reports.warnings()) {
         print_line(&line);
     }
     Ok(())
@@ -60,9 +61,9 @@ pub(super) fn group_line(group: &Value) -> String {
 }
 
 /// Only voters know who leads.
-fn leader_by_voter(cluster: &Value) -> Option<Value> {
+fn leader_by_voter(cluster: &Value, members: &Members) -> Option<Value> {
     let voter = items(&cluster["nodes"]).find(|node| node["voter"] == true && node["liveness"] == "alive")?;
-    Some(ask(voter, "/v1/cluster").ok()?["leader"].clone())
+    Some(members.ask(voter, "/v1/cluster").ok()?["leader"].clone())
 }
 
 fn table(cluster: &Value, reports: &Reports<'_>) -> String {
@@ -145,16 +146,6 @@ fn progress(node: &Value, is_paused: bool) -> Option<String> {
     }
     let (name, state) = (shown(&node["name"]), shown(&node["state"]));
     (!parts.is_empty()).then(|| format!("{name} {state}: {}", parts.join(", ")))
-}
-
-/// Asks a listed member directly.
-pub(super) fn ask(node: &Value, target: &str) -> Result<Value, Failure> {
-    match Client::ask_member(node, target) {
-        Ok(answer) if answer.status == 200 => json_in(&answer, target),
-        Ok(answer) => Err(Failure::answered(&answer)),
-        Err(CallError::NotSent(why)) => Err(Failure::local("unreachable", why)),
-        Err(error) => Err(Failure::unanswered(error, Intent::Read)),
-    }
 }
 
 pub(super) fn not_ready(node: &Value, why: &Failure) -> String {

@@ -8,18 +8,23 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
 use super::reports::Reports;
-use super::status::{ask, group_line, not_ready, work};
+use super::status::{group_line, not_ready, work};
 use super::{items, number};
 use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
+use crate::cli::members::{Members, listed};
 use crate::cli::terminal::{note, one_line};
 use crate::cli::{Session, print_line};
+use crate::http_client::Endpoint;
+use crate::shell::Departure;
 
 /// How often the nodes are asked.
 const POLL: Duration = Duration::from_millis(250);
 /// How often the remaining work is printed: as a plain line, and beside a bar.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 const MESSAGE_EVERY: Duration = Duration::from_secs(1);
+/// How long a node may take from closing its socket to its end.
+const STOP_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// `torc cluster wait`.
 #[derive(Debug, Args)]
@@ -42,16 +47,13 @@ impl Watch {
     }
 
     fn look(&mut self, session: &mut Session) -> Result<&Value, Failure> {
-        let of_others = || members(&self.0).find_map(|node| ask(node, "/v1/cluster").ok());
+        let members = Members::of(session);
+        let of_others = || listed(&self.0).find_map(|node| members.ask(node, "/v1/cluster").ok());
         self.0 = session
             .json_of("/v1/cluster")
             .or_else(|failure| of_others().ok_or(failure))?;
         Ok(&self.0)
     }
-}
-
-fn members(cluster: &Value) -> impl Iterator<Item = &Value> {
-    items(&cluster["nodes"]).filter(|node| node["state"] != "removed")
 }
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
@@ -67,8 +69,9 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
             }
             seen => seen?,
         };
+        let members = Members::of(session);
         let is_still = cluster["state"] == "settled" || (cluster["state"] == "aborted" && cluster["at_rest"] == true);
-        let left = (is_still || args.hints).then(|| left_at_nodes(cluster, args));
+        let left = (is_still || args.hints).then(|| left_at_nodes(cluster, &members, args));
         if left.as_ref().is_some_and(|left| left.words.is_empty()) {
             drop(progress);
             let state = shown(&cluster["state"]);
@@ -78,7 +81,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
         }
         let what = || {
             left.as_ref()
-                .map_or_else(|| what_moves(cluster), |left| left.words.join("; "))
+                .map_or_else(|| what_moves(cluster, &members), |left| left.words.join("; "))
         };
         if is_late() {
             let message = format!(
@@ -99,16 +102,18 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
 pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Session) -> Result<(), Failure> {
     let mut progress = Progress::new();
     // By id: a new node may take a name as soon as it is free.
-    let named = members(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
+    let named = listed(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
     let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
     // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off
     // the list.
     let mut lost: Vec<Value> = Vec::new();
     loop {
-        let cluster = watch
-            .look(session)
-            .map_err(|failure| failure.with_advice("the change goes on without this command"))?;
-        let is_member = |node: &&Value| members(cluster).any(|member| member["id"] == node["id"]);
+        let cluster = match watch.look(session) {
+            Ok(cluster) => cluster,
+            Err(_) if names.len() == 1 && has_left_itself(session) => break,
+            Err(failure) => return Err(failure.with_advice("the change goes on without this command")),
+        };
+        let is_member = |node: &&Value| listed(cluster).any(|member| member["id"] == node["id"]);
         let is_lost = |node: &&Value| ids.contains(&node["id"]) && is_dead_with_records(node);
         let lost_now = Vec::from_iter(items(&cluster["nodes"]).filter(is_lost).cloned());
         if let Some(node) = lost.iter().chain(&lost_now).find(|node| !is_member(node)) {
@@ -120,14 +125,14 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
             return Err(Failure::local("removed", message));
         }
         lost = lost_now;
-        let Some(node) = members(cluster).find(|node| ids.contains(&node["id"])) else {
+        let Some(node) = listed(cluster).find(|node| ids.contains(&node["id"])) else {
             break;
         };
         if node["state"] != "leaving" {
             let message = format!("{} stays: somebody has called the change off", shown(&node["name"]));
             return Err(Failure::local("aborted", message));
         }
-        progress.show(copies_left(cluster), || what_moves(cluster));
+        progress.show(copies_left(cluster), || what_moves(cluster, &Members::of(session)));
         std::thread::sleep(POLL);
     }
     drop(progress);
@@ -135,6 +140,19 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
         print_line(&format!("{} left the cluster.", names.join(", ")));
     }
     Ok(())
+}
+
+/// A node that leaves takes its admin socket with it, and no other member knows the caller. But its directory says how
+/// it has ended.
+fn has_left_itself(session: &Session) -> bool {
+    let Endpoint::Unix(socket) = session.nodes.endpoint() else {
+        return false;
+    };
+    let (dir, give_up) = (socket.parent().unwrap_or(socket), Instant::now() + STOP_TIME_MAX);
+    while Departure::of(dir).is_none() && Instant::now() < give_up {
+        std::thread::sleep(POLL);
+    }
+    Departure::of(dir) == Some(Departure::Left)
 }
 
 fn is_dead_with_records(node: &Value) -> bool {
@@ -145,7 +163,7 @@ fn is_dead_with_records(node: &Value) -> bool {
 pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress) = (Instant::now(), Progress::new());
     let cluster = session.json_of("/v1/cluster")?;
-    let Some(node) = members(&cluster).find(|node| node["name"] == name) else {
+    let Some(node) = listed(&cluster).find(|node| node["name"] == name) else {
         let message = format!("no member is named '{name}'; `torc cluster status` lists them");
         return Err(Failure::local("not_found", message));
     };
@@ -155,7 +173,7 @@ pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Resul
         return Err(Failure::local("unreachable", message));
     }
     let answer = loop {
-        match ask(node, "/v1/cluster/may_stop") {
+        match Members::of(session).ask(node, "/v1/cluster/may_stop") {
             Err(why) if why.error["error"] == "unreachable" => {
                 let why = shown(&why.error["message"]);
                 let message =
@@ -186,8 +204,8 @@ struct Left {
 }
 
 /// Asks every member.
-fn what_moves(cluster: &Value) -> String {
-    let mut words = work(cluster, &Reports::gather(cluster));
+fn what_moves(cluster: &Value, members: &Members) -> String {
+    let mut words = work(cluster, &Reports::gather(cluster, members));
     // Its partition moves only with a leader.
     words.extend(
         items(&cluster["groups"])
@@ -205,11 +223,14 @@ fn copies_left(cluster: &Value) -> u64 {
     copies.sum()
 }
 
-fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
+fn left_at_nodes(cluster: &Value, members: &Members, args: &WaitArgs) -> Left {
     let (mut left, mut unheard) = (Left::default(), None);
-    for node in members(cluster) {
+    for node in listed(cluster) {
         let name = shown(&node["name"]);
-        let status = match ask(node, "/readyz").and_then(|_| ask(node, "/v1/status")) {
+        let status = match members
+            .ask(node, "/readyz")
+            .and_then(|_| members.ask(node, "/v1/status"))
+        {
             Ok(status) => status,
             Err(why) => {
                 left.words.push(not_ready(node, &why));

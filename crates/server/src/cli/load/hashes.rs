@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
+use rustls::{ClientConnection, StreamOwned};
 use serde_json::json;
 
 use super::rows::{Row, Value};
@@ -15,6 +16,7 @@ use crate::cli::Session;
 use crate::cli::failure::{Failure, Intent};
 use crate::cli::wrong_port::other_port;
 use crate::config::{HTTP_PORT, RESP_PORT};
+use crate::http_client::{Credentials, Endpoint, server_name};
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Several times the deadline of a command.
@@ -22,18 +24,25 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Each reply to these commands is an integer, a status or an error.
 const REPLY_BYTES_MAX: u64 = 64 << 10;
 
+trait Stream: Read + Write {}
+impl<T: Read + Write> Stream for T {}
+type Connection = BufReader<Box<dyn Stream>>;
+
 /// Leaves in `rows` those that are not known to be written.
 pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
     // This finds a node that is there.
     session.call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])?;
-    let address = other_port(session.nodes.address(), HTTP_PORT, RESP_PORT).unwrap_or_default();
-    let mut connection = open(&address, bucket).map_err(|error| {
+    let address = redis_port(session).ok_or_else(|| {
+        let text = "--hash needs the node's Redis port, which the admin socket does not lead to; use --profile";
+        Failure::local("bad_request", text)
+    })?;
+    let mut connection = open(&address, session.nodes.credentials(), bucket).map_err(|error| {
         let text = format!("--hash needs the node's Redis port, and {address} does not serve as that: {error}");
         // If the node has just died, the next attempt goes to another.
         let is_gone = session
             .call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])
             .is_err()
-            || other_port(session.nodes.address(), HTTP_PORT, RESP_PORT).as_ref() != Some(&address);
+            || redis_port(session).as_ref() != Some(&address);
         Failure::local(if is_gone { "unavailable" } else { "unreachable" }, text)
     })?;
     let errors = exchange(&mut connection, rows, bucket).map_err(|error| {
@@ -49,32 +58,52 @@ pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Res
     failure.map_or(Ok(()), Err)
 }
 
+/// That of the node which was asked last.
+fn redis_port(session: &Session) -> Option<Endpoint> {
+    let http = session.nodes.endpoint();
+    http.at(other_port(http.address()?, HTTP_PORT, RESP_PORT)?)
+}
+
 /// No row is sent until the other side has accepted commands that only Torc knows.
-fn open(address: &str, bucket: &Bucket) -> io::Result<BufReader<TcpStream>> {
+fn open(endpoint: &Endpoint, credentials: &Credentials, bucket: &Bucket) -> anyhow::Result<Connection> {
+    let address = endpoint.address().unwrap_or_default();
     let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
     for socket in address.to_socket_addrs()? {
         stream = stream.or_else(|_| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX));
     }
-    let mut stream = stream?;
+    let stream = stream?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(SILENCE_MAX))?;
     stream.set_write_timeout(Some(SILENCE_MAX))?;
+    let (key, mut stream): (_, Box<dyn Stream>) = if matches!(endpoint, Endpoint::Tls(_)) {
+        let tls = ClientConnection::new(credentials.tls()?, server_name(address)?)?;
+        (credentials.key(), Box::new(StreamOwned::new(tls, stream)))
+    } else {
+        (
+            credentials.key_in_plain_text(stream.peer_addr()?.ip())?,
+            Box::new(stream),
+        )
+    };
     let mut commands = Vec::new();
+    if let Some(key) = key {
+        push(&mut commands, &["AUTH", &String::from_utf8_lossy(key.expose())]);
+    }
     push(
         &mut commands,
         &["TORC.QUORUM", "default", bucket.w.as_deref().unwrap_or("default")],
     );
     push(&mut commands, &["TORC.USE", &bucket.name]);
     stream.write_all(&commands)?;
+    stream.flush()?;
     let mut connection = BufReader::new(stream);
-    match first_error(&mut connection, 2)? {
-        Some(error) => Err(io::Error::other(error)),
+    match first_error(&mut connection, 2 + usize::from(key.is_some()))? {
+        Some(error) => Err(anyhow::Error::msg(error)),
         None => Ok(connection),
     }
 }
 
 /// Returns the first error of each row, if it has one.
-fn exchange(connection: &mut BufReader<TcpStream>, rows: &[Row], bucket: &Bucket) -> io::Result<Vec<Option<String>>> {
+fn exchange(connection: &mut Connection, rows: &[Row], bucket: &Bucket) -> io::Result<Vec<Option<String>>> {
     let mut commands = Vec::new();
     let count = |row: &Row| 2 + usize::from(row.ttl.is_some());
     // In a consistent bucket nobody sees a key between its DEL and its HSET.
@@ -97,6 +126,7 @@ fn exchange(connection: &mut BufReader<TcpStream>, rows: &[Row], bucket: &Bucket
         push(&mut commands, &["EXEC"]);
     }
     connection.get_mut().write_all(&commands)?;
+    connection.get_mut().flush()?;
     // The replies to MULTI and to each command that is queued, and the head of EXEC's array.
     if bucket.is_consistent
         && let Some(error) = first_error(connection, rows.iter().map(count).sum::<usize>() + 2)?
@@ -134,6 +164,7 @@ fn failure(reply: &str) -> Failure {
         Some("BUSY") => "busy",
         Some("NOREPLICAS") => "not_enough_replicas",
         Some("UNKNOWN") => "deadline",
+        Some("NOPERM") => "forbidden",
         Some("DISKFULL") => "disk_full",
         _ => "bad_request",
     };

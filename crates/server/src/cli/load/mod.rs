@@ -332,7 +332,11 @@ impl<'a> Input<'a> {
             let count = rows.len() as u64;
             session.patiently(|session| match write(&mut rows, &bucket, session) {
                 // A node that is only frozen writes these rows when it wakes, perhaps over newer ones.
-                Err(lost) if lost.is_lost() && lost.code == UNKNOWN && is_served(session.nodes.address()) => {
+                Err(lost)
+                    if lost.is_lost()
+                        && lost.code == UNKNOWN
+                        && session.nodes.endpoint().address().is_some_and(is_served) =>
+                {
                     Ok(Err(lost))
                 }
                 written => written.map(Ok),

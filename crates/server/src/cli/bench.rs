@@ -1,0 +1,40 @@
+//! `torc bench` with the address, the CA and the key that the other commands use.
+
+use std::process::ExitCode;
+
+use anyhow::Context;
+use torc_bench::{BenchArgs, Login};
+use torc_core::access::Secret;
+
+use super::Common;
+use super::address::is_served;
+use crate::http_client::Endpoint;
+
+/// Without `--resp` and `--http`, the load goes to the first node that takes connections.
+///
+/// # Errors
+/// What kept it from starting.
+pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
+    let profile = match common.profile() {
+        Ok(profile) => profile,
+        Err(failure) => return Ok(failure.report(common.json)),
+    };
+    let mut is_tls = profile.is_tls;
+    if args.resp.is_empty() && args.http.is_empty() {
+        let endpoints = common.endpoints(&profile);
+        let (last, others) = endpoints.split_last().expect("there is an address");
+        let served = others.iter().find(|endpoint| endpoint.address().is_some_and(is_served));
+        let endpoint = served.unwrap_or(last);
+        let address = endpoint.address().context(
+            "torc bench can't load the admin socket; give it a profile, which `torc user create bench --grant \
+             write:redis --save-profile FILE` writes",
+        )?;
+        args.http.push(address.to_owned());
+        is_tls = matches!(endpoint, Endpoint::Tls(_));
+    }
+    let login = Login {
+        tls: is_tls.then(|| profile.credentials.tls()).transpose()?,
+        key: profile.credentials.key().map(Secret::expose),
+    };
+    torc_bench::run(args, login)
+}

@@ -1,0 +1,88 @@
+//! What to do when TLS, a key or a permission is in the way, in the words of the command line.
+
+use std::io::ErrorKind;
+
+use rustls::{CertificateError, Error};
+
+use super::client::CallError;
+use super::failure::Failure;
+use crate::http_client::{ConnectError, Credentials, Endpoint};
+use crate::tls::tls_error;
+
+const GIVE_CA: &str = "save what `torc tls ca` prints on a node, and name it as `ca_file` in a profile (--profile)";
+
+/// Why a node could not be connected to.
+pub fn of_connection(failure: &ConnectError, endpoint: &Endpoint, credentials: &Credentials) -> CallError {
+    let barred = |error, why| CallError::Barred { error, why };
+    match failure {
+        ConnectError::Socket(error) if error.kind() == ErrorKind::PermissionDenied && endpoint.address().is_none() => {
+            let why = format!(
+                "{endpoint} is only for root and the node's account; use sudo, or a profile with a key (--profile)"
+            );
+            barred("forbidden", why)
+        }
+        ConnectError::Handshake(error) => match tls_error(error) {
+            Some(error) => barred("tls_failed", of_tls(error, endpoint, credentials)),
+            None => CallError::NotSent(format!(
+                "{endpoint} hangs up during the TLS handshake, as a node does that stops, or that has no certificate \
+                 until its cluster is founded or secured"
+            )),
+        },
+        ConnectError::NoRoots => barred("tls_failed", format!("{failure} to verify {endpoint} by; {GIVE_CA}")),
+        ConnectError::KeyExposed => {
+            let why = format!("the key was not sent to {endpoint}: {failure}; {GIVE_CA}");
+            barred("tls_required", why)
+        }
+        ConnectError::BadKey => barred("bad_profile", failure.to_string()),
+        ConnectError::Socket(_) | ConnectError::Timeout => {
+            CallError::NotSent(format!("cannot connect to {endpoint}: {failure}"))
+        }
+    }
+}
+
+fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> String {
+    use CertificateError::{BadSignature, NotValidForName, NotValidForNameContext, UnknownIssuer};
+    match error {
+        Error::InvalidCertificate(UnknownIssuer | BadSignature) if credentials.has_roots() => format!(
+            "the certificate of {endpoint} does not come from the profile's CA: this is another cluster or no HTTP \
+             port, or the CA was rotated; `torc tls ca` on a node prints the one in use"
+        ),
+        Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            format!("the certificate of {endpoint} comes from no CA that this system knows; {GIVE_CA}")
+        }
+        Error::InvalidCertificate(why @ (NotValidForName | NotValidForNameContext { .. })) => format!(
+            "the certificate of {endpoint} does not name that host ({why}); use one of its names, or add the host to \
+             `tls.names` of the node"
+        ),
+        Error::InvalidCertificate(why) => {
+            format!("the certificate of {endpoint} is refused ({why}); look at both clocks, and at `tls.cert_file`")
+        }
+        Error::InvalidMessage(_) => format!(
+            "{endpoint} answers in plain text: it is not secured, or has no certificate yet; give it a `token_file`, \
+             or ask it without https:// and without a profile that has a CA"
+        ),
+        other => format!("TLS with {endpoint} has failed: {other}; see the node's log"),
+    }
+}
+
+/// A node's refusal, with advice if it is about who asks.
+pub fn with_advice(refusal: Failure, endpoint: &Endpoint, credentials: &Credentials) -> Failure {
+    let advice = match refusal.error["error"].as_str() {
+        _ if endpoint.address().is_none() => return refusal,
+        Some("unauthenticated") if credentials.key().is_some() => {
+            "the profile's key is revoked, or of another cluster: `torc user key add USER --save-profile FILE` makes a \
+             new one"
+        }
+        Some("unauthenticated") => {
+            "torc takes a key from --profile FILE or TORC_PROFILE; on a node's machine, sudo or --addr \
+             unix:DIR/admin.sock needs none"
+        }
+        Some("forbidden") if credentials.key().is_some() => "an admin adds a grant with `torc user grant USER GRANT`",
+        Some("forbidden") => "on a node's machine, --addr unix:DIR/admin.sock may do everything",
+        Some("tls_required") => {
+            "torc takes CA and key from --profile FILE, which `torc user create USER --save-profile FILE` writes"
+        }
+        Some(_) | None => return refusal,
+    };
+    refusal.with_advice(advice)
+}

@@ -1,0 +1,84 @@
+//! Questions to single members. The command's node relays them over its links, so one address or socket is enough. A
+//! member that it can't relay to is asked directly: one of the two is of an older release, or the link is down.
+
+use serde_json::Value;
+
+use super::bucket::shown;
+use super::client::{Answer, CallError, Client};
+use super::failure::{Failure, Intent};
+use super::{Session, json_in, percent};
+use crate::config::{HTTP_PORT, join_host};
+use crate::http_client::{Credentials, Endpoint};
+
+/// A way to the members that `/v1/cluster` lists. Threads may share it.
+pub struct Members {
+    relay: Endpoint,
+    credentials: Credentials,
+}
+
+impl Members {
+    /// By way of the node that the session has asked last.
+    pub fn of(session: &Session) -> Self {
+        Self {
+            relay: session.nodes.endpoint().clone(),
+            credentials: session.nodes.credentials().clone(),
+        }
+    }
+
+    /// A member's answer to a GET of a path.
+    pub fn ask(&self, node: &Value, path: &str) -> Result<Value, Failure> {
+        let answer = self.relayed(node, path).or_else(|why| {
+            // The admin socket's rights end at its node.
+            let direct = self.relay.at(http_address(node)).ok_or(CallError::NotSent(why))?;
+            Client::probe(&direct, &self.credentials, path)
+        });
+        match answer {
+            Ok(answer) if answer.status == 200 => json_in(&answer, path),
+            Ok(answer) => Err(Failure::answered(&answer)),
+            Err(error @ CallError::Lost(_)) => Err(Failure::unanswered(error, Intent::Read)),
+            Err(error) => Err(Failure::local("unreachable", error.to_string())),
+        }
+    }
+
+    /// The same of several members, all at once, so that their timeouts overlap.
+    pub fn ask_each<'a>(
+        &self,
+        nodes: impl Iterator<Item = &'a Value>,
+        path: &str,
+    ) -> Vec<(String, Result<Value, Failure>)> {
+        std::thread::scope(|scope| {
+            let ask = |node: &'a Value| scope.spawn(move || (shown(&node["name"]), self.ask(node, path)));
+            let asked = Vec::from_iter(nodes.map(ask));
+            asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
+        })
+    }
+
+    /// The member's own answer, or why the relay has none.
+    fn relayed(&self, node: &Value, path: &str) -> Result<Answer, String> {
+        let query = percent::query(&[("node", Some(shown(&node["name"])))]);
+        let get = |path: &str| {
+            let answer = Client::probe(&self.relay, &self.credentials, &format!("{path}{query}"));
+            answer.map_err(|error| error.to_string())
+        };
+        let answer = get(path)?;
+        // The relay fails with the statuses with which a member refuses, but no member refuses /healthz.
+        if matches!(answer.status, 200 | 401 | 403) || get("/healthz")?.status == 200 {
+            Ok(answer)
+        } else {
+            Err(Failure::answered(&answer).message().to_owned())
+        }
+    }
+}
+
+/// `HOST:PORT` of a listed member's HTTP port.
+pub fn http_address(node: &Value) -> String {
+    let host = node["host"].as_str().unwrap_or_default().trim_matches(['[', ']']);
+    let base_port = node["base_port"].as_u64().and_then(|port| u16::try_from(port).ok());
+    join_host(host, base_port.unwrap_or(0).saturating_add(HTTP_PORT))
+}
+
+/// The members of `/v1/cluster` that were not removed.
+pub fn listed(cluster: &Value) -> impl Iterator<Item = &Value> {
+    let nodes = cluster["nodes"].as_array().into_iter().flatten();
+    nodes.filter(|node| node["state"] != "removed")
+}
