@@ -31,8 +31,10 @@ pub enum Executor {
     Command(String),
     /// It gets a POST.
     Webhook(Uri),
-    /// The scale subresource of a StatefulSet.
-    Kubernetes(Uri),
+    /// The scale subresource of a StatefulSet, behind `kubectl proxy`.
+    KubernetesProxy(Uri),
+    /// The name of a StatefulSet in the pod's own namespace.
+    StatefulSet(String),
 }
 
 impl Default for ScalingConfig {
@@ -85,7 +87,16 @@ impl ScalingConfig {
         let webhook = plain_url(&self.webhook).map(Executor::Webhook);
         command
             .or(webhook)
-            .or(plain_url(&self.kubernetes).map(Executor::Kubernetes))
+            .or(plain_url(&self.kubernetes).map(Executor::KubernetesProxy))
+            .or(self.stateful_set().map(|name| Executor::StatefulSet(name.to_owned())))
+    }
+
+    /// The name in `statefulset/NAME`. It goes into paths of the API.
+    pub fn stateful_set(&self) -> Option<&str> {
+        let name = self.kubernetes.strip_prefix("statefulset/")?;
+        let is_end = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        let is_label = name.len() <= 63 && name.chars().all(|c| is_end(c) || c == '-');
+        (is_label && name.starts_with(is_end) && name.ends_with(is_end)).then_some(name)
     }
 
     pub(super) fn validate(&self, problems: &mut Vec<Problem>) {
@@ -105,14 +116,19 @@ impl ScalingConfig {
                 "make each at least as long as the one before",
             ));
         }
-        for (field, url) in [("webhook", &self.webhook), ("kubernetes", &self.kubernetes)] {
-            if !url.is_empty() && plain_url(url).is_none() {
-                problems.push(Problem::new(
-                    format!("`scaling.{field}` is no URL of the form http://HOST:PORT/PATH"),
-                    "Torc speaks no TLS and sends no passwords",
-                    "name a local proxy, or call curl or kubectl in `scaling.command`",
-                ));
-            }
+        if !self.webhook.is_empty() && plain_url(&self.webhook).is_none() {
+            problems.push(Problem::new(
+                "`scaling.webhook` is no URL of the form http://HOST:PORT/PATH",
+                "a webhook is called without TLS and without a password",
+                "name a local proxy, or call curl in `scaling.command`",
+            ));
+        }
+        if !self.kubernetes.is_empty() && plain_url(&self.kubernetes).is_none() && self.stateful_set().is_none() {
+            problems.push(Problem::new(
+                "`scaling.kubernetes` names no StatefulSet",
+                "it is statefulset/NAME, with lower-case letters, digits and hyphens",
+                "write it like \"statefulset/torc\", or give the http:// URL of its scale at a `kubectl proxy`",
+            ));
         }
         let named = [&self.command, &self.webhook, &self.kubernetes]
             .iter()
@@ -144,6 +160,9 @@ mod tests {
             ("mode = 'apply'\nwebhook = 'http://fleet/scale'", 0),
             ("mode = 'apply'", 1),
             ("command = 'true'\nkubernetes = 'https://api/scale'", 2),
+            ("mode = 'apply'\nkubernetes = 'statefulset/torc-2'", 0),
+            ("kubernetes = 'statefulset/../pods'", 1),
+            ("kubernetes = 'statefulset/'", 1),
             ("min = 10\nrest_seconds = 5", 2),
         ] {
             let mut problems = Vec::new();

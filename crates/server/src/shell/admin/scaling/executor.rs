@@ -7,18 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use http::{Method, Request, Uri};
-use http_body_util::{BodyExt, Limited};
-use hyper::client::conn::http1::handshake;
-use hyper_util::rt::TokioIo;
+use http::{Method, StatusCode, Uri};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use torc_core::cluster::scaling::{Order, ordinal};
 
+use super::kubernetes::{MERGE_PATCH, StatefulSet};
 use crate::config::Executor;
+use crate::http_client::{Connection, Credentials, Endpoint};
 
 /// An executor asks for machines, and need not wait for them.
 pub const TIME_MAX: Duration = Duration::from_secs(60);
@@ -38,7 +36,16 @@ pub async fn execute(executor: &Executor, order: &Order, epoch: u64, time_max: D
                 let body = json!({"nodes": order.nodes, "members": members, "removed": removed, "epoch": epoch});
                 send(Method::POST, url, "application/json", &body).await
             }
-            Executor::Kubernetes(url) => scale_stateful_set(url, order).await,
+            Executor::KubernetesProxy(url) => {
+                send(
+                    Method::PATCH,
+                    url,
+                    MERGE_PATCH,
+                    &json!({"spec": {"replicas": replicas(order)?}}),
+                )
+                .await
+            }
+            Executor::StatefulSet(name) => StatefulSet::of_this_pod(name)?.scale(replicas(order)?).await,
         }
     };
     timeout(time_max, work)
@@ -90,7 +97,7 @@ async fn run(line: &str, order: &Order, epoch: u64) -> anyhow::Result<()> {
 }
 
 /// Kubernetes keeps the pods 0 to N − 1, whatever the others hold.
-async fn scale_stateful_set(url: &Uri, order: &Order) -> anyhow::Result<()> {
+fn replicas(order: &Order) -> anyhow::Result<usize> {
     for name in &order.members {
         ensure!(
             ordinal(name).is_some_and(|ordinal| ordinal < order.nodes),
@@ -98,43 +105,35 @@ async fn scale_stateful_set(url: &Uri, order: &Order) -> anyhow::Result<()> {
             order.nodes
         );
     }
-    let body = json!({"spec": {"replicas": order.nodes}});
-    send(Method::PATCH, url, "application/merge-patch+json", &body).await
+    Ok(order.nodes)
 }
 
 async fn send(method: Method, url: &Uri, content_type: &str, body: &Value) -> anyhow::Result<()> {
     let address = format!("{}:{}", url.host().unwrap_or_default(), url.port_u16().unwrap_or(80));
-    let request = Request::builder()
-        .method(method)
-        .uri(url.path_and_query().map_or("/", |path| path.as_str()))
-        .header("host", &address)
-        .header("content-type", content_type)
-        .body(body.to_string())?;
-    let stream = TcpStream::connect(&address)
-        .await
-        .with_context(|| format!("cannot connect to {address}"))?;
-    let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    let answer = sender.send_request(request).await?;
-    let status = answer.status();
-    if status.is_success() {
-        return Ok(());
-    }
-    let complaint = Limited::new(answer.into_body(), COMPLAINT_BYTES_MAX)
-        .collect()
-        .await
-        .unwrap_or_default();
-    bail!(
+    let connection = Connection::open(&Endpoint::Plain(address.clone()), &Credentials::default()).await;
+    let mut connection = connection.with_context(|| format!("cannot connect to {address}"))?;
+    let target = url.path_and_query().map_or("/", |path| path.as_str());
+    let (headers, body) = ([("content-type", content_type)], body.to_string().into());
+    let answer = connection
+        .send(method, target, &headers, body, COMPLAINT_BYTES_MAX)
+        .await?;
+    let status = StatusCode::from_u16(answer.status)?;
+    ensure!(
+        status.is_success(),
         "{address} answered {status}: {}",
-        String::from_utf8_lossy(&complaint.to_bytes()).trim()
-    )
+        String::from_utf8_lossy(&answer.body).trim()
+    );
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use http::Request;
+    use http_body_util::BodyExt;
     use hyper::body::Incoming;
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
     use tokio::net::TcpListener;
     use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
@@ -197,7 +196,7 @@ mod tests {
     #[tokio::test]
     async fn a_stateful_set_is_scaled_unless_that_would_end_a_member() {
         let (url, mut asked) = server(200).await;
-        let executor = Executor::Kubernetes(url);
+        let executor = Executor::KubernetesProxy(url);
         let error = order(&executor, ["t-0", "t-2"], TIME_MAX).await.expect_err("a gap");
         assert!(error.contains("t-2") && asked.is_empty(), "{error}");
         assert_eq!(order(&executor, ["t-0", "t-1"], TIME_MAX).await, Ok(()));

@@ -1,6 +1,8 @@
 //! The autoscaler's driver: runs it, and reports on it in the log, the status and the metrics.
 
 mod executor;
+mod kubernetes;
+mod pods;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use torc_frontends::http::ScalingView;
 
 use crate::shell::Shell;
 use crate::shell::metrics::exposition::Exposition;
+pub(crate) use pods::start_founders;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -30,8 +33,13 @@ pub(crate) async fn drive(shell: Rc<Shell>) {
     let config = &shell.common.config.scaling;
     let Some(mode) = config.mode() else { return };
     let mut scaler = Scaler::new(mode, config.limits(), shell.common.clock.now().time);
+    let mut excess = pods::stateful_set(config).map(|name| {
+        tokio::task::spawn_local(pods::tend(Rc::clone(&shell), name.to_owned()));
+        pods::Excess::default()
+    });
     while !shell.common.is_draining() {
-        match look(&shell, &mut scaler) {
+        let action = look(&shell, &mut scaler);
+        match action.or_else(|| excess.as_mut()?.look(&shell, scaler.state()).map(Action::Drain)) {
             Some(Action::Propose(command)) => shell.engine.borrow_mut().propose(command),
             Some(Action::Drain(change_request)) => drain(&shell, change_request).await,
             Some(Action::Execute(order)) => execute(&shell, &mut scaler, &order).await,
