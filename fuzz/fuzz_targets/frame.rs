@@ -46,6 +46,7 @@ fn repeat_handshake(frame: Frame) {
     let written = match &frame {
         Frame::Hello(hello) => encode_hello_frame(hello, &mut bytes),
         Frame::Reply(reply) => encode_reply_frame(reply, &mut bytes),
+        Frame::Relay(relay) => torc_core::protocol::wire::encode_relay_frame(relay, &mut bytes),
         Frame::Envelope(_) => return,
     };
     assert_eq!(written, Ok(()));

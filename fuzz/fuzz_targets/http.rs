@@ -32,6 +32,7 @@ fuzz_target!(|data: &[u8]| {
         &CATALOG,
         &Seals::public(),
         Wall(1_700_000_000_000),
+        &torc_core::access::Rights::Open,
     ) {
         Route::Command(planned) => {
             if let Command::Batch(batch) = &planned.command {

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use http::StatusCode;
 use http::header::HeaderValue;
 use serde::Deserialize;
+use torc_core::access::{Need, Permit, allows};
 use torc_core::base::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, TTL_SECONDS_MAX};
+use torc_core::base::mutants::{Mutant, active};
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::model::causality::Value;
 use torc_core::model::command::{Batch, Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
@@ -78,6 +80,15 @@ enum Op {
     Delete,
 }
 
+impl Item<'_> {
+    fn need(&self) -> Need<'_> {
+        match self.op {
+            Op::Get => Need::Read(&self.bucket),
+            Op::Put | Op::Delete => Need::Write(&self.bucket),
+        }
+    }
+}
+
 /// Reads the body.
 pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     if request.body.len() > BATCH_BYTES_MAX {
@@ -104,7 +115,9 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     let mut slots = Vec::with_capacity(body.operations.count);
     let mut commands = Vec::with_capacity(body.operations.count);
     for Object(item) in &body.operations.items {
-        slots.push(match command(item, options, request) {
+        let checked = if active(Mutant::BatchCheckedOnce) { &body.operations.items[0].0 } else { item };
+        let permit = allows(request.rights, checked.need()).map_err(Problem::from);
+        slots.push(match permit.and_then(|permit| command(item, options, request, permit)) {
             Ok((command, slot)) => {
                 commands.push(command);
                 slot
@@ -225,7 +238,7 @@ pub(crate) fn push_answered(answered: Answered, out: &mut String) {
     out.push_str(if answered.sloppy { ",\"sloppy\":true}" } else { "}" });
 }
 
-fn command(item: &Item<'_>, options: Options, request: &Request<'_>) -> Result<(Command, Slot), Problem> {
+fn command(item: &Item<'_>, options: Options, request: &Request<'_>, _: Permit) -> Result<(Command, Slot), Problem> {
     refuse_fields(item)?;
     let bucket = request
         .catalog

@@ -2,6 +2,7 @@
 //! [`HttpReply`]. No socket, no clock, no async. The routes, their parameters and the OpenAPI document all come from
 //! one table (`table/`).
 
+mod access;
 mod admin;
 pub mod api;
 mod batch;
@@ -24,6 +25,7 @@ mod raw;
 mod rendering;
 mod reply;
 mod route;
+mod security;
 mod status;
 mod table;
 mod warnings;
@@ -31,6 +33,7 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
+pub use access::{Admitted, Credentials, admit, credentials, is_about_one_node};
 pub use admin::PaceView;
 pub use cluster::{
     BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlanView, RescueRequest, RescueView,
@@ -47,6 +50,7 @@ pub use query::Parameter;
 pub use raw::parse as parse_raw;
 pub use reply::HttpReply;
 pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
+pub use security::SecurityRequest;
 pub use status::{
     ActorView, AntiEntropyView, BlockView, CacheView, ClockView, HintsForView, HintsView, HotKey, PeerQueue,
     QueuesView, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView,

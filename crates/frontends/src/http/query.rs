@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use torc_core::base::limits::{PAGE_ITEMS_DEFAULT, PAGE_ITEMS_MAX, TIMEOUT_MS_MAX, TTL_SECONDS_MAX};
+use torc_core::cluster::handshake::is_node_name;
 use torc_core::model::causality::{ClientContext, token};
 use torc_core::model::command::Options;
 use torc_core::model::quorum::QuorumSize;
@@ -52,6 +53,8 @@ pub enum Parameter {
     Owner,
     /// `token` of a lock.
     Token,
+    /// `node`: the member that is to answer.
+    Node,
 }
 
 impl Parameter {
@@ -76,6 +79,7 @@ impl Parameter {
             Self::TtlMs => "ttl_ms",
             Self::Owner => "owner",
             Self::Token => "token",
+            Self::Node => "node",
         }
     }
 
@@ -96,6 +100,7 @@ impl Parameter {
             | Self::Prefix
             | Self::StartSort
             | Self::StartCursor
+            | Self::Node
             | Self::Limit => false,
         }
     }
@@ -114,6 +119,7 @@ impl Parameter {
             Self::StartCursor => "the `next` of the page before".into(),
             Self::Limit => format!("1 to {PAGE_ITEMS_MAX}"),
             Self::Bucket => "a bucket's name".into(),
+            Self::Node => "a member's name".into(),
             Self::Context => "a context token".into(),
             Self::TtlMs => format!("milliseconds, 1 to {}", TTL_SECONDS_MAX * 1_000),
             Self::Owner => "percent-encoded bytes, at least one".into(),
@@ -156,6 +162,7 @@ pub(crate) struct Query {
     pub ttl_ms: u64,
     pub owner: Bytes,
     pub token: u64,
+    pub node: Option<String>,
 }
 
 impl Query {
@@ -261,6 +268,8 @@ impl Query {
             Parameter::TtlMs => self.ttl_ms = number(value, TTL_SECONDS_MAX * 1_000).ok_or_else(bad)?,
             Parameter::Token => self.token = number(value, i64::MAX as u64).ok_or_else(bad)?,
             Parameter::Bucket => self.bucket = String::from_utf8_lossy(&bytes()?).into_owned(),
+            Parameter::Node if !is_node_name(value) => return Err(bad()),
+            Parameter::Node => self.node = Some(value.to_owned()),
             Parameter::R => self.r = Some(QuorumSize::parse(value).ok_or_else(bad)?),
             Parameter::W => self.w = Some(QuorumSize::parse(value).ok_or_else(bad)?),
             Parameter::Strict => self.strict = Some(boolean(value).ok_or_else(bad)?),

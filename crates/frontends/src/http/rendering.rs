@@ -62,6 +62,16 @@ impl Rendering {
         }
     }
 
+    /// The first operation of a batch that the client's grants forbid.
+    #[must_use]
+    pub fn forbidden(&self) -> Option<&Problem> {
+        let Kind::Batch(slots) = &self.kind else { return None };
+        slots.iter().find_map(|slot| match slot {
+            Slot::Refused(problem) if problem.code == Code::Forbidden => Some(problem),
+            Slot::Refused(_) | Slot::Asked(_) | Slot::Called(_) => None,
+        })
+    }
+
     /// # Panics
     /// If `outcome` is not one of the command that this was planned with: that is the caller's bug.
     #[must_use]

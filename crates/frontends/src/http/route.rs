@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{CONTENT_RANGE, TRANSFER_ENCODING};
 use http::{HeaderMap, Method};
+use torc_core::access::{Permit, Rights};
 use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
@@ -22,8 +23,9 @@ use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
 use crate::http::rendering::Rendering;
 use crate::http::reply::{HttpReply, names};
-use crate::http::table::{Content, Endpoint, Operation, Resource, find};
-use crate::http::{batch, consistent, openapi, percent, plan};
+use crate::http::security::SecurityRequest;
+use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
+use crate::http::{access, batch, consistent, object, openapi, percent, plan};
 
 /// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
@@ -52,6 +54,13 @@ pub enum NodeRequest {
     MayStop,
     /// Something that takes planning, or a decision of the cluster group.
     Order(Box<Order>),
+    /// Something about users, certificate authorities or securing the cluster.
+    Security(Box<SecurityRequest>),
+    /// A GET of this path, at the member of this name.
+    Relay {
+        node: String,
+        path: &'static str,
+    },
     /// `RingView::of`.
     Ring {
         bucket: Arc<Bucket>,
@@ -98,8 +107,10 @@ pub fn route(
     catalog: &Arc<Catalog>,
     seals: &Seals,
     now: Wall,
+    rights: &Rights,
 ) -> Route {
     let request = Request {
+        rights,
         headers,
         body,
         catalog,
@@ -175,6 +186,7 @@ pub(crate) struct Request<'a> {
     pub(crate) catalog: &'a Catalog,
     pub(crate) seals: &'a Seals,
     pub(crate) now: Wall,
+    pub(crate) rights: &'a Rights,
     pub(crate) is_head: bool,
 }
 
@@ -207,18 +219,12 @@ fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Rout
     let operation = resource
         .operation(method)
         .ok_or_else(|| no_such_method(method, resource))?;
+    let permit = access::permit(operation.endpoint, bucket, query, request.rights)?;
     let query = Query::read(query, operation.parameters)?;
     if operation.body != Content::Nothing {
         check_whole(request.headers)?;
     }
-    if !bucket.is_empty()
-        && let Ok(bucket) = request.bucket(bucket)
-        && bucket.mode == Mode::Consistent
-        && let Some(planned) = consistent::plan(operation.endpoint, &bucket, key, &query, &request)?
-    {
-        return Ok(Route::Command(planned));
-    }
-    dispatch(operation, bucket, key, query, request)
+    dispatch(resource, operation, bucket, key, query, request, permit)
 }
 
 /// A partial or transfer-coded body would be taken for the whole value (RFC 9110 §14.5, RFC 9112 §6.1).
@@ -239,12 +245,27 @@ fn check_whole(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 fn dispatch(
+    resource: &Resource,
     operation: &Operation,
     bucket: &str,
     key: &str,
     query: Query,
     request: Request<'_>,
+    _: Permit,
 ) -> Result<Route, Problem> {
+    if let Some(node) = query.node {
+        let path = resource.prefix;
+        return Ok(Route::Node(NodeRequest::Relay { node, path }));
+    }
+    if matches!(resource.tail, Tail::Bucket | Tail::BucketAndKey)
+        && let Ok(bucket) = request.bucket(bucket)
+        && bucket.mode == Mode::Consistent
+        && let Some(planned) = consistent::plan(operation.endpoint, &bucket, key, &query, &request)?
+    {
+        return Ok(Route::Command(planned));
+    }
+    let (user, body) = (bucket, &request.body[..]);
+    let security = |request| Route::Node(NodeRequest::Security(Box::new(request)));
     let order = |order| Route::Node(NodeRequest::Order(Box::new(order)));
     Ok(match operation.endpoint {
         Endpoint::GetValue => Route::Command(plan::get(bucket, key, query, &request)?),
@@ -276,6 +297,17 @@ fn dispatch(
         Endpoint::Abort => order(Order::Abort),
         Endpoint::PlanRescue => order(Order::PlanRescue),
         Endpoint::Rescue => order(Order::Rescue(parse_rescue(&request.body)?)),
+        Endpoint::ListUsers => security(SecurityRequest::ListUsers),
+        Endpoint::CreateUser => security(SecurityRequest::create_user(body)?),
+        Endpoint::DropUser => security(SecurityRequest::drop_user(user)?),
+        Endpoint::AddKey => security(SecurityRequest::add_key(user, body)?),
+        Endpoint::RevokeKey => security(SecurityRequest::revoke_key(user, key)?),
+        Endpoint::ChangeGrants => security(SecurityRequest::change_grants(user, body)?),
+        Endpoint::ShowAuthorities => security(SecurityRequest::ShowAuthorities),
+        Endpoint::Rotate => security(SecurityRequest::Rotate(object::read(body, "a rotation")?)),
+        Endpoint::PlanSecure => security(SecurityRequest::PlanSecure),
+        Endpoint::Secure => security(SecurityRequest::Secure(object::read(body, "a request to secure")?)),
+        Endpoint::ShowSecurity => security(SecurityRequest::ShowNode),
         Endpoint::MayStop => Route::Node(NodeRequest::MayStop),
         Endpoint::Cluster => Route::Node(NodeRequest::Cluster),
         Endpoint::Ring => {

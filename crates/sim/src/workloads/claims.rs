@@ -250,6 +250,7 @@ impl<'a> Play<'a> {
             &self.calm.catalog,
             &self.seals,
             wall,
+            &torc_core::access::Rights::Open,
         );
         let reply = match route {
             Route::Answer(reply) => reply,

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod schemas;
+mod security;
 
 use std::sync::OnceLock;
 
@@ -14,6 +15,9 @@ use crate::http::problem::Code;
 use crate::http::query::Parameter;
 use crate::http::reply::HttpReply;
 use crate::http::table::{Answer, Content, Operation, RESOURCES, ReplyHeader, RequestHeader, Resource, Tail};
+
+/// A secured node may answer any request so.
+const ACCESS_ERRORS: &[Code] = &[Code::Unauthenticated, Code::Forbidden, Code::TlsRequired];
 
 static TEXT: OnceLock<Bytes> = OnceLock::new();
 
@@ -50,7 +54,15 @@ pub(crate) fn document() -> Value {
         },
         "servers": [{ "url": "/" }],
         "paths": paths,
-        "components": { "schemas": schemas::all() },
+        // An unsecured node needs neither.
+        "security": [{ "bearer": [] }, { "basic": [] }, {}],
+        "components": {
+            "schemas": schemas::all(),
+            "securitySchemes": {
+                "bearer": { "type": "http", "scheme": "bearer" },
+                "basic": { "type": "http", "scheme": "basic" },
+            },
+        },
     })
 }
 
@@ -66,6 +78,11 @@ fn of_operation(resource: &Resource, operation: &Operation) -> Value {
         Tail::BucketAndKey => {
             parameters.push(in_path("bucket", "The bucket's name."));
             parameters.push(in_path("key", "The key, percent-encoded; 1 to 2,048 bytes."));
+        }
+        Tail::User(_) => parameters.push(in_path("user", "The user's name.")),
+        Tail::UserAndKey => {
+            parameters.push(in_path("user", "The user's name."));
+            parameters.push(in_path("id", "The key's id."));
         }
     }
     for &parameter in operation.parameters {
@@ -104,7 +121,7 @@ fn responses(operation: &Operation) -> Value {
     for answer in operation.answers {
         responses.insert(answer.status.to_string(), of_answer(answer));
     }
-    for &code in operation.errors {
+    for &code in operation.errors.iter().chain(ACCESS_ERRORS) {
         let status = code.status().as_u16().to_string();
         let named = format!("`{}`", code.text());
         let known = responses
@@ -159,6 +176,10 @@ fn error_headers(operation: &Operation, code: Code) -> Map<String, Value> {
                 json!({ "description": about, "schema": { "type": "integer" } }),
             );
         }
+        Code::Unauthenticated => {
+            let challenge = json!({ "description": "`Bearer`.", "schema": { "type": "string" } });
+            headers.insert("WWW-Authenticate".into(), challenge);
+        }
         _ => {}
     }
     headers
@@ -208,6 +229,7 @@ fn about(parameter: Parameter) -> String {
         Parameter::TtlMs => "How long from now the lock holds.",
         Parameter::Owner => "Who takes the lock. The same owner gets it again, with a new token.",
         Parameter::Token => "The lock's token.",
+        Parameter::Node => "The node that is to answer instead of this one, which relays the request.",
     };
     format!("{meaning} Form: {}.", parameter.shape())
 }

@@ -20,6 +20,7 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
         | Parameter::StartCursor
         | Parameter::Bucket
         | Parameter::Owner
+        | Parameter::Node
         | Parameter::Context => text(),
         Parameter::TtlMs | Parameter::Token => json!({ "type": "integer", "minimum": 1 }),
         Parameter::R | Parameter::W => json!({
@@ -89,6 +90,7 @@ pub(crate) fn all() -> Map<String, Value> {
     named
         .into_iter()
         .chain(super::cluster::all())
+        .chain(super::security::all())
         .map(|(name, mut schema)| {
             if MAY_WARN.contains(&name) {
                 schema["properties"]["warning"] = text();

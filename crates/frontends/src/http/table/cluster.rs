@@ -4,7 +4,7 @@ use http::Method;
 
 use crate::http::problem::Code;
 use crate::http::table::errors::{CHANGE_ERRORS, DROP_BUCKET_ERRORS, PUT_BUCKET_ERRORS};
-use crate::http::table::resources::{ok, show};
+use crate::http::table::resources::{ok, show, show_of_node};
 use crate::http::table::{Answer, Content, Endpoint, Operation, RequestHeader, Resource, Tail};
 
 const DECIDED: &[Answer] = &[Answer {
@@ -18,7 +18,7 @@ const RESCUED: &[Answer] = &[ok(
     Content::Json("RescuePlan"),
 )];
 
-const fn order(
+pub(super) const fn order(
     method: Method,
     endpoint: Endpoint,
     summary: &'static str,
@@ -156,10 +156,9 @@ pub(super) const RESCUE: Resource = Resource {
 pub(super) const MAY_STOP: Resource = Resource {
     prefix: "/v1/cluster/may_stop",
     tail: Tail::Nothing,
-    operations: &[show(
+    operations: &[show_of_node(
         Endpoint::MayStop,
         "Whether the other nodes make every bucket's quorums without this one.",
         &[ok("They do.", &[], Content::Json("State"))],
-        &[Code::BadRequest, Code::ChangeRefused, Code::Unavailable],
     )],
 };

@@ -5,6 +5,7 @@ mod cluster;
 mod errors;
 mod locks;
 mod resources;
+mod security;
 
 use http::Method;
 use torc_core::protocol::work::Work;
@@ -69,6 +70,28 @@ pub(crate) enum Endpoint {
     Rescue,
     /// Whether this node may stop.
     MayStop,
+    /// All users.
+    ListUsers,
+    /// A new user.
+    CreateUser,
+    /// Deletes a user.
+    DropUser,
+    /// Another key for a user.
+    AddKey,
+    /// Revokes one.
+    RevokeKey,
+    /// Gives or revokes grants.
+    ChangeGrants,
+    /// The certificate authorities for clients.
+    ShowAuthorities,
+    /// Replaces them.
+    Rotate,
+    /// Whether the members are ready to be secured.
+    PlanSecure,
+    /// Secures the cluster.
+    Secure,
+    /// How this node is protected.
+    ShowSecurity,
     /// Where a key lives.
     Ring,
     /// This node.
@@ -122,6 +145,17 @@ impl Endpoint {
             Self::PlanRescue => "planRescue",
             Self::Rescue => "rescue",
             Self::MayStop => "mayStop",
+            Self::ListUsers => "listUsers",
+            Self::CreateUser => "createUser",
+            Self::DropUser => "dropUser",
+            Self::AddKey => "addKey",
+            Self::RevokeKey => "revokeKey",
+            Self::ChangeGrants => "changeGrants",
+            Self::ShowAuthorities => "showAuthorities",
+            Self::Rotate => "rotate",
+            Self::PlanSecure => "planSecure",
+            Self::Secure => "secure",
+            Self::ShowSecurity => "showSecurity",
             Self::Ring => "ring",
             Self::Status => "status",
             Self::ShowPace(Work::Hints) => "showHintsPace",
@@ -153,6 +187,10 @@ pub(crate) enum Tail {
     Bucket,
     /// A bucket's name, `/`, and a key of any bytes, slashes included.
     BucketAndKey,
+    /// A user's name, and this.
+    User(&'static str),
+    /// A user's name, `/keys/`, and the id of a key.
+    UserAndKey,
 }
 
 /// A path and what can be asked of it.
@@ -268,6 +306,8 @@ impl Resource {
             Tail::Nothing => "",
             Tail::Bucket => "{bucket}",
             Tail::BucketAndKey => "{bucket}/{key}",
+            Tail::User(end) => &format!("{{user}}{end}"),
+            Tail::UserAndKey => "{user}/keys/{id}",
         };
         format!("{}{tail}", self.prefix)
     }
@@ -294,7 +334,7 @@ impl Resource {
 }
 
 /// The resource of a path, with the bucket and key still percent-encoded. The bucket ends at the first `/`; all after
-/// it is the key.
+/// it is the key. A user and the id of its key take the same places.
 #[must_use]
 pub(crate) fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
     for resource in RESOURCES {
@@ -305,7 +345,12 @@ pub(crate) fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
             (Tail::Nothing, _) if rest.is_empty() => return Some((resource, "", "")),
             (Tail::Bucket, None) => return Some((resource, rest, "")),
             (Tail::BucketAndKey, Some((bucket, key))) => return Some((resource, bucket, key)),
-            (Tail::Nothing | Tail::Bucket | Tail::BucketAndKey, _) => {}
+            (Tail::User(""), None) => return Some((resource, rest, "")),
+            (Tail::User(end), Some((user, _))) if rest[user.len()..] == *end => return Some((resource, user, "")),
+            (Tail::UserAndKey, Some((user, key))) if key.starts_with("keys/") => {
+                return Some((resource, user, &key["keys/".len()..]));
+            }
+            (Tail::Nothing | Tail::Bucket | Tail::BucketAndKey | Tail::User(_) | Tail::UserAndKey, _) => {}
         }
     }
     None

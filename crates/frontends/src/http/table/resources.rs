@@ -7,7 +7,7 @@ use crate::http::problem::Code;
 use crate::http::query::Parameter as P;
 use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
 use crate::http::table::{
-    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, cluster, locks,
+    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, cluster, locks, security,
 };
 
 const WRITTEN: &[Answer] = &[Answer {
@@ -51,6 +51,20 @@ pub(super) const fn show(
         body: Content::Nothing,
         answers,
         errors,
+    }
+}
+
+/// A GET about one node, which any other one relays to it.
+pub(super) const fn show_of_node(endpoint: Endpoint, summary: &'static str, answers: &'static [Answer]) -> Operation {
+    Operation {
+        method: Method::GET,
+        endpoint,
+        summary,
+        parameters: &[P::Node],
+        headers: &[],
+        body: Content::Nothing,
+        answers,
+        errors: &[Code::BadRequest, Code::NotFound, Code::ChangeRefused, Code::Unavailable],
     }
 }
 
@@ -286,11 +300,10 @@ pub(crate) static RESOURCES: &[Resource] = &[
     Resource {
         prefix: "/v1/cluster",
         tail: Tail::Nothing,
-        operations: &[show(
+        operations: &[show_of_node(
             Endpoint::Cluster,
             "The members and how this node sees them.",
             &[ok("The cluster.", &[], Content::Json("Cluster"))],
-            &[Code::BadRequest],
         )],
     },
     cluster::DATABASES,
@@ -298,6 +311,15 @@ pub(crate) static RESOURCES: &[Resource] = &[
     cluster::CHANGES,
     cluster::RESCUE,
     cluster::MAY_STOP,
+    security::SECURE,
+    security::NODE,
+    security::USERS,
+    security::USER,
+    security::KEYS,
+    security::KEY,
+    security::GRANTS,
+    security::AUTHORITIES,
+    security::ROTATE,
     Resource {
         prefix: "/v1/ring",
         tail: Tail::Nothing,
@@ -315,11 +337,10 @@ pub(crate) static RESOURCES: &[Resource] = &[
     Resource {
         prefix: "/v1/status",
         tail: Tail::Nothing,
-        operations: &[show(
+        operations: &[show_of_node(
             Endpoint::Status,
             "This node.",
             &[ok("Its state.", &[], Content::Json("Status"))],
-            &[Code::BadRequest],
         )],
     },
     Resource {
@@ -393,31 +414,28 @@ pub(crate) static RESOURCES: &[Resource] = &[
     Resource {
         prefix: "/healthz",
         tail: Tail::Nothing,
-        operations: &[show(
+        operations: &[show_of_node(
             Endpoint::Healthz,
             "Whether the process answers.",
             &[ok("It does.", &[], Content::Json("State"))],
-            &[Code::BadRequest],
         )],
     },
     Resource {
         prefix: "/readyz",
         tail: Tail::Nothing,
-        operations: &[show(
+        operations: &[show_of_node(
             Endpoint::Readyz,
             "Whether this node's data can be relied on.",
             &[ok("It can.", &[], Content::Json("State"))],
-            &[Code::BadRequest, Code::Unavailable],
         )],
     },
     Resource {
         prefix: "/metrics",
         tail: Tail::Nothing,
-        operations: &[show(
+        operations: &[show_of_node(
             Endpoint::Metrics,
             "Prometheus text.",
             &[ok("The metrics.", &[], Content::Text)],
-            &[Code::BadRequest],
         )],
     },
     Resource {
@@ -436,7 +454,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
 const fn pace(work: Work, shown: &'static str, set: &'static str) -> [Operation; 2] {
     const SETTINGS: &[Answer] = &[ok("The settings in force.", &[], Content::Json("Pace"))];
     [
-        show(Endpoint::ShowPace(work), shown, SETTINGS, &[Code::BadRequest]),
+        show_of_node(Endpoint::ShowPace(work), shown, SETTINGS),
         Operation {
             method: Method::POST,
             endpoint: Endpoint::SetPace(work),

@@ -115,6 +115,7 @@ impl Server {
             &self.catalog,
             &self.seals,
             self.now.wall,
+            &torc_core::access::Rights::Open,
         )
     }
 

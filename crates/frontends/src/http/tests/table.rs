@@ -12,7 +12,8 @@ use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
 use crate::http::{NodeRequest, Route};
 
-const EVERY_PARAMETER: [Parameter; 18] = [
+const EVERY_PARAMETER: [Parameter; 19] = [
+    Parameter::Node,
     Parameter::Sort,
     Parameter::R,
     Parameter::W,
@@ -39,6 +40,8 @@ fn path(resource: &Resource) -> String {
         Tail::Bucket => format!("{}default", resource.prefix),
         Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),
         Tail::BucketAndKey => format!("{}default/some/key", resource.prefix),
+        Tail::User(end) => format!("{}shop{end}", resource.prefix),
+        Tail::UserAndKey => format!("{}shop/keys/0123456789abcdef", resource.prefix),
     }
 }
 
@@ -51,6 +54,7 @@ fn good(parameter: Parameter) -> &'static str {
         Parameter::Ttl | Parameter::TimeoutMs | Parameter::TtlMs | Parameter::Token | Parameter::Limit => "7",
         Parameter::StartCursor => "",
         Parameter::Bucket => "default",
+        Parameter::Node => "n2",
         Parameter::Context => "IAAAAAAAAAAAAAA",
     }
 }
@@ -68,6 +72,7 @@ fn bad(parameter: Parameter) -> &'static [&'static str] {
         Parameter::Limit => &["", "0", "1001", "ten"],
         Parameter::StartCursor => &["*", "A"],
         Parameter::Bucket => &["%"],
+        Parameter::Node => &["", "a/b"],
         Parameter::Context => &["", "!", "AAAA"],
     }
 }
@@ -89,6 +94,8 @@ fn body_of(operation: &Operation) -> Vec<u8> {
         Endpoint::PutBucket | Endpoint::SetDatabases | Endpoint::Plan | Endpoint::Change | Endpoint::Rescue => {
             b"{}".to_vec()
         }
+        Endpoint::AddKey | Endpoint::ChangeGrants | Endpoint::Rotate | Endpoint::Secure => b"{}".to_vec(),
+        Endpoint::CreateUser => b"{\"name\":\"shop\"}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
     }
 }

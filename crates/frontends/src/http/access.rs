@@ -1,0 +1,157 @@
+//! Access control at the HTTP port: the key in a request's headers, and what each route needs.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, Method};
+use torc_core::access::{Denied, Need, Permit, Rights, Secret, allows};
+
+use crate::http::percent;
+use crate::http::problem::{Code, Problem};
+use crate::http::query::Parameter;
+use crate::http::table::{Endpoint, find};
+
+/// What a client has sent to say who it is.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Credentials {
+    /// With Basic. It prints nothing either: people put keys there.
+    pub user: Option<Secret>,
+    pub key: Secret,
+}
+
+/// What kind of request was let in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Admitted {
+    /// `/healthz` or `/readyz` of this node, which anybody may ask.
+    Probe,
+    /// An administrative request or an export, which the audit log tells of.
+    Audited,
+    Ordinary,
+}
+
+/// The credentials of a request; `None` if it has none.
+///
+/// # Errors
+/// 401 if they can't be read. That never counts as having none.
+pub fn credentials(headers: &HeaderMap) -> Result<Option<Credentials>, Problem> {
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let Some(value) = values.next() else { return Ok(None) };
+    let read = values.next().is_none().then(|| read_authorization(value.as_bytes()));
+    read.flatten().map(Some).ok_or_else(|| {
+        let text = "the Authorization header can't be read; send one, as 'Authorization: Bearer KEY' or as Basic";
+        Problem::new(Code::Unauthenticated, text)
+    })
+}
+
+fn read_authorization(value: &[u8]) -> Option<Credentials> {
+    let (scheme, rest) = value.split_at(memchr::memchr(b' ', value)?);
+    if scheme.eq_ignore_ascii_case(b"bearer") {
+        let key = Secret::new(rest.trim_ascii());
+        return Some(Credentials { user: None, key });
+    }
+    let pair = scheme.eq_ignore_ascii_case(b"basic").then(|| STANDARD.decode(rest.trim_ascii()));
+    let pair = Secret::new(pair?.ok()?);
+    let (user, key) = pair.expose().split_at(memchr::memchr(b':', pair.expose())?);
+    let (user, key) = (Some(Secret::new(user)), Secret::new(&key[1..]));
+    Some(Credentials { user, key })
+}
+
+/// Decides a request by its first line, so that no body is read for a client that may not send it.
+///
+/// # Errors
+/// 401 or 403. A path that leads nowhere needs a key too.
+pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted, Problem> {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let found = find(path).and_then(|(resource, bucket, _)| Some((resource.operation(method)?.endpoint, bucket)));
+    let Some((endpoint, bucket)) = found else {
+        let _: Permit = allows(rights, Need::Key)?;
+        return Ok(Admitted::Ordinary);
+    };
+    let _: Permit = permit(endpoint, bucket, query, rights)?;
+    Ok(match (endpoint, need(endpoint, "", query, rights)) {
+        (_, Need::Nothing) => Admitted::Probe,
+        // An import is a request for each record.
+        (Endpoint::ImportRecord, _) => Admitted::Ordinary,
+        (Endpoint::ExportRecords | Endpoint::ExportRecord, _) | (_, Need::Manage(_) | Need::Admin | Need::Security) => {
+            Admitted::Audited
+        }
+        _ => Admitted::Ordinary,
+    })
+}
+
+/// True for a path whose GET is about one node, and can be relayed to it.
+#[must_use]
+pub fn is_about_one_node(path: &str) -> bool {
+    let operation = find(path).and_then(|(resource, ..)| resource.operation(&Method::GET));
+    operation.is_some_and(|operation| operation.parameters.contains(&Parameter::Node))
+}
+
+/// The permit for an endpoint. `bucket` is percent-encoded, and is not looked up: a forbidden one answers the same
+/// whether it exists or not.
+pub(crate) fn permit(endpoint: Endpoint, bucket: &str, query: &str, rights: &Rights) -> Result<Permit, Denied> {
+    let bucket = match bucket.contains('%').then(|| percent::decode(bucket)) {
+        Some(Ok(decoded)) => Cow::Owned(String::from_utf8_lossy(&decoded).into_owned()),
+        Some(Err(_)) | None => Cow::Borrowed(bucket),
+    };
+    allows(rights, need(endpoint, &bucket, query, rights))
+}
+
+/// The table of grants. It has no default, so a new endpoint does not compile without its row.
+fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -> Need<'a> {
+    use Endpoint as E;
+    match endpoint {
+        E::Healthz | E::Readyz if !query.split('&').any(|pair| pair.starts_with("node")) => Need::Nothing,
+        // A batch is checked operation by operation, and the list shows only what is granted.
+        E::Batch | E::ListBuckets | E::InspectContext | E::OpenApi | E::ShowAuthorities => Need::Key,
+        E::ShowBucket if allows(rights, Need::Monitor).is_ok() => Need::Monitor,
+        E::ShowBucket | E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect => Need::Read(bucket),
+        E::ExportRecords | E::ExportRecord => Need::Read(bucket),
+        E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
+        E::ImportRecord | E::PutBucket | E::DropBucket => Need::Manage(bucket),
+        E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
+        E::Cluster | E::MayStop | E::Ring => Need::Monitor,
+        E::SetDatabases | E::Plan | E::Change | E::Abort | E::PlanRescue | E::Rescue => Need::Admin,
+        E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
+        E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,
+        E::Rotate | E::PlanSecure | E::Secure => Need::Security,
+    }
+}
+
+impl From<Denied> for Problem {
+    fn from(denied: Denied) -> Self {
+        match denied {
+            Denied::Unauthenticated => Self::new(
+                Code::Unauthenticated,
+                "this needs a key: send 'Authorization: Bearer KEY'; `torc user create` makes one",
+            ),
+            Denied::Forbidden(_) | Denied::SentinelChannel => Self::new(Code::Forbidden, denied.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_comes_as_bearer_or_basic_and_anything_else_is_a_wrong_one() {
+        let read = |values: &[&'static str]| {
+            let headers = values.iter().map(|value| (AUTHORIZATION, value.parse().expect("legal")));
+            let mut all = HeaderMap::new();
+            all.extend(headers);
+            credentials(&all).map_err(|problem| problem.code)
+        };
+        let some = |user: Option<&str>, key: &str| {
+            let (user, key) = (user.map(Secret::new), Secret::new(key));
+            Ok(Some(Credentials { user, key }))
+        };
+        assert_eq!(read(&[]), Ok(None));
+        assert_eq!(read(&["bearer  a b "]), some(None, "a b"));
+        assert_eq!(read(&["Basic YW5hOmE6Yg=="]), some(Some("ana"), "a:b"));
+        for values in [&[""][..], &["key"], &["Basic YW5h"], &["Basic !"], &["Digest x"], &["Bearer a", "Bearer a"]] {
+            assert_eq!(read(values), Err(Code::Unauthenticated), "{values:?}");
+        }
+    }
+}
