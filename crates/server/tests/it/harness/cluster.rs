@@ -68,14 +68,18 @@ impl Cluster {
     pub fn start(settings: &Settings<'_>) -> Self {
         let mut cluster = Self::configure(settings);
         cluster.start_all();
-        eventually("the group has its voters", Duration::from_secs(30), || {
-            let voters = cluster[0].members("voter").into_iter().filter(|voter| *voter == true);
-            voters.count() == voters_wanted(cluster.nodes.len())
-        });
+        cluster.await_voters();
         for (name, bucket) in settings.buckets {
             cluster.make_bucket(name, bucket);
         }
         cluster
+    }
+
+    pub fn await_voters(&self) {
+        eventually("the group has its voters", Duration::from_secs(30), || {
+            let voters = self[0].members("voter").into_iter().filter(|voter| *voter == true);
+            voters.count() == voters_wanted(self.nodes.len())
+        });
     }
 
     /// Writes the files of nodes that will found a cluster together; starts none.

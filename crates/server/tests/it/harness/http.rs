@@ -1,13 +1,10 @@
 //! A blocking HTTP/1.1 client that shares no code with the server: one connection, one request at a time.
 
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
-use std::net::TcpStream;
-use std::time::Duration;
 
 use serde_json::Value;
 
-/// Longer than any deadline a request may ask for.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
+use super::wire::{self, Wire};
 
 /// An answer.
 #[derive(Debug)]
@@ -54,18 +51,23 @@ impl Answer {
 
 /// A connection.
 pub struct Http {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Wire>,
+    key: Option<String>,
 }
 
 impl Http {
     pub fn connect(address: &str) -> Result<Self> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
-        stream.set_write_timeout(Some(ANSWER_TIME_MAX))?;
-        Ok(Self {
-            stream: BufReader::with_capacity(64 << 10, stream),
-        })
+        wire::tcp(address).map(Self::over)
+    }
+
+    pub fn over(wire: Wire) -> Self {
+        let stream = BufReader::with_capacity(64 << 10, wire);
+        Self { stream, key: None }
+    }
+
+    /// The same, with this key in each request.
+    pub fn with(self, key: Option<String>) -> Self {
+        Self { key, ..self }
     }
 
     pub fn send(&mut self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<Answer> {
@@ -73,6 +75,9 @@ impl Http {
             "{method} {target} HTTP/1.1\r\nhost: test\r\ncontent-length: {}\r\n",
             body.len()
         );
+        if let Some(key) = &self.key {
+            request.push_str(&format!("authorization: Bearer {key}\r\n"));
+        }
         for (name, value) in headers {
             request.push_str(&format!("{name}: {value}\r\n"));
         }

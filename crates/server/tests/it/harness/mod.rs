@@ -10,8 +10,10 @@ mod http;
 mod load;
 mod node;
 mod resp;
+mod secured;
 mod small_disk;
 mod turn;
+pub mod wire;
 
 use std::time::{Duration, Instant};
 
@@ -22,6 +24,7 @@ pub use http::{Answer, Http, percent};
 pub use load::Load;
 pub use node::{Node, TORC};
 pub use resp::{Reply, Resp, command};
+pub use secured::{TOKEN, write_secret};
 pub use small_disk::{SmallDisk, quick_disk};
 pub use turn::Turn;
 

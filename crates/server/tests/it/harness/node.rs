@@ -25,6 +25,8 @@ pub struct Node {
     pub dir: PathBuf,
     pub config: PathBuf,
     pub open_files_max: Option<u32>,
+    /// What its clients show, at a secured node.
+    pub key: Option<String>,
     process: Option<Child>,
 }
 
@@ -36,6 +38,7 @@ impl Node {
             dir: dir.join(name),
             config: dir.join(format!("{name}.toml")),
             open_files_max: None,
+            key: None,
             process: None,
         }
     }
@@ -90,6 +93,10 @@ impl Node {
         std::fs::read_to_string(self.config.with_extension("log")).unwrap_or_default()
     }
 
+    pub fn is_running(&self) -> bool {
+        self.process.is_some()
+    }
+
     pub fn pid(&self) -> u32 {
         self.process.as_ref().map(Child::id).expect("the node runs")
     }
@@ -107,7 +114,8 @@ impl Node {
     }
 
     pub fn http(&self) -> Http {
-        Http::connect(&self.http_address()).expect("the node takes HTTP clients")
+        let http = Http::connect(&self.http_address()).expect("the node takes HTTP clients");
+        http.with(self.key.clone())
     }
 
     /// A Redis client that has selected a database.
@@ -118,7 +126,9 @@ impl Node {
     }
 
     pub fn resp(&self) -> Resp {
-        Resp::connect(&self.resp_address()).expect("the node takes Redis clients")
+        self.key
+            .as_ref()
+            .map_or_else(|| self.stranger(), |key| self.resp_as(key))
     }
 
     /// One request on a connection of its own.

@@ -1,12 +1,10 @@
 //! A blocking RESP2 client that shares no code with the server.
 
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use super::eventually;
-
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
+use super::wire::{self, Wire};
 
 /// A reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,18 +40,17 @@ impl Reply {
 
 /// A connection.
 pub struct Resp {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Wire>,
 }
 
 impl Resp {
     pub fn connect(address: &str) -> Result<Self> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
-        stream.set_write_timeout(Some(ANSWER_TIME_MAX))?;
-        Ok(Self {
-            stream: BufReader::new(stream),
-        })
+        wire::tcp(address).map(Self::over)
+    }
+
+    pub fn over(wire: Wire) -> Self {
+        let stream = BufReader::new(wire);
+        Self { stream }
     }
 
     /// One command and its reply.
