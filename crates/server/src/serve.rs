@@ -83,7 +83,19 @@ pub struct ServeArgs {
     #[arg(long)]
     allow_faults: bool,
 
-    /// Allow binding to an address that others can reach
+    /// The cluster's token, the same at all nodes: secures this node and its links (`torc token new FILE`)
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+
+    /// Passwords of the user `default`, one a line: secures this node. Without a token it stays alone
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+
+    /// Exceptions of a secured node: plain_clients, public_metrics, anonymous, plain_peers
+    #[arg(long, value_name = "EXCEPTION,...")]
+    allow: Option<String>,
+
+    /// Allow binding to an address that others can reach, although the node is not secured
     #[arg(long)]
     insecure: bool,
 
@@ -93,10 +105,14 @@ pub struct ServeArgs {
 }
 
 impl ServeArgs {
-    fn lay_over(&self, layers: &mut Layers) {
+    /// Lays these flags over the file and the environment.
+    pub fn lay_over(&self, layers: &mut Layers) {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let texts = [
             ("name", self.name.clone()),
-            ("dir", self.dir.as_ref().map(|dir| dir.display().to_string())),
+            ("dir", path(&self.dir)),
+            ("token_file", path(&self.token_file)),
+            ("password_file", path(&self.password_file)),
             ("host", self.host.clone()),
             ("advertise", self.advertise.clone()),
             ("dc", self.dc.clone()),
@@ -108,8 +124,10 @@ impl ServeArgs {
                 layers.flag(field, text);
             }
         }
-        if let Some(join) = &self.join {
-            layers.flag("join", list(join));
+        for (field, items) in [("join", &self.join), ("allow", &self.allow)] {
+            if let Some(items) = items {
+                layers.flag(field, list(items));
+            }
         }
         if let Some(port) = self.base_port {
             layers.flag("base_port", i64::from(port));
@@ -137,7 +155,14 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         let problems = match config {
             Ok(config) => {
                 warnings.extend(config.tilde_warning().into_iter().chain(config.directory_warning()));
-                Vec::from_iter(migration(&config).or_else(|| config.directory_problem()))
+                warnings.extend(shell::Files::warnings(&config));
+                let files = shell::Files::read(&config, &shell::PeerTrust::default())
+                    .errors
+                    .into_iter();
+                let files = files.map(|why| Problem::new("a file can't be used", why, "correct it"));
+                files
+                    .chain(migration(&config).or_else(|| config.directory_problem()))
+                    .collect()
             }
             Err(Problems(problems)) => problems,
         };

@@ -51,7 +51,9 @@ fn read_authorization(value: &[u8]) -> Option<Credentials> {
         let key = Secret::new(rest.trim_ascii());
         return Some(Credentials { user: None, key });
     }
-    let pair = scheme.eq_ignore_ascii_case(b"basic").then(|| STANDARD.decode(rest.trim_ascii()));
+    let pair = scheme
+        .eq_ignore_ascii_case(b"basic")
+        .then(|| STANDARD.decode(rest.trim_ascii()));
     let pair = Secret::new(pair?.ok()?);
     let (user, key) = pair.expose().split_at(memchr::memchr(b':', pair.expose())?);
     let (user, key) = (Some(Secret::new(user)), Secret::new(&key[1..]));
@@ -138,7 +140,9 @@ mod tests {
     #[test]
     fn a_key_comes_as_bearer_or_basic_and_anything_else_is_a_wrong_one() {
         let read = |values: &[&'static str]| {
-            let headers = values.iter().map(|value| (AUTHORIZATION, value.parse().expect("legal")));
+            let headers = values
+                .iter()
+                .map(|value| (AUTHORIZATION, value.parse().expect("legal")));
             let mut all = HeaderMap::new();
             all.extend(headers);
             credentials(&all).map_err(|problem| problem.code)
@@ -150,7 +154,14 @@ mod tests {
         assert_eq!(read(&[]), Ok(None));
         assert_eq!(read(&["bearer  a b "]), some(None, "a b"));
         assert_eq!(read(&["Basic YW5hOmE6Yg=="]), some(Some("ana"), "a:b"));
-        for values in [&[""][..], &["key"], &["Basic YW5h"], &["Basic !"], &["Digest x"], &["Bearer a", "Bearer a"]] {
+        for values in [
+            &[""][..],
+            &["key"],
+            &["Basic YW5h"],
+            &["Basic !"],
+            &["Digest x"],
+            &["Bearer a", "Bearer a"],
+        ] {
             assert_eq!(read(values), Err(Code::Unauthenticated), "{values:?}");
         }
     }

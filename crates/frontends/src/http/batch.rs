@@ -115,15 +115,21 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     let mut slots = Vec::with_capacity(body.operations.count);
     let mut commands = Vec::with_capacity(body.operations.count);
     for Object(item) in &body.operations.items {
-        let checked = if active(Mutant::BatchCheckedOnce) { &body.operations.items[0].0 } else { item };
+        let checked = if active(Mutant::BatchCheckedOnce) {
+            &body.operations.items[0].0
+        } else {
+            item
+        };
         let permit = allows(request.rights, checked.need()).map_err(Problem::from);
-        slots.push(match permit.and_then(|permit| command(item, options, request, permit)) {
-            Ok((command, slot)) => {
-                commands.push(command);
-                slot
-            }
-            Err(problem) => Slot::Refused(problem),
-        });
+        slots.push(
+            match permit.and_then(|permit| command(item, options, request, permit)) {
+                Ok((command, slot)) => {
+                    commands.push(command);
+                    slot
+                }
+                Err(problem) => Slot::Refused(problem),
+            },
+        );
     }
     Ok(Planned {
         command: Command::Batch(Batch { commands }),

@@ -57,10 +57,7 @@ pub enum NodeRequest {
     /// Something about users, certificate authorities or securing the cluster.
     Security(Box<SecurityRequest>),
     /// A GET of this path, at the member of this name.
-    Relay {
-        node: String,
-        path: &'static str,
-    },
+    Relay { node: String, path: &'static str },
     /// `RingView::of`.
     Ring {
         bucket: Arc<Bucket>,

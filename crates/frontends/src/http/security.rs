@@ -36,7 +36,11 @@ pub enum SecurityRequest {
 impl SecurityRequest {
     pub(crate) fn create_user(body: &[u8]) -> Result<Self, Problem> {
         let user: NewUser = with_key(body, r#"{"name":"shop","grants":["write:carts"]}"#)?;
-        Ok(Self::CreateUser(user.name.into(), grants(&user.grants)?, user.key.map(secret)))
+        Ok(Self::CreateUser(
+            user.name.into(),
+            grants(&user.grants)?,
+            user.key.map(secret),
+        ))
     }
 
     pub(crate) fn add_key(user: &str, body: &[u8]) -> Result<Self, Problem> {
@@ -50,16 +54,24 @@ impl SecurityRequest {
 
     pub(crate) fn revoke_key(user: &str, id: &str) -> Result<Self, Problem> {
         let id = KeyId::parse(id).ok_or(access::Refusal::NoSuchKey)?;
-        Ok(Self::ChangeUser(name(user)?, access::Change::RevokeKey(name(user)?, id)))
+        Ok(Self::ChangeUser(
+            name(user)?,
+            access::Change::RevokeKey(name(user)?, id),
+        ))
     }
 
     pub(crate) fn change_grants(user: &str, body: &[u8]) -> Result<Self, Problem> {
         let GrantChange { add, remove } = object::read(body, "a change of grants")?;
         let (user, add, remove) = (name(user)?, grants(&add)?, grants(&remove)?);
         if add.iter().any(|grant| remove.contains(grant)) {
-            return Err(Problem::bad_request("a grant is both in 'add' and in 'remove'; leave out one"));
+            return Err(Problem::bad_request(
+                "a grant is both in 'add' and in 'remove'; leave out one",
+            ));
         }
-        Ok(Self::ChangeUser(Arc::clone(&user), access::Change::Grants { user, add, remove }))
+        Ok(Self::ChangeUser(
+            Arc::clone(&user),
+            access::Change::Grants { user, add, remove },
+        ))
     }
 }
 

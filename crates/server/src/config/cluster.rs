@@ -47,7 +47,7 @@ impl Config {
             },
             version: PROTOCOL,
             seals: self.seals().fingerprint(),
-            is_tls_only: false,
+            is_tls_only: self.is_tls_only(),
             process,
             standing: None,
             to: None,

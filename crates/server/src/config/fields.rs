@@ -6,6 +6,8 @@ use torc_core::base::limits::{
 };
 use torc_core::cluster::handshake::BASE_PORT_MAX;
 
+use super::Allow;
+
 /// A field's type and range.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Kind {
@@ -27,6 +29,10 @@ pub enum Kind {
     Hosts,
     /// A list of plain words.
     Names,
+    /// A list of some of these words.
+    Choices(&'static [&'static str]),
+    /// A list of what a certificate can name: host names, perhaps with a wildcard, and IP addresses.
+    Subjects,
 }
 
 /// One field.
@@ -141,7 +147,7 @@ pub const FIELDS: &[Field] = &[
         Kind::Size(32 << 20, 1 << 50),
         "1GiB",
         "The memory budget for cached records, table blocks and indexes, 32MiB or more; the process takes up to 150 \
-         MiB on top",
+         MiB on top. Under a cgroup's limit the default is about half of that ([more](#memory))",
     ),
     field(
         "sync_interval_ms",
@@ -235,7 +241,68 @@ pub const FIELDS: &[Field] = &[
         "insecure",
         Kind::Flag,
         "false",
-        "Allow binding to an address that others can reach, although there is no authentication or TLS",
+        "Allow binding to an address that others can reach, although the node is not secured",
+    ),
+    field(
+        "token_file",
+        Kind::Text,
+        "",
+        "The cluster's token, which secures the node and its links ([more](../operations/security.md))",
+    ),
+    field(
+        "password_file",
+        Kind::Text,
+        "",
+        "Passwords of the user `default` at this node, one a line; secures the node",
+    ),
+    field(
+        "admin_socket",
+        Kind::Text,
+        "",
+        "Where a secured node serves the HTTP API to root and its own account, if not `DIR/admin.sock`",
+    ),
+    field(
+        "allow",
+        Kind::Choices(&Allow::NAMES),
+        "[]",
+        "Exceptions of a secured node: `plain_clients`, `public_metrics`, `anonymous`, `plain_peers`",
+    ),
+    field(
+        "tls.names",
+        Kind::Subjects,
+        "[]",
+        "More host names or addresses for the certificate that clients see, such as a load balancer's",
+    ),
+    field(
+        "tls.cert_file",
+        Kind::Text,
+        "",
+        "Your own certificate chain for clients, in PEM, instead of one from the cluster's authority",
+    ),
+    field("tls.key_file", Kind::Text, "", "The private key of `tls.cert_file`"),
+    field(
+        "tls.peer_ca_file",
+        Kind::Text,
+        "",
+        "Your own authorities for links between nodes, in PEM",
+    ),
+    field(
+        "tls.peer_cert_file",
+        Kind::Text,
+        "",
+        "This node's certificate chain for those links; secures the node",
+    ),
+    field(
+        "tls.peer_key_file",
+        Kind::Text,
+        "",
+        "The private key of `tls.peer_cert_file`",
+    ),
+    field(
+        "tls.peer_name",
+        Kind::Text,
+        "",
+        "The DNS name that both ends of such a link must have in their certificates",
     ),
     field(
         "clock.offset_ms",

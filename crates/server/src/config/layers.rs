@@ -51,8 +51,14 @@ impl Layers {
             Err(error) => {
                 let error: toml::de::Error = error;
                 let what = format!("{path} can't be read as TOML");
+                // The whole error shows the line, which may hold a secret.
+                let shown = error.to_string();
+                let why = match ["secret", "token", "password"].iter().any(|word| shown.contains(word)) {
+                    true => format!("{}: {}", shown.lines().next().unwrap_or_default(), error.message()),
+                    false => shown,
+                };
                 self.problems
-                    .push(Problem::new(what, error.to_string().trim_end(), "correct that line"));
+                    .push(Problem::new(what, why.trim_end(), "correct that line"));
                 return;
             }
         };
@@ -60,7 +66,7 @@ impl Layers {
         for (name, value) in table {
             match (name.as_str(), value) {
                 ("members" | "buckets", value) => self.set_list(&name, value, &origin),
-                ("clock" | "limits" | "scaling", Value::Table(inner)) => {
+                ("clock" | "limits" | "scaling" | "tls", Value::Table(inner)) => {
                     for (inner_name, value) in inner {
                         self.set(&format!("{name}.{inner_name}"), value, &origin);
                     }
@@ -154,8 +160,11 @@ impl Layers {
             Ok(()) if field.kind == Kind::Quorum && value.is_integer() => Some(value.to_string().into()),
             Ok(()) => Some(value),
             Err((why, remedy)) => {
-                self.problems
-                    .push(Problem::new(format!("{told} is {value}"), why, remedy));
+                let what = match path.starts_with("secret") {
+                    true => told.to_owned(),
+                    false => format!("{told} is {value}"),
+                };
+                self.problems.push(Problem::new(what, why, remedy));
                 None
             }
         }
@@ -208,6 +217,25 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             "[\"10.0.0.1:7001\", \"10.0.0.2:7001\"] in a file, and 10.0.0.1:7001,10.0.0.2:7001 elsewhere",
         )),
         (Kind::Hosts | Kind::Names, Value::Array(items)) if items.iter().all(is_name) => Ok(()),
+        (Kind::Choices(words), Value::Array(items))
+            if items
+                .iter()
+                .all(|item| item.as_str().is_some_and(|word| words.contains(&word))) =>
+        {
+            Ok(())
+        }
+        (Kind::Choices(words), _) => Err(kind(
+            &format!("a list of some of {}", words.join(", ")),
+            &format!(
+                "[\"{0}\", \"{1}\"] in a file, and {0},{1} elsewhere",
+                words[0], words[1]
+            ),
+        )),
+        (Kind::Subjects, Value::Array(items)) if items.iter().all(is_subject) => Ok(()),
+        (Kind::Subjects, _) => Err(kind(
+            "a list of host names or IP addresses, without scheme or port,",
+            "[\"kv.example.com\", \"10.0.0.9\"] in a file, and kv.example.com,10.0.0.9 elsewhere",
+        )),
         (Kind::Names, _) => Err(kind(
             "a list of names of letters, digits, dots, hyphens and underscores",
             "[\"mymaster\", \"jobs\"] in a file, and mymaster,jobs elsewhere",
@@ -221,6 +249,11 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
 
 fn is_address(value: &Value) -> bool {
     value.as_str().and_then(split_address).is_some()
+}
+
+fn is_subject(value: &Value) -> bool {
+    let name = value.as_str().map(|name| name.strip_prefix("*.").unwrap_or(name));
+    name.is_some_and(|name| rustls::pki_types::ServerName::try_from(name).is_ok())
 }
 
 fn is_name(value: &Value) -> bool {
@@ -249,7 +282,7 @@ fn from_text(field: &Field, text: &str) -> Value {
             _ => as_text(),
         },
         Kind::Text | Kind::Size(..) | Kind::Choice(_) | Kind::Quorum => as_text(),
-        Kind::Addresses | Kind::Hosts | Kind::Names => list(text),
+        Kind::Addresses | Kind::Hosts | Kind::Names | Kind::Choices(_) | Kind::Subjects => list(text),
     }
 }
 

@@ -8,10 +8,12 @@ mod fields;
 pub mod home;
 mod layers;
 mod members;
+pub mod memory;
 mod migration;
 mod problem;
 mod redis;
 mod scaling;
+mod security;
 mod size;
 mod validate;
 mod variables;
@@ -23,7 +25,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use torc_core::access::Secret;
 use torc_core::base::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
+use torc_core::cluster::Cluster;
 use torc_core::model::seal::Seals;
 use torc_core::site::admission::AdmissionLimits;
 
@@ -37,6 +41,7 @@ pub use migration::{migration_command, needs_migration};
 pub use problem::{Problem, Problems};
 pub use redis::RedisMode;
 pub use scaling::{Executor, ScalingConfig};
+pub use security::{Allow, TlsConfig, given};
 pub use size::ByteSize;
 pub use torc_core::cluster::handshake::split_address;
 pub use variables::ignored_variables;
@@ -83,6 +88,11 @@ pub struct Config {
     pub slow_ms: u64,
     pub allow_faults: bool,
     pub insecure: bool,
+    pub token_file: PathBuf,
+    pub password_file: PathBuf,
+    pub admin_socket: PathBuf,
+    pub allow: Vec<Allow>,
+    pub tls: TlsConfig,
     pub clock: ClockConfig,
     pub limits: LimitsConfig,
     pub scaling: ScalingConfig,
@@ -181,6 +191,11 @@ impl Default for Config {
             slow_ms: 1_000,
             allow_faults: false,
             insecure: false,
+            token_file: PathBuf::new(),
+            password_file: PathBuf::new(),
+            admin_socket: PathBuf::new(),
+            allow: Vec::new(),
+            tls: TlsConfig::default(),
             clock: ClockConfig::default(),
             limits: LimitsConfig::default(),
             scaling: ScalingConfig::default(),
@@ -204,6 +219,19 @@ impl Config {
     #[must_use]
     pub fn seals(&self) -> Seals {
         Seals::new(&self.secret, &self.secret_other)
+    }
+
+    /// The same in a cluster that may have drawn a secret of its own. That one counts unless `secret` is set, and is
+    /// still accepted then, unless `secret_other` is set too.
+    #[must_use]
+    pub fn seals_in(&self, cluster: &Cluster) -> Seals {
+        let drawn = cluster.access().and_then(|access| access.secret());
+        let drawn = String::from_utf8_lossy(drawn.map_or(&[], Secret::expose));
+        match (&*self.secret, &*self.secret_other) {
+            ("", other) => Seals::new(&drawn, other),
+            (own, "") => Seals::new(own, &drawn),
+            (own, other) => Seals::new(own, other),
+        }
     }
 
     /// Makes a configuration of the layers.
@@ -230,6 +258,7 @@ impl Config {
             }
         };
         config.resolve_dir(&mut problems);
+        config.resolve_security_files(&mut problems);
         config.adopt_members(&origins, &mut problems);
         config.validate(&mut problems);
         if problems.is_empty() {
@@ -270,7 +299,10 @@ impl Config {
             .collect();
         layers.environment(&variables);
         flags(&mut layers);
-        Self::from_layers(layers)
+        let limit = memory::cgroup_limit_bytes().filter(|_| !layers.origins.contains_key("memory_max"));
+        let mut config = Self::from_layers(layers)?;
+        config.memory_max = limit.map_or(config.memory_max, memory::share_of);
+        Ok(config)
     }
 
     /// `host:port` of one of this node's ports.

@@ -16,6 +16,7 @@ impl Config {
     pub(super) fn validate(&self, problems: &mut Vec<Problem>) {
         self.validate_names(problems);
         self.validate_host(problems);
+        self.validate_security(problems);
         self.validate_buckets(problems);
         self.scaling.validate(problems);
         self.validate_advertised(problems);
@@ -76,11 +77,12 @@ impl Config {
                 return;
             }
         };
-        if !self.insecure && addresses.iter().any(|ip| !ip.is_loopback()) {
+        if !self.insecure && !self.is_secured() && addresses.iter().any(|ip| !ip.is_loopback()) {
             problems.push(Problem::new(
                 format!("`host` is {}", self.host),
-                "others can reach it, and this version has neither authentication nor TLS",
-                "bind to 127.0.0.1, or allow it with --insecure on a network that you trust",
+                "others can reach it, and the node is not secured",
+                "give it --token-file or --password-file, bind to 127.0.0.1, or allow it with --insecure on a network \
+                 that you trust",
             ));
         }
     }

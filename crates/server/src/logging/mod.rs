@@ -26,6 +26,9 @@ use queue::Queue;
 /// How long a process that ends waits for the reader of its log.
 const LAST_WORDS_TIME_MAX: Duration = Duration::from_secs(2);
 
+/// The target of the audit log's lines, which no `log_level` turns off.
+pub const AUDIT: &str = "audit";
+
 static QUEUE: LazyLock<Queue> = LazyLock::new(Queue::default);
 /// Where the next line goes, if that has changed.
 static REOPENED: Mutex<Option<File>> = Mutex::new(None);
@@ -70,6 +73,7 @@ pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> 
         format!("{level},lsm_tree=off")
     };
     let filter: Targets = filter.parse().with_context(|| format!("log_level is {level}"))?;
+    let filter = filter.with_target(AUDIT, LevelFilter::INFO);
     let format = tracing_subscriber::fmt()
         .with_max_level(LevelFilter::TRACE)
         .log_internal_errors(false)

@@ -15,6 +15,8 @@ const POOL_BYTES_MIN: usize = 96 << 20;
 const CLIENTS_BYTES_MIN: usize = 20 << 20;
 /// The memory of a connection whose own allowance and HTTP buffers are full.
 const CONNECTION_BYTES_MAX: usize = 48 << 10;
+/// What TLS adds to that: one record as it has arrived, and one decrypted.
+const TLS_BYTES_MAX: usize = 36 << 10;
 /// Connections may use this much, plus `memory_max`.
 const CONNECTIONS_BYTES_MIN: usize = 64 << 20;
 
@@ -22,6 +24,7 @@ const CONNECTIONS_BYTES_MIN: usize = 64 << 20;
 pub struct Budget {
     memory_max: usize,
     pool: usize,
+    connection_bytes: usize,
     limits: LimitsConfig,
 }
 
@@ -30,6 +33,7 @@ impl Budget {
         Self {
             memory_max: config.memory_max.0 as usize,
             pool: POOL_BYTES_MIN + (config.memory_max.0 / 8) as usize,
+            connection_bytes: CONNECTION_BYTES_MAX + if config.is_secured() { TLS_BYTES_MAX } else { 0 },
             limits: config.limits,
         }
     }
@@ -78,7 +82,7 @@ impl Budget {
         if self.is_raised(|limits| limits.connections_max as u64) {
             return self.limits.connections_max;
         }
-        let fitting = (self.memory_max + CONNECTIONS_BYTES_MIN) / CONNECTION_BYTES_MAX;
+        let fitting = (self.memory_max + CONNECTIONS_BYTES_MIN) / self.connection_bytes;
         fitting.min(self.limits.connections_max)
     }
 

@@ -15,6 +15,7 @@ use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 use crate::config::Config;
 use crate::shell::engine::clock::Clock;
 use crate::shell::net::clients::Clients;
+use crate::shell::security::Security;
 
 /// The stage of a node's shutdown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -44,6 +45,7 @@ pub struct Common {
     pub config: Config,
     /// The keys that seal contexts and cursors.
     pub seals: Seals,
+    pub security: Arc<Security>,
     pub clock: Clock,
     /// The client connections of all shards.
     pub clients: Arc<Clients>,
@@ -67,11 +69,20 @@ pub struct Common {
 }
 
 impl Common {
-    pub fn new(id: NodeId, config: Config, ring: Arc<Ring>, clock: Clock, facts: StartFacts) -> Self {
+    pub fn new(
+        id: NodeId,
+        config: Config,
+        security: Arc<Security>,
+        ring: Arc<Ring>,
+        clock: Clock,
+        facts: StartFacts,
+    ) -> Self {
         let shards = usize::from(config.shards);
+        security.follow(ring.cluster().access());
         Self {
             id,
-            seals: config.seals(),
+            seals: config.seals_in(ring.cluster()),
+            security,
             clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits).of_node(id)),
             discovery: watch::Sender::new(Arc::new(Discovery::new(
                 config.sentinel_names(),
@@ -84,6 +95,7 @@ impl Common {
                 [config.host.clone()]
                     .into_iter()
                     .chain(config.http_hosts.clone())
+                    .chain(config.host_names().into_iter().filter(|_| config.is_secured()))
                     .collect()
             }),
             config,
@@ -126,6 +138,7 @@ impl Common {
     }
 
     pub fn set_ring(&self, ring: Arc<Ring>) {
+        self.security.follow(ring.cluster().access());
         self.ring.send_replace(ring);
     }
 

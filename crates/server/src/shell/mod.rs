@@ -11,11 +11,15 @@ mod huge_pages;
 mod metrics;
 mod net;
 mod peers;
+mod ports;
 mod queues;
+mod security;
 mod stop;
+mod stream;
+mod systemd;
 
 use std::cell::RefCell;
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,14 +31,18 @@ use crate::shell::engine::completions::Completions;
 use crate::shell::net::shards::Shards;
 use crate::shell::peers::links::Links;
 use crate::shell::peers::membership::Membership;
+use crate::shell::peers::relay::Relays;
+use crate::shell::ports::Ports;
+use crate::shell::security::Security;
 use anyhow::Context;
 use common::{Common, StartFacts};
 use engine::Engine;
-use tokio::net::TcpListener;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
+use torc_core::base::id::NodeId;
 use torc_core::base::random::Random;
 use torc_core::base::time::Time;
+use torc_core::cluster::LinkSecurity;
 use torc_core::cluster::ring::Ring;
 use torc_core::consistent;
 use torc_core::metadata;
@@ -43,14 +51,12 @@ use torc_core::protocol::effect::Outbox;
 use torc_frontends::http::FaultSet;
 use torc_store::{OpenError, Opened, Store};
 
-use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT, why_not_opened};
+use crate::config::{Config, HTTP_PORT, RESP_PORT, why_not_opened};
 use crate::logging::Log;
 use crate::serve::Rebuild;
 
 pub use crate::shell::peers::membership::Departure;
-
-/// Connections that wait to be accepted.
-const BACKLOG: i32 = 4_096;
+pub use crate::shell::security::{Files, PeerTrust};
 
 /// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds'
 /// work.
@@ -62,13 +68,6 @@ const READY_LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a peer's refusal is remembered, in milliseconds: longer than the pause between two dials.
 const TURNED_AWAY_MS: u64 = 10_000;
 
-/// Where a node listens.
-struct Ports {
-    peers: TcpListener,
-    http: TcpListener,
-    redis: TcpListener,
-}
-
 /// Everything that the tasks of the node's thread share.
 struct Shell {
     common: Arc<Common>,
@@ -79,6 +78,9 @@ struct Shell {
     join_warning: Option<String>,
     /// When a peer last refused this node's handshake, and its reason.
     turned_away: RefCell<Option<(Time, String)>>,
+    /// Of the last link to each peer.
+    link_security: RefCell<BTreeMap<NodeId, LinkSecurity>>,
+    relays: Relays,
 }
 
 impl Shell {
@@ -118,31 +120,37 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     #[cfg(target_os = "linux")]
     huge_pages::avoid_if_small(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
+    let security = Security::start(&config)?;
     // Bind first: a port that is in use must not cost an actor epoch.
-    let ports = Ports {
-        peers: bind(&config, PEER_PORT)?,
-        http: bind(&config, HTTP_PORT)?,
-        redis: bind(&config, RESP_PORT)?,
-    };
+    let mut ports = Ports::bind(&config)?;
     let completions = Arc::new(Completions::default());
     let mut opened = open(&config, &completions, rebuild)?;
+    ports.clients.open_admin_socket(&config)?;
+    systemd::started();
     if let Some((id, cluster)) = metadata::known(&opened.boot) {
         if let Some(departure) = crate::shell::peers::membership::resume(&config, id, &cluster)? {
             return departure.tell(&config);
         }
     } else {
-        match crate::shell::peers::membership::enter(&config, &ports, opened, &completions, &mut stop).await? {
+        match crate::shell::peers::membership::enter(&config, &security, &ports, opened, &completions, &mut stop)
+            .await?
+        {
             Some(entered) => opened = entered,
             None => return Ok(ExitCode::SUCCESS),
         }
     }
-    let shell = assemble(config, opened, &ports)?;
+    let shell = assemble(config, security, opened, &ports)?;
     tokio::task::spawn_local(completions.deliver(Rc::clone(&shell)));
     serve_until_stopped(&shell, ports, stop).await
 }
 
 /// Builds the core from a store that knows its cluster, and everything that drives it.
-fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> anyhow::Result<Rc<Shell>> {
+fn assemble(
+    config: Config,
+    security: Arc<Security>,
+    Opened { store, boot }: Opened,
+    ports: &Ports,
+) -> anyhow::Result<Rc<Shell>> {
     let clock = Clock::new(config.clock.offset_ms);
     let mut out = Outbox::new();
     let redis = torc_redis::Redis {
@@ -166,7 +174,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
     if let Some(warning) = &join_warning {
         tracing::warn!("{warning}");
     }
-    if config.secret.is_empty() {
+    if config.secret.is_empty() && ring.cluster().access().is_none_or(|access| access.secret().is_none()) {
         tracing::info!(
             "`secret` is not set: clients can make their own contexts, which are judged by their bounds alone"
         );
@@ -174,9 +182,9 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
     let links = Links::new(config.limits.peer_queue_bytes_max.0 as usize, seed());
     let facts = StartFacts {
         connections_max: crate::shell::net::clients::connections_max(&config, ring.members().len(), None)?,
-        is_local: ports.http.local_addr()?.ip().is_loopback(),
+        is_local: ports.clients.are_local(),
     };
-    let common = Arc::new(Common::new(node.id(), config, ring, clock, facts));
+    let common = Arc::new(Common::new(node.id(), config, security, ring, clock, facts));
     let engine = Engine::new(node, store, links, &common, out);
     Ok(Rc::new(Shell {
         common,
@@ -185,11 +193,13 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
         scaling: RefCell::default(),
         join_warning,
         turned_away: RefCell::default(),
+        link_security: RefCell::default(),
+        relays: Relays::new(seed()),
     }))
 }
 
 async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::Stop) -> anyhow::Result<ExitCode> {
-    let Ports { peers, http, redis } = ports;
+    let Ports { peers, clients } = ports;
     let config = &shell.common.config;
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
@@ -202,8 +212,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let accepting = tokio::task::spawn_local(crate::shell::net::listeners::accept_clients(
         Rc::clone(shell),
         Rc::clone(&shards),
-        http,
-        redis,
+        clients,
     ));
     tracing::info!(
         http = config.address(HTTP_PORT),
@@ -212,11 +221,13 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         "the node serves"
     );
     tokio::task::spawn_local(log_when_ready(Rc::clone(shell)));
+    tokio::task::spawn_local(systemd::show_readiness(Rc::clone(shell)));
     let (reason, time_max) = tokio::select! {
         asked = stop.asked() => asked,
         () = membership.ended() => ("it is no member any more", stop::DRAIN_TIME_MAX),
     };
     tracing::info!(reason, "the node stops");
+    systemd::stopping();
     let began = Instant::now();
     stop::send_clients_away(shell, time_max).await;
     accepting.abort();
@@ -278,24 +289,6 @@ fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild
         "the data are set aside; this node's copies are rebuilt from the other nodes"
     );
     open().with_context(|| format!("cannot open {}", config.dir.display()))
-}
-
-fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
-    use socket2::{Domain, Protocol, Socket, Type};
-    let text = config.address(port);
-    let listen = || -> anyhow::Result<TcpListener> {
-        let address: SocketAddr = std::net::ToSocketAddrs::to_socket_addrs(&text)?
-            .next()
-            .context("the host has no address")?;
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        // A node that was killed must not wait for the connections of its previous run to time out.
-        socket.set_reuse_address(true)?;
-        socket.set_nonblocking(true)?;
-        socket.bind(&address.into())?;
-        socket.listen(BACKLOG)?;
-        Ok(TcpListener::from_std(socket.into())?)
-    };
-    listen().with_context(|| format!("cannot listen on {text}; free the port or choose another --base-port"))
 }
 
 /// Warns if there are fewer nodes than replicas: there is then only one replica per node, which surprises people.

@@ -1,4 +1,4 @@
-//! Why TLS between two nodes has failed, in words for the operator of either end.
+//! Why a TLS handshake has failed, in words for the operator.
 
 use rustls::{AlertDescription, CertificateError, Error};
 
@@ -45,5 +45,18 @@ pub fn why_link_failed(error: &Error, realm: &Realm) -> String {
             "it shows no certificate; if it is a client, its port is base port + 2 for HTTP, + 3 for Redis".into()
         }
         other => format!("TLS has failed: {other}"),
+    }
+}
+
+/// What went wrong with a client, and what to do. Clients say little about why they refuse a certificate.
+pub fn why_client_failed(error: &std::io::Error) -> String {
+    let advice = "give it the authority that `torc tls ca` prints, and see that it calls this node by a name in the \
+        certificate (`tls.names`)";
+    match tls_error(error) {
+        Some(Error::PeerIncompatible(why)) => format!("the client lacks TLS 1.2 or a modern cipher: {why:?}"),
+        Some(Error::AlertReceived(alert)) => {
+            format!("the client refuses this node's certificate ({alert:?}); {advice}")
+        }
+        Some(_) | None => format!("{error}; if the client refuses this node's certificate, {advice}"),
     }
 }

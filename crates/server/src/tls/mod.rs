@@ -14,7 +14,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, RootCertStore};
 
-pub use errors::{tls_error, why_link_failed};
+pub use errors::{tls_error, why_client_failed, why_link_failed};
 
 /// The end of the year 9999, in seconds since 1970: the last moment that a certificate can name.
 const END_OF_TIME: u64 = 253_402_300_799;

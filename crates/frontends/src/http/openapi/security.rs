@@ -10,7 +10,12 @@ pub(super) fn all() -> Vec<(&'static str, Value)> {
     let key = object(&[("id", text()), ("created", text())], &[]);
     let user = object(&[("name", text()), ("grants", texts()), ("keys", list(&key))], &[]);
     let member = object(&[("name", text()), ("address", text())], &[("obstacle", text())]);
-    let lacking = [("host", text()), ("tls", truth()), ("connections", whole()), ("idle_seconds", whole())];
+    let lacking = [
+        ("host", text()),
+        ("tls", truth()),
+        ("connections", whole()),
+        ("idle_seconds", whole()),
+    ];
     let node = [
         ("node", text()),
         ("secured", truth()),
@@ -20,17 +25,35 @@ pub(super) fn all() -> Vec<(&'static str, Value)> {
         ("own_certificate", truth()),
         ("lacking", list(&object(&lacking, &[("user", text())]))),
     ];
-    let expiries = [("peer_certificate_expires", text()), ("client_certificate_expires", text())];
+    let expiries = [
+        ("peer_certificate_expires", text()),
+        ("client_certificate_expires", text()),
+    ];
     vec![
         ("Users", object(&[("users", list(&user))], &[])),
-        ("NewUser", object(&[("name", text())], &[("grants", texts()), ("key", text())])),
+        (
+            "NewUser",
+            object(&[("name", text())], &[("grants", texts()), ("key", text())]),
+        ),
         ("NewKey", object(&[], &[("key", text())])),
         ("GrantChange", object(&[], &[("add", texts()), ("remove", texts())])),
-        ("UserChanged", object(&[("unaware", texts())], &[("user", user), ("key_id", text()), ("key", text())])),
+        (
+            "UserChanged",
+            object(
+                &[("unaware", texts())],
+                &[("user", user), ("key_id", text()), ("key", text())],
+            ),
+        ),
         ("Rotation", object(&[], &[("finish", truth())])),
-        ("Rotated", object(&[("authorities", whole()), ("unaware", texts())], &[])),
+        (
+            "Rotated",
+            object(&[("authorities", whole()), ("unaware", texts())], &[]),
+        ),
         ("SecureRequest", object(&[], &[("epoch", whole())])),
-        ("SecurePlan", object(&[("epoch", whole()), ("members", list(&member))], &[])),
+        (
+            "SecurePlan",
+            object(&[("epoch", whole()), ("members", list(&member))], &[]),
+        ),
         ("NodeSecurity", object(&node, &expiries)),
     ]
 }

@@ -11,7 +11,11 @@ const ABOUT_CHANGED: &str = "The user as it is now, and the members that have no
 const CHANGED: &[Answer] = &[ok(ABOUT_CHANGED, &[], Content::Json("UserChanged"))];
 const CREATED: &[Answer] = &[Answer {
     status: 201,
-    ..ok("The user, and its new key, which is never shown again.", &[], Content::Json("UserChanged"))
+    ..ok(
+        "The user, and its new key, which is never shown again.",
+        &[],
+        Content::Json("UserChanged"),
+    )
 }];
 const PLANNED: &[Answer] = &[ok("The members.", &[], Content::Json("SecurePlan"))];
 

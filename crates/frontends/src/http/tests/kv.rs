@@ -396,6 +396,7 @@ fn request_ids_have_their_alphabet() {
             &server.catalog,
             &server.seals,
             server.now.wall,
+            &torc_core::access::Rights::Open,
         );
         let crate::http::Route::Answer(reply) = route else {
             panic!("{id:?} was taken: {route:?}")

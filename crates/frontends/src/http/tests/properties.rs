@@ -68,6 +68,7 @@ fn survive(bytes: &[u8]) {
         &catalog,
         &Seals::public(),
         Wall(1_700_000_000_000),
+        &torc_core::access::Rights::Open,
     );
     if let Route::Command(planned) = planned {
         let outcome = outcome_of(&planned.command);

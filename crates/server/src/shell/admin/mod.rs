@@ -7,8 +7,10 @@ mod orders;
 mod rescue;
 pub mod salvage;
 pub mod scaling;
+mod securing;
 pub mod status;
 mod usage;
+mod users;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -42,6 +44,7 @@ async fn take_census(shell: &Shell) {
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
     tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell)));
+    tokio::task::spawn_local(securing::secure_alone(Rc::clone(shell)));
     tokio::task::spawn_local(drive_planner(Rc::clone(shell)));
     tokio::task::spawn_local(crate::shell::admin::scaling::drive(Rc::clone(shell)));
 }

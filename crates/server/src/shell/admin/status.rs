@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use http::Method;
+use torc_core::access::{Need, Rights, allows};
 use torc_core::available::tombstone_gc::Block;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
@@ -24,18 +25,21 @@ use torc_store::Budget;
 use crate::shell::engine::Engine;
 use crate::shell::metrics::exposition::TEXT_TYPE;
 
-use crate::shell::admin::{self, faults};
+use crate::shell::admin::{self, faults, securing, users};
 use crate::shell::engine::notices::name;
+use crate::shell::peers::relay;
 use crate::shell::{Shell, metrics};
 
 /// Answers a request that is not about records. Only operators' orders and queries about Raft groups have to wait.
-pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply {
+pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
     if matches!(request, NodeRequest::Cluster | NodeRequest::Status) {
         Box::pin(admin::look_at_groups(shell)).await;
     }
     let reply = match request {
         NodeRequest::Buckets => {
-            HttpReply::document(&BucketsView::of(shell.common.ring().catalog(), &shell.common.ring()))
+            let mut all = BucketsView::of(shell.common.ring().catalog(), &shell.common.ring());
+            all.buckets.retain(|bucket| rights.may_see(&bucket.name));
+            HttpReply::document(&all)
         }
         NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring())),
         NodeRequest::Cluster => {
@@ -47,10 +51,27 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> Htt
         NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
             .await
             .unwrap_or_else(HttpReply::from),
+        NodeRequest::Security(request) => Box::pin(users::answer(shell, *request))
+            .await
+            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Relay { node, path } => Box::pin(relay::ask(shell, &node, path, rights))
+            .await
+            .unwrap_or_else(HttpReply::from),
         NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.common.ring())),
-        NodeRequest::Status => HttpReply::document(&status(shell)),
+        NodeRequest::Status => {
+            let mut status = status(shell);
+            status
+                .hot_keys
+                .retain(|hot| allows(rights, Need::Read(&hot.bucket)).is_ok());
+            HttpReply::document(&status)
+        }
         NodeRequest::Healthz => HttpReply::healthy(),
-        NodeRequest::Readyz => HttpReply::readiness(readiness(shell)),
+        NodeRequest::Readyz => {
+            HttpReply::readiness(readiness(shell).map_err(|why| match allows(rights, Need::Monitor) {
+                Ok(_) => why,
+                Err(_) => "the node is not ready; a key with the grant 'monitor' is told why".into(),
+            }))
+        }
         NodeRequest::Metrics => HttpReply::text(TEXT_TYPE, metrics::text(shell)),
         NodeRequest::ShowPace(work) => pace(shell, work),
         NodeRequest::SetPace(work, change) => {
@@ -177,6 +198,9 @@ fn hot_keys(shell: &Shell, engine: &Engine) -> Vec<HotKey> {
 pub fn readiness(shell: &Shell) -> Result<(), String> {
     if shell.common.is_draining() {
         return Err("the node is stopping".into());
+    }
+    if shell.common.security.is_secured() && securing::is_due_alone(shell) {
+        return Err("the node is making its certificate authority".into());
     }
     let with_reason = |why| match shell.why_turned_away() {
         Some(reason) => format!("{why}; {reason}"),

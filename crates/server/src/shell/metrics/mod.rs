@@ -9,6 +9,7 @@ mod groups;
 pub mod hot_keys;
 mod peers;
 pub mod process;
+mod security;
 mod store;
 
 use crate::shell::Shell;
@@ -31,6 +32,7 @@ pub fn text(shell: &Shell) -> String {
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
     crate::shell::admin::scaling::expose(shell, &mut exposition);
+    security::security(&shell.common, &mut exposition);
     process(shell, &mut exposition);
     exposition.text()
 }

@@ -5,22 +5,19 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 use torc_core::cluster::Member;
 
-use crate::config::{HTTP_PORT, RESP_PORT};
+use crate::shell::Shell;
 use crate::shell::admin::status;
 use crate::shell::common::Stage;
-use crate::shell::net::shards::{Protocol, Shards};
-use crate::shell::{Shell, bind};
+use crate::shell::net::shards::Shards;
+use crate::shell::ports::Listeners;
 
 /// How often a leaving node checks whether it is about to be removed. The planner gives it a second.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
-/// How long accepting pauses after the system ran out of descriptors: an immediate retry would fail too.
-const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is
 /// ready, but no longer than this.
@@ -28,53 +25,35 @@ const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
 const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Accepts clients, except while this node is about to be removed.
-pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut http: TcpListener, mut redis: TcpListener) {
+pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners: Listeners) {
     let until = Instant::now() + FIRST_WAIT_MAX;
     while status::readiness(&shell).is_err() && Instant::now() < until {
         sleep(FIRST_LOOK_EVERY).await;
     }
     loop {
         tokio::select! {
-            () = accept(&shards, http, Protocol::Http) => {}
-            () = accept(&shards, redis, Protocol::Resp) => {}
+            () = accept(&shards, &listeners) => {}
             () = becomes_dismissible(&shell) => {}
         }
+        listeners.close_ports();
         tracing::info!("this node has handed over all that it held: it takes no more clients");
         shell.common.enter(Stage::Closed);
         let mut rings = shell.common.rings();
         let stays = rings.wait_for(|ring| ring.cluster().member(shell.common.id).is_some_and(Member::may_hold));
         drop(timeout(CLOSED_TIME_MAX, stays).await);
-        (http, redis) = (reopen(&shell, HTTP_PORT).await, reopen(&shell, RESP_PORT).await);
+        while let Err(error) = listeners.open_ports(&shell.common.config) {
+            tracing::error!("{error:#}");
+            sleep(BIND_AGAIN_AFTER).await;
+        }
         shell.common.enter(Stage::Serving);
         tracing::info!("this node is still a member: it takes clients again");
     }
 }
 
-/// The accept loop of one port.
-async fn accept(shards: &Shards, listener: TcpListener, protocol: Protocol) {
-    let mut has_failed = false;
+async fn accept(shards: &Shards, listeners: &Listeners) {
     loop {
-        let (stream, address) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) if is_of_one_client(&error) => continue,
-            Err(error) => {
-                if !has_failed {
-                    tracing::warn!(%error, "cannot accept clients for now");
-                }
-                has_failed = true;
-                tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
-                continue;
-            }
-        };
-        has_failed = false;
-        shards.take(stream, address, protocol);
+        shards.take(listeners.accept().await);
     }
-}
-
-/// True if accepting failed because that client had gone: the next one is not concerned.
-fn is_of_one_client(error: &std::io::Error) -> bool {
-    use std::io::ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
-    matches!(error.kind(), ConnectionAborted | ConnectionReset | Interrupted)
 }
 
 async fn becomes_dismissible(shell: &Shell) {
@@ -95,15 +74,5 @@ async fn becomes_dismissible(shell: &Shell) {
                 .await,
         );
         sleep(LOOK_EVERY).await;
-    }
-}
-
-async fn reopen(shell: &Shell, port: u16) -> TcpListener {
-    loop {
-        match bind(&shell.common.config, port) {
-            Ok(listener) => return listener,
-            Err(error) => tracing::error!("{error:#}"),
-        }
-        sleep(BIND_AGAIN_AFTER).await;
     }
 }

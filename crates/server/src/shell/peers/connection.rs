@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::sleep;
@@ -15,6 +15,8 @@ use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
 
 use crate::shell::Shell;
 use crate::shell::peers::outgoing::Outgoing;
+use crate::shell::peers::relay;
+use crate::shell::stream::Stream;
 
 const READ_BYTES: usize = 64 << 10;
 /// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn:
@@ -24,8 +26,8 @@ const TURN_BYTES: usize = 32 << 10;
 const SILENCE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Runs as long as the connection, and returns why it ended.
-pub async fn run(shell: &Rc<Shell>, node: NodeId, stream: TcpStream, buffer: BytesMut) -> anyhow::Error {
-    let (reader, writer) = stream.into_split();
+pub async fn run(shell: &Rc<Shell>, node: NodeId, stream: Stream, buffer: BytesMut) -> anyhow::Error {
+    let (reader, writer) = tokio::io::split(stream);
     let Some(outgoing) = connect(shell, node) else {
         return anyhow::anyhow!("this node takes no connection to it: it is stopping, or the other is no member");
     };
@@ -56,9 +58,9 @@ fn connect(shell: &Shell, node: NodeId) -> Option<Rc<Outgoing>> {
 }
 
 async fn read(
-    shell: &Shell,
+    shell: &Rc<Shell>,
     node: NodeId,
-    mut reader: tokio::net::tcp::OwnedReadHalf,
+    mut reader: ReadHalf<Stream>,
     mut buffer: BytesMut,
     heard: &Cell<Instant>,
 ) -> anyhow::Result<Infallible> {
@@ -74,7 +76,7 @@ async fn read(
 }
 
 /// Hands a turn's worth of what has arrived to the core; true if there is more.
-fn hand_over(shell: &Shell, node: NodeId, decoder: &FrameDecoder, buffer: &mut BytesMut) -> anyhow::Result<bool> {
+fn hand_over(shell: &Rc<Shell>, node: NodeId, decoder: &FrameDecoder, buffer: &mut BytesMut) -> anyhow::Result<bool> {
     let mut engine = shell.engine.borrow_mut();
     engine.begin_turn();
     anyhow::ensure!(engine.links.is_connected(node), "it is no member any more");
@@ -86,7 +88,12 @@ fn hand_over(shell: &Shell, node: NodeId, decoder: &FrameDecoder, buffer: &mut B
                     engine.message(node, envelope);
                 }
             }
-            Ok(Some(Frame::Hello(_) | Frame::Reply(_) | Frame::Relay(_))) => anyhow::bail!("a second handshake"),
+            Ok(Some(Frame::Relay(relay))) => {
+                if !engine.links.is_deaf_to(node) {
+                    relay::on_frame(shell, node, *relay);
+                }
+            }
+            Ok(Some(Frame::Hello(_) | Frame::Reply(_))) => anyhow::bail!("a second handshake"),
             Ok(None) => return Ok(false),
             // From a newer version: skipped.
             Err(WireError::UnknownMessage) => {}
@@ -108,10 +115,11 @@ async fn write(
     shell: &Shell,
     node: NodeId,
     outgoing: &Outgoing,
-    mut writer: tokio::net::tcp::OwnedWriteHalf,
+    mut writer: WriteHalf<Stream>,
 ) -> anyhow::Result<Infallible> {
     while let Some(buffer) = outgoing.next().await {
         writer.write_all(&buffer).await?;
+        writer.flush().await?;
         outgoing.recycle(buffer);
         while !outgoing.postponed().is_empty() {
             shell.engine.borrow_mut().begin_turn();

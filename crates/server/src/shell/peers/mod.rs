@@ -4,3 +4,4 @@ pub mod connection;
 pub mod links;
 pub mod membership;
 pub mod outgoing;
+pub mod relay;

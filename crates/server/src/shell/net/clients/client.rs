@@ -9,18 +9,20 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use torc_core::access::{Identity, Rights};
 use torc_core::model::keyspace::KeyView;
 use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::Ticket;
 
 use crate::shell::net::clients::Clients;
 use crate::shell::net::clients::memory_budget::{OWN_BYTES, Share};
+use crate::shell::security::callers::Caller;
 
 /// A client that has read this much of its replies is making progress.
 const PROGRESS_BYTES: usize = 64 << 10;
@@ -69,6 +71,9 @@ pub enum Ending {
 /// One connection. It outlives its socket until its last request is answered.
 #[derive(Debug)]
 pub struct Client {
+    pub caller: Caller,
+    /// It is to be closed at once, whatever is under way.
+    is_cut: Cell<bool>,
     address: SocketAddr,
     outcomes: RefCell<Vec<(Ticket, Outcome)>>,
     waker: RefCell<Option<Waker>>,
@@ -88,6 +93,8 @@ pub struct Client {
 impl Client {
     pub fn new(clients: Arc<Clients>, address: SocketAddr) -> Self {
         Self {
+            caller: Caller::new(Identity::keyless(Rights::Open)),
+            is_cut: Cell::new(false),
             address,
             outcomes: RefCell::default(),
             waker: RefCell::default(),
@@ -228,6 +235,36 @@ impl Client {
     pub fn end(&self) {
         self.ending.set(Ending::Answered);
         self.wake();
+    }
+
+    /// Closes the connection at once: it runs no further command, and gets no further reply.
+    pub fn cut(&self) {
+        self.is_cut.set(true);
+        self.wake();
+    }
+
+    /// Serves the connection until it ends or is cut.
+    pub async fn unless_cut(&self, mut work: Pin<&mut impl Future>) {
+        std::future::poll_fn(|context| match self.is_cut.get() {
+            true => Poll::Ready(()),
+            false => work.as_mut().poll(context).map(drop),
+        })
+        .await;
+    }
+
+    /// Waits for something before the first request; `None` if the connection has to end first.
+    pub async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut work = pin!(work);
+        let mut turn = |context: &mut Context<'_>| match work.as_mut().poll(context) {
+            Poll::Pending if self.ending() != Ending::Never => Poll::Ready(None),
+            polled => polled.map(Some),
+        };
+        std::future::poll_fn(|context| self.turn(context, &mut turn)).await
+    }
+
+    /// How many connections the node takes.
+    pub fn connections_max(&self) -> usize {
+        self.share.clients.max()
     }
 
     /// Counts a round. If the connection has exceeded its state's timeout, ends it and returns that state.

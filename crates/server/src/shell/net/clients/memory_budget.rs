@@ -79,7 +79,7 @@ impl MemoryBudget {
 /// client has long gone.
 #[derive(Debug)]
 pub struct Share {
-    clients: Arc<Clients>,
+    pub(super) clients: Arc<Clients>,
     taken: Cell<usize>,
     /// What it had taken when an outcome arrived. A read reserved memory for that outcome, and may not have released it
     /// yet.

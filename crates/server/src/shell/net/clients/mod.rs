@@ -30,6 +30,9 @@ const IDS_PER_NODE: u64 = 1_000_000_000_000;
 /// Nodes whose ids differ by this much share a range, which keeps client ids exact in a double.
 const ID_RANGES: u64 = 9_000;
 
+/// Connections that the admin socket takes beyond the limit, so that an operator gets in during a flood.
+const ADMINISTRATORS_ON_TOP: usize = 8;
+
 /// All client connections.
 #[derive(Debug)]
 pub struct Clients {
@@ -55,6 +58,8 @@ pub struct Clients {
     open: Box<[AtomicUsize]>,
     /// Redis clients by number, with their addresses and names.
     redis: Mutex<BTreeMap<u64, (String, String)>>,
+    /// The users of those that have authenticated.
+    users: Mutex<BTreeMap<u64, Arc<str>>>,
 }
 
 /// An admitted connection. Dropping this frees its slot.
@@ -70,6 +75,7 @@ impl Drop for Admitted {
     fn drop(&mut self) {
         self.clients.open[self.shard].fetch_sub(1, Ordering::Relaxed);
         if self.clients.names().remove(&self.id).is_some() {
+            self.clients.users().remove(&self.id);
             self.clients.channels.roster.forget_client(self.id);
         }
     }
@@ -94,6 +100,7 @@ impl Clients {
             timed_out: Default::default(),
             open: (0..shards).map(|_| AtomicUsize::new(0)).collect(),
             redis: Mutex::default(),
+            users: Mutex::default(),
         }
     }
 
@@ -115,12 +122,20 @@ impl Clients {
 
     /// Gives a new connection an id and a shard; `None` if there are too many. Only one thread admits clients.
     pub fn admit(self: &Arc<Self>) -> Option<Admitted> {
-        if self.open() >= self.max() {
+        self.admit_to(self.least_busy(), self.max())
+    }
+
+    /// The same for a caller at the admin socket, which the first shard serves.
+    pub fn admit_administrator(self: &Arc<Self>) -> Option<Admitted> {
+        self.admit_to(0, self.max() + ADMINISTRATORS_ON_TOP)
+    }
+
+    fn admit_to(self: &Arc<Self>, shard: usize, open_max: usize) -> Option<Admitted> {
+        if self.open() >= open_max {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         }
         self.accepted.fetch_add(1, Ordering::Relaxed);
-        let shard = self.least_busy();
         self.open[shard].fetch_add(1, Ordering::Relaxed);
         Some(Admitted {
             clients: Arc::clone(self),
@@ -186,6 +201,11 @@ impl Clients {
     pub fn timed_out(&self) -> impl Iterator<Item = (State, u64)> + '_ {
         let counts = self.timed_out.iter().map(|count| count.load(Ordering::Relaxed));
         State::ALL.into_iter().zip(counts)
+    }
+
+    /// The users of the Redis clients that have authenticated, by the clients' numbers.
+    pub fn users(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Arc<str>>> {
+        self.users.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn names(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, (String, String)>> {

@@ -7,19 +7,19 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 
 use crate::shell::net::clients::{Client, State};
+use crate::shell::stream::Stream;
 
 pub struct Watched {
-    stream: TcpStream,
+    stream: Stream,
     client: Rc<Client>,
     /// Bytes arrived while the node was serving a request: the next one may have begun.
     is_ahead: Cell<bool>,
 }
 
 impl Watched {
-    pub fn new(stream: TcpStream, client: Rc<Client>) -> Self {
+    pub fn new(stream: Stream, client: Rc<Client>) -> Self {
         Self {
             stream,
             client,

@@ -1,5 +1,7 @@
 //! HTTP connections: hyper reads and writes, the frontend parses and renders, the engine runs the commands.
 
+mod guard;
+
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -15,15 +17,17 @@ use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use torc_core::access::{Identity, Rights};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_frontends::http as frontend;
-use torc_frontends::http::{Code, HttpReply, Planned, Problem, Route};
+use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route, SecurityRequest};
 use torc_frontends::resp::Ticket;
 
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::net::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, State, Watched};
 use crate::shell::net::shards::Shard;
+use crate::shell::security::audit::{Begun, Refusal};
+use crate::shell::stream::Stream;
 
 /// What hyper reads at once; a head can't be longer. Every connection may hold as much.
 const READ_BYTES_MAX: usize = 32 << 10;
@@ -33,7 +37,7 @@ const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
 const RETRY_AFTER_MS: u32 = 100;
 
 /// Serves an HTTP client until its connection ends.
-pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
+pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>) {
     let service = service_fn(|request| {
         let (shard, client) = (Rc::clone(shard), Rc::clone(client));
         async move { Ok::<_, Infallible>(answer(&shard, &client, request).await) }
@@ -72,7 +76,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
 }
 
 /// Refuses a client over the connection limit.
-pub async fn turn_away(mut stream: TcpStream) {
+pub async fn turn_away(mut stream: Stream) {
     use tokio::io::AsyncWriteExt;
     let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at \
         another node";
@@ -103,21 +107,52 @@ async fn answer(shard: &Shard, client: &Rc<Client>, request: Request<Incoming>) 
     let local_names = shard.common.local_names.as_deref();
     let response = match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
         Some(problem) => refuse(&head, problem.reply().for_method(&head.method), body, false),
-        None => answer_own(shard, client, &head, body).await,
+        None if shard.common.security.is_secured() => answer_guarded(shard, client, &head, body).await,
+        None => answer_own(shard, client, &head, body, &shard.common.security.keyless, None).await,
     };
     client.holds(response.body().size_hint().lower() as usize);
     client.enter(State::Reading);
     response
 }
 
-async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
-    let target = head.uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
+fn target_of(head: &Parts) -> &str {
+    head.uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str)
+}
+
+/// At a secured node, a body is read only once key and grant are checked.
+async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
+    let passed = match guard::check(&shard.common, client, head, target_of(head)) {
+        Ok(passed) => passed,
+        Err(problem) => return refuse(head, problem.reply().for_method(&head.method), body, false),
+    };
+    if passed.is_last {
+        // Its body, if it has one, is never held.
+        let reply = Box::pin(reply(shard, client, head, Bytes::new(), &passed.who, None)).await;
+        return refuse(head, reply, body, false);
+    }
+    let mut audited = (passed.is_audited).then(|| Begun::new(&passed.who, client.address(), guard::action(head)));
+    let response = answer_own(shard, client, head, body, &passed.who, audited.as_mut()).await;
+    if let Some(audited) = &mut audited {
+        audited.status = Some(response.status().as_u16());
+    }
+    response
+}
+
+async fn answer_own(
+    shard: &Shard,
+    client: &Rc<Client>,
+    head: &Parts,
+    body: Incoming,
+    who: &Identity,
+    audited: Option<&mut Begun<'_>>,
+) -> Response<Full<Bytes>> {
+    let target = target_of(head);
     let limit = frontend::limits_of(&head.method, target, shard.ring().catalog());
     let length = body.size_hint().exact();
     let Unread { why, rest, is_begun } = match read(client, body, limit).await {
         Ok(body) => {
             client.enter(State::Waiting);
-            let reply = reply(shard, client, head, target, body).await;
+            let reply = reply(shard, client, head, body, who, audited).await;
             return respond(frontend::with_warning(reply, target, &head.headers));
         }
         Err(unread) => unread,
@@ -141,14 +176,44 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
     refuse(head, reply, rest, is_begun)
 }
 
-async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, body: Bytes) -> HttpReply {
+async fn reply(
+    shard: &Shard,
+    client: &Rc<Client>,
+    head: &Parts,
+    body: Bytes,
+    who: &Identity,
+    audited: Option<&mut Begun<'_>>,
+) -> HttpReply {
     let now = shard.common.agreed_wall(shard.begin_turn());
-    let ring = shard.ring();
+    let (ring, security) = (shard.ring(), &shard.common.security);
     let (catalog, seals) = (ring.catalog(), &shard.common.seals);
-    match frontend::route(&head.method, target, &head.headers, body, catalog, seals, now) {
+    // A body can take a minute to arrive, and the key may have been revoked meanwhile.
+    let is_revoked = security.is_secured() && !body.is_empty() && security.keyring().renew(who).is_none();
+    let rights = if is_revoked { &Rights::Stranger } else { &who.rights };
+    match frontend::route(
+        &head.method,
+        target_of(head),
+        &head.headers,
+        body,
+        catalog,
+        seals,
+        now,
+        rights,
+    ) {
         Route::Answer(reply) => reply,
-        Route::Node(request) => shard.document(request, &head.method).await,
+        Route::Node(request) => {
+            if let (NodeRequest::Security(request), Some(audited)) = (&request, audited)
+                && let SecurityRequest::CreateUser(name, ..) = &**request
+            {
+                audited.action += &format!(" {name}");
+            }
+            shard.document(request, &head.method, rights).await
+        }
         Route::Command(Planned { command, rendering }) => {
+            if let Some(problem) = rendering.forbidden() {
+                let action = guard::action(head);
+                (security.audit).refused(Refusal::Forbidden, who, client.address(), &action, &problem.message);
+            }
             let may_change = command.may_write();
             // A connection has one request at a time: its number says nothing.
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::access::{Denied, Identity, Rights};
 use torc_core::base::features;
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::base::time::Wall;
@@ -20,6 +21,7 @@ use crate::shell::engine::notices;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::net::clients::Client;
 use crate::shell::net::shards::Shard;
+use crate::shell::security::audit::{self, Refusal};
 
 /// Lives for one turn of a connection.
 pub struct RespHost<'a> {
@@ -27,12 +29,35 @@ pub struct RespHost<'a> {
     /// One for all commands of a turn.
     ring: Arc<Ring>,
     client: &'a Rc<Client>,
+    id: u64,
+    identity: Rc<Identity>,
 }
 
 impl<'a> RespHost<'a> {
-    pub fn new(shard: &'a Shard, client: &'a Rc<Client>) -> Self {
-        let ring = shard.ring();
-        Self { shard, ring, client }
+    pub fn new(shard: &'a Shard, client: &'a Rc<Client>, id: u64) -> Self {
+        let (ring, identity) = (shard.ring(), client.caller.identity());
+        Self {
+            shard,
+            ring,
+            client,
+            id,
+            identity,
+        }
+    }
+
+    /// Commands were run for the connection as who it is now.
+    pub fn note_served(&self) {
+        self.shard.common.security.note_served(self.client, &self.identity);
+    }
+
+    fn identify(&mut self, identity: Identity) {
+        let common = &self.shard.common;
+        match identity.rights {
+            Rights::Granted(_) => common.clients.users().insert(self.id, Arc::clone(&identity.user)),
+            Rights::Stranger | Rights::Open | Rights::Anonymous => common.clients.users().remove(&self.id),
+        };
+        common.security.identify(self.client, identity);
+        self.identity = self.client.caller.identity();
     }
 }
 
@@ -115,6 +140,51 @@ impl Host for RespHost<'_> {
     fn on_name(&mut self, id: u64, name: &str) {
         let address = self.client.address().to_string();
         self.shard.common.clients.add_redis(id, address, name.to_owned());
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn authenticate(&mut self, user: Option<&[u8]>, key: &[u8]) -> bool {
+        let known = self.shard.common.security.authenticate(self.client, user, key, "AUTH");
+        let is_known = known.is_some();
+        match known {
+            Some(identity) => self.identify(identity),
+            None if self.identity.rights == Rights::Anonymous => self.identify(Identity::keyless(Rights::Stranger)),
+            None => {}
+        }
+        is_known
+    }
+
+    fn forget_identity(&mut self) {
+        self.identify(self.shard.common.security.keyless.clone());
+    }
+
+    fn on_denied(&mut self, command: &'static str, denied: &Denied) {
+        let (audit, address) = (&self.shard.common.security.audit, self.client.address());
+        audit.refused(
+            Refusal::of(denied),
+            &self.identity,
+            address,
+            command,
+            &denied.to_string(),
+        );
+    }
+
+    fn audit(&mut self, command: &'static str, bucket: &str) {
+        if self.shard.common.security.is_secured() {
+            let action = format!("{command} {bucket}");
+            audit::write(&self.identity, self.client.address(), action.trim_end(), "allowed");
+        }
+    }
+
+    fn user_of(&self, client: u64) -> Option<Arc<str>> {
+        self.shard.common.clients.users().get(&client).cloned()
+    }
+
+    fn has_access_feature(&self) -> bool {
+        self.ring.cluster().has_feature(features::ACCESS)
     }
 
     fn random(&mut self) -> u64 {

@@ -7,13 +7,12 @@ use std::future::Future;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket};
 
@@ -22,6 +21,8 @@ use crate::shell::net::clients::{
     operations_of_messages,
 };
 use crate::shell::net::shards::Shard;
+use crate::shell::security::audit::Refusal;
+use crate::shell::stream::Stream;
 use host::RespHost;
 use read_ahead::ReadAhead;
 
@@ -43,15 +44,25 @@ const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_interval(Duration::from_secs(10));
 
 /// Serves a Redis client until its connection ends.
-pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Client>) {
+pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Client>) {
     let address = client.address();
-    let clients = &shard.common.clients;
+    let (clients, security) = (&shard.common.clients, &shard.common.security);
+    if security.lacks_tls(client) {
+        let why = "this node takes only TLS from other machines: use rediss:// or --tls on the same port, with the \
+            certificate that `torc tls ca` prints. If you have sent a key, replace it";
+        (security.audit).refused(Refusal::PlainText, &security.keyless, address, "connect", why);
+        return Box::pin(refuse(stream, format!("-ERR {why}\r\n"))).await;
+    }
     clients.add_redis(id, address.to_string(), String::new());
-    if let Err(error) = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE) {
+    if let Some(Err(error)) = stream
+        .socket()
+        .map(|socket| SockRef::from(socket).set_tcp_keepalive(&KEEPALIVE))
+    {
         tracing::debug!(%error, "cannot set SO_KEEPALIVE");
     }
     let mut talk = Talk {
         connection: Connection::among(Arc::clone(&clients.channels), id, address.to_string()),
+        id,
         stream,
         input: BytesMut::new(),
         ahead: ReadAhead::default(),
@@ -71,11 +82,11 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
     shard.abandon(client);
     match ended {
         Ok(()) if talk.connection.is_closing() || talk.connection.is_refusing() || talk.has_unread() => {
-            talk.linger().await
+            linger(&mut talk.stream).await;
         }
         // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly
         // end.
-        Ok(()) => drop(talk.stream.shutdown().await),
+        Ok(()) => drop(tokio::time::timeout(LINGER_TIME_MAX, talk.stream.shutdown()).await),
         Err(error) => tracing::debug!(client = id, %address, %error, "a client's connection ended"),
     }
     if talk.connection.speaks_http() {
@@ -85,14 +96,31 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
 }
 
 /// Refuses a client over the connection limit. Clients compare the whole text with Redis's.
-pub async fn turn_away(mut stream: TcpStream) {
+pub async fn turn_away(mut stream: Stream) {
     let answer = b"-ERR max number of clients reached\r\n";
     drop(stream.write_all(answer).await);
 }
 
+async fn refuse(mut stream: Stream, error: String) {
+    if stream.write_all(error.as_bytes()).await.is_ok() {
+        linger(&mut stream).await;
+    }
+}
+
+/// Lets the client have its last reply: a connection closed over bytes that nobody has read is reset, which can take
+/// what the client has not read yet.
+async fn linger(stream: &mut Stream) {
+    let ended = async {
+        stream.shutdown().await?;
+        tokio::io::copy(stream, &mut tokio::io::sink()).await
+    };
+    drop(tokio::time::timeout(LINGER_TIME_MAX, ended).await);
+}
+
 struct Talk {
     connection: Connection,
-    stream: TcpStream,
+    id: u64,
+    stream: Stream,
     input: BytesMut,
     /// What follows the input, and was read while the client took no replies.
     ahead: ReadAhead,
@@ -143,19 +171,21 @@ impl Talk {
         }
         let filled = self.input.len() + self.connection.output().len();
         self.client.holds(self.held() + self.kept_bytes.saturating_sub(filled));
-        self.client.enter(if !self.connection.output().is_empty() {
-            State::Reading
-        } else if self.connection.is_blocked() {
-            State::Listening
-        } else if self.connection.in_flight() > 0 || self.queued.is_in_line() || self.delivery.is_in_line() {
-            State::Waiting
-        } else if !self.input.is_empty() || self.connection.queued_bytes() > OWN_BYTES {
-            State::Sending
-        } else if self.connection.is_subscribed() {
-            State::Listening
-        } else {
-            State::Idle
-        });
+        self.client.enter(
+            if !self.connection.output().is_empty() || self.stream.unsent_bytes() > 0 {
+                State::Reading
+            } else if self.connection.is_blocked() {
+                State::Listening
+            } else if self.connection.in_flight() > 0 || self.queued.is_in_line() || self.delivery.is_in_line() {
+                State::Waiting
+            } else if !self.input.is_empty() || self.connection.queued_bytes() > OWN_BYTES {
+                State::Sending
+            } else if self.connection.is_subscribed() {
+                State::Listening
+            } else {
+                State::Idle
+            },
+        );
         polled
     }
 
@@ -252,7 +282,7 @@ impl Talk {
 
     /// What the connection holds in memory.
     fn held(&self) -> usize {
-        self.input.len() + self.ahead.bytes() + self.connection.held_bytes()
+        self.input.len() + self.ahead.bytes() + self.connection.held_bytes() + self.stream.unsent_bytes()
     }
 
     /// A busy connection keeps its buffers for the next turn, unless they are very large or memory is short.
@@ -275,36 +305,22 @@ impl Talk {
     }
 
     /// True if the client has gone, even if the connection reads nothing at present.
-    fn has_hung_up(&self, context: &mut Context<'_>) -> bool {
-        match self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0])) {
+    fn has_hung_up(&mut self, context: &mut Context<'_>) -> bool {
+        match self.stream.poll_has_more(context) {
             Poll::Pending => false,
-            Poll::Ready(Ok(0) | Err(_)) => true,
-            Poll::Ready(Ok(_)) => {
+            Poll::Ready(Ok(false) | Err(_)) => true,
+            Poll::Ready(Ok(true)) => {
                 // An EOF behind unread bytes wakes no task.
                 self.client.wake_next_round();
-                let ready = pin!(self.stream.ready(Interest::READABLE)).poll(context);
-                matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+                self.stream.is_read_closed(context)
             }
         }
     }
 
     /// True if the client has sent more than was read of it.
-    fn has_unread(&self) -> bool {
-        matches!(self.stream.try_read(&mut [0]), Ok(1))
-    }
-
-    /// Lets the client have its last reply: a connection closed over bytes that nobody has read is reset, which can
-    /// take what the client has not read yet.
-    async fn linger(&mut self) {
-        let ended = async {
-            self.stream.shutdown().await?;
-            self.input.clear();
-            while self.stream.read_buf(&mut self.input).await? > 0 {
-                self.input.clear();
-            }
-            std::io::Result::Ok(())
-        };
-        drop(tokio::time::timeout(LINGER_TIME_MAX, ended).await);
+    fn has_unread(&mut self) -> bool {
+        let has_more = self.stream.poll_has_more(&mut Context::from_waker(Waker::noop()));
+        matches!(has_more, Poll::Ready(Ok(true)))
     }
 
     /// Takes the outcomes that have come. What they lead to may have an outcome at once, which is for the next round.
@@ -314,7 +330,7 @@ impl Talk {
         }
         let mut outcomes = std::mem::take(&mut self.outcomes);
         self.client.swap_outcomes(&mut outcomes);
-        let mut host = RespHost::new(&self.shard, &self.client);
+        let mut host = RespHost::new(&self.shard, &self.client, self.id);
         for (ticket, outcome) in outcomes.drain(..) {
             self.connection.on_outcome(ticket, outcome, &mut host);
         }
@@ -342,6 +358,9 @@ impl Talk {
                 }
                 Poll::Pending => return Ok(Poll::Pending),
             }
+        }
+        if self.stream.unsent_bytes() > 0 {
+            return Ok(pin!(self.stream.flush()).poll(context)?);
         }
         Ok(Poll::Ready(()))
     }
@@ -413,8 +432,11 @@ impl Talk {
 
     fn receive(&mut self) {
         let before = self.input.len();
-        let mut host = RespHost::new(&self.shard, &self.client);
+        let mut host = RespHost::new(&self.shard, &self.client, self.id);
         self.connection.receive(&mut self.input, &mut host);
+        if self.input.len() < before {
+            host.note_served();
+        }
         self.is_stalled = !self.connection.wants_input();
         // A transaction is sent like one command, whose time does not begin anew with each part.
         if self.input.len() < before && self.connection.queued_bytes() <= OWN_BYTES {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use tokio::io::{AsyncReadExt, ReadBuf};
+use tokio::io::AsyncReadExt;
 
 use crate::shell::net::clients::Ending;
 use crate::shell::net::resp::{READ_BYTES_MAX, Talk};
@@ -57,7 +57,7 @@ impl Talk {
         if self.run_ahead() {
             return Poll::Ready(Ok(()));
         }
-        if ready!(self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0])))? == 0 {
+        if !ready!(self.stream.poll_has_more(context))? {
             // The client has sent all. The end is read again after what waits here.
             return Poll::Pending;
         }

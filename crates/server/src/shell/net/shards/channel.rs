@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use http::Method;
 use tokio::sync::oneshot;
+use torc_core::access::Rights;
 use torc_core::base::time::{Now, Time};
 use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
@@ -34,7 +35,7 @@ enum Ask {
     /// A channel and a message for the other nodes.
     Publish(Bytes, Bytes),
     /// A document that the node writes by itself.
-    Document(NodeRequest, Method, oneshot::Sender<HttpReply>),
+    Document(NodeRequest, Method, Rights, oneshot::Sender<HttpReply>),
 }
 
 /// What both ends share.
@@ -113,9 +114,9 @@ impl Near {
     }
 
     /// Asks for a document; `None` if the node is gone.
-    pub async fn document(&self, request: NodeRequest, method: Method) -> Option<HttpReply> {
+    pub async fn document(&self, request: NodeRequest, method: Method, rights: Rights) -> Option<HttpReply> {
         let (sender, receiver) = oneshot::channel();
-        self.asks.push(Ask::Document(request, method, sender));
+        self.asks.push(Ask::Document(request, method, rights, sender));
         receiver.await.ok()
     }
 
@@ -197,8 +198,8 @@ pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>
                         .fetch_sub(weight(&name, &message), Ordering::Relaxed);
                     shell.engine.borrow_mut().publish(name, message);
                 }
-                Ask::Document(request, method, sender) => {
-                    tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, sender));
+                Ask::Document(request, method, rights, sender) => {
+                    tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, rights, sender));
                 }
             }
         }
@@ -211,10 +212,16 @@ fn weight(channel: &[u8], message: &[u8]) -> usize {
 }
 
 /// Writes a document, unless the client hangs up first.
-async fn answer(shell: Rc<Shell>, request: NodeRequest, method: Method, mut sender: oneshot::Sender<HttpReply>) {
+async fn answer(
+    shell: Rc<Shell>,
+    request: NodeRequest,
+    method: Method,
+    rights: Rights,
+    mut sender: oneshot::Sender<HttpReply>,
+) {
     tokio::select! {
         biased;
-        reply = status::answer(&shell, request, &method) => drop(sender.send(reply)),
+        reply = status::answer(&shell, request, &method, &rights) => drop(sender.send(reply)),
         () = sender.closed() => {}
     }
 }

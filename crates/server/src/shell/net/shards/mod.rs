@@ -20,23 +20,17 @@ use torc_core::base::random::Random;
 use crate::shell::Shell;
 use crate::shell::common::{Common, Stage};
 use crate::shell::net::clients::Admitted;
-use crate::shell::net::{http, resp};
+use crate::shell::net::{greeting, http, resp};
+use crate::shell::ports::{Arrival, Protocol};
+use crate::shell::stream::Stream;
 use channel::{Channel, Near};
 use shard::Way;
 
 pub use channel::Returns;
 pub use shard::Shard;
 
-#[derive(Clone, Copy, Debug)]
-pub enum Protocol {
-    /// HTTP/1.1.
-    Http,
-    /// The Redis protocol.
-    Resp,
-}
-
 /// An admitted connection on its way to its shard.
-struct Arrival {
+struct Handed {
     stream: std::net::TcpStream,
     address: SocketAddr,
     client: Admitted,
@@ -46,7 +40,7 @@ struct Arrival {
 /// A shard on a thread of its own.
 struct Away {
     channel: Arc<Channel>,
-    arrivals: mpsc::UnboundedSender<Arrival>,
+    arrivals: mpsc::UnboundedSender<Handed>,
 }
 
 /// All shards, seen from the first.
@@ -102,15 +96,25 @@ impl Shards {
     }
 
     /// Admits a new connection and hands it to its shard, or turns it away.
-    pub fn take(&self, stream: TcpStream, address: SocketAddr, protocol: Protocol) {
-        let Some(client) = self.first.common.clients.admit() else {
-            tokio::task::spawn_local(turn_away(stream, protocol));
-            return;
+    pub fn take(&self, arrival: Arrival) {
+        let Arrival {
+            stream,
+            address,
+            protocol,
+        } = arrival;
+        let clients = &self.first.common.clients;
+        let admitted = match stream {
+            Stream::Unix(_) => clients.admit_administrator(),
+            Stream::Tcp(_) | Stream::Tls(_) => clients.admit(),
         };
-        if client.shard == 0 {
-            serve(&self.first, stream, address, client, protocol);
-        } else if let Err(error) = self.hand_over(stream, address, client, protocol) {
-            tracing::warn!(%error, %address, "a client's connection could not be handed to its shard");
+        match (admitted, stream) {
+            (None, stream) => drop(tokio::task::spawn_local(turn_away(stream, protocol))),
+            (Some(client), Stream::Tcp(socket)) if client.shard > 0 => {
+                if let Err(error) = self.hand_over(socket, address, client, protocol) {
+                    tracing::warn!(%error, %address, "a client's connection could not be handed to its shard");
+                }
+            }
+            (Some(client), stream) => serve(&self.first, stream, address, client, protocol),
         }
     }
 
@@ -122,7 +126,7 @@ impl Shards {
         protocol: Protocol,
     ) -> anyhow::Result<()> {
         let shard = &self.others[client.shard - 1];
-        let sent = shard.arrivals.send(Arrival {
+        let sent = shard.arrivals.send(Handed {
             stream: stream.into_std()?,
             address,
             client,
@@ -150,7 +154,7 @@ async fn run(
     common: Arc<Common>,
     number: usize,
     channel: Arc<Channel>,
-    mut arrived: mpsc::UnboundedReceiver<Arrival>,
+    mut arrived: mpsc::UnboundedReceiver<Handed>,
     seed: u64,
 ) {
     let near = Rc::new(Near::new(channel, Arc::clone(&common)));
@@ -164,14 +168,14 @@ async fn run(
             () = common.reached(Stage::Over) => return,
         };
         let Some(arrival) = arrival else { return };
-        let Arrival {
+        let Handed {
             stream,
             address,
             client,
             protocol,
         } = arrival;
         match TcpStream::from_std(stream) {
-            Ok(stream) => serve(&shard, stream, address, client, protocol),
+            Ok(stream) => serve(&shard, Stream::Tcp(stream), address, client, protocol),
             Err(error) => tracing::warn!(%error, %address, "a client's connection could not be taken over"),
         }
     }
@@ -180,26 +184,35 @@ async fn run(
 fn look_after(shard: &Rc<Shard>) {
     tokio::task::spawn_local(Rc::clone(shard).watch());
     tokio::task::spawn_local(Rc::clone(shard).stop());
+    tokio::task::spawn_local(Rc::clone(shard).follow_keys());
 }
 
 /// Serves a connection until it ends.
-fn serve(shard: &Rc<Shard>, stream: TcpStream, address: SocketAddr, admitted: Admitted, protocol: Protocol) {
-    if let Err(error) = stream.set_nodelay(true) {
+fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admitted, protocol: Protocol) {
+    if let Some(Err(error)) = stream.socket().map(|socket| socket.set_nodelay(true)) {
         tracing::debug!(%error, "cannot set TCP_NODELAY");
     }
     let shard = Rc::clone(shard);
     tokio::task::spawn_local(async move {
         let client = shard.add(admitted.id, address);
-        match protocol {
-            Protocol::Http => http::serve(&shard, stream, &client).await,
-            Protocol::Resp => resp::serve(&shard, stream, admitted.id, &client).await,
-        }
+        let talk = async {
+            // Boxed, or every connection would keep the memory of its handshake.
+            let stream = Box::pin(greeting::greet(&shard.common.security, &client, stream)).await?;
+            match protocol {
+                Protocol::Http => http::serve(&shard, stream, &client).await,
+                Protocol::Resp => resp::serve(&shard, stream, admitted.id, &client).await,
+            }
+            Some(())
+        };
+        client.unless_cut(std::pin::pin!(talk)).await;
+        client.caller.cease_to_be_stranger();
+        shard.abandon(&client);
         shard.remove(admitted.id);
         drop(admitted);
     });
 }
 
-async fn turn_away(stream: TcpStream, protocol: Protocol) {
+async fn turn_away(stream: Stream, protocol: Protocol) {
     match protocol {
         Protocol::Http => http::turn_away(stream).await,
         Protocol::Resp => resp::turn_away(stream).await,

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use http::Method;
 use tokio::sync::watch;
+use torc_core::access::Rights;
 use torc_core::base::id::BucketId;
 use torc_core::base::random::Random;
 use torc_core::base::time::Now;
@@ -28,6 +29,7 @@ use crate::shell::metrics::process;
 use crate::shell::net::clients::{Client, ROUND, Turns};
 use crate::shell::net::resp;
 use crate::shell::net::shards::channel::Near;
+use crate::shell::security::audit;
 
 /// How a shard reaches the core.
 pub enum Way {
@@ -162,12 +164,14 @@ impl Shard {
     }
 
     /// Answers an admin or status request.
-    pub async fn document(&self, request: NodeRequest, method: &Method) -> HttpReply {
+    pub async fn document(&self, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
         match &self.way {
-            Way::Here(shell) => status::answer(shell, request, method).await,
+            Way::Here(shell) => status::answer(shell, request, method, rights).await,
             Way::Across(near) => {
                 let gone = || Problem::new(Code::Unavailable, "the node is stopping").reply();
-                near.document(request, method.clone()).await.unwrap_or_else(gone)
+                near.document(request, method.clone(), rights.clone())
+                    .await
+                    .unwrap_or_else(gone)
             }
         }
     }
@@ -224,6 +228,24 @@ impl Shard {
                 if let Some(state) = client.pass_round(clients, is_short) {
                     tracing::debug!(client = id, state = state.name(), "a client's connection took too long");
                 }
+            }
+        }
+    }
+
+    /// Gives connections the grants that their users gain, and closes those whose key or grant is revoked, for ever.
+    pub async fn follow_keys(self: Rc<Self>) {
+        let mut keyrings = self.common.security.keyrings();
+        while keyrings.changed().await.is_ok() {
+            let keyring = Arc::clone(&keyrings.borrow_and_update());
+            for client in self
+                .clients
+                .borrow()
+                .values()
+                .filter(|client| !client.caller.follow(&keyring))
+            {
+                let why = "its key or one of its grants is revoked";
+                audit::write(&client.caller.identity(), client.address(), "close the connection", why);
+                client.cut();
             }
         }
     }

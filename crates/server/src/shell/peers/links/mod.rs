@@ -256,6 +256,19 @@ impl Links {
         refused
     }
 
+    /// Sends a frame that is no message of the core, behind all that clients wait for. False if there is no connection,
+    /// or its queue is long.
+    pub fn send_frame(&mut self, to: NodeId, frame: &[u8]) -> bool {
+        let (is_lost, bytes_max) = (self.is_lost(to), self.usable_bytes(to) / 2);
+        let outgoing = self.links.get(&to).and_then(|link| link.outgoing.as_ref());
+        let Some(outgoing) = outgoing.filter(|outgoing| !is_lost && outgoing.len() <= bytes_max) else {
+            return false;
+        };
+        outgoing.push(frame, Urgency::Background);
+        outgoing.write_out();
+        true
+    }
+
     /// Flushes the queued messages.
     pub fn write_out(&mut self) {
         self.gathered.drain(..).for_each(|outgoing| outgoing.write_out());

@@ -1,10 +1,9 @@
 //! The peer port's accept loop: a member answers the handshakes of other members and of joining nodes.
 
-use std::cell::Cell;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use torc_core::cluster::handshake::{Hello, JoinDecision, Reply};
 use torc_core::cluster::{Arrival, Command};
@@ -12,34 +11,29 @@ use torc_core::cluster::{Arrival, Command};
 use crate::config::peer_address;
 use crate::shell::engine::notices::name;
 use crate::shell::peers::membership::Membership;
-use crate::shell::peers::membership::call::{Stranger, Strangers};
+use crate::shell::peers::membership::call::{Stranger, Strangers, Warnings};
 
 /// How long a joining node waits for the group's decision before it is told to ask again.
 const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
-/// Refused callers retry again and again. At most one is logged in this time.
-const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// Answers callers, for ever.
 pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
     let strangers = Strangers::default();
-    let warn_at = Rc::new(Cell::new(Instant::now()));
+    let warnings = Rc::<Warnings>::default();
     loop {
-        let stranger = strangers.accept(&listener).await;
-        let (membership, warn_at) = (Rc::clone(&membership), Rc::clone(&warn_at));
+        let (stranger, socket) = strangers.accept(&listener).await;
+        let (membership, warnings) = (Rc::clone(&membership), Rc::clone(&warnings));
         tokio::task::spawn_local(async move {
             let address = stranger.address;
-            if let Err(error) = welcome(&membership, stranger).await
-                && warn_at.get() <= Instant::now()
-            {
-                warn_at.set(Instant::now() + WARN_EVERY);
-                tracing::warn!(%address, error = format!("{error:#}"), "a caller of the peer port is turned away");
+            if let Err(error) = welcome(&membership, stranger, socket).await {
+                warnings.turned_away(&membership.shell.common.security, address, &error);
             }
         });
     }
 }
 
-async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Result<()> {
-    let caller = stranger.hello().await?;
+async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStream) -> anyhow::Result<()> {
+    let (caller, call) = stranger.hello(socket, &membership.terms()).await?;
     let (shell, origin) = (&membership.shell, stranger.origin());
     let judge = || membership.join_gate(&shell.common.ring()).judge(&caller, origin);
     if let Ok(JoinDecision::Propose(command)) = judge() {
@@ -48,7 +42,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
     let verdict = match judge() {
         Ok(verdict) => verdict,
         Err(rejection) => {
-            stranger.reply(&Reply::Refused(rejection.to_string())).await?;
+            stranger.reply(call, &Reply::Refused(rejection.to_string())).await?;
             anyhow::bail!("node '{}': {rejection}", caller.member.name);
         }
     };
@@ -57,7 +51,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
         .second_process(&caller)
         .filter(|_| !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss))
     {
-        stranger.reply(&Reply::Wait(why.clone())).await?;
+        stranger.reply(call, &Reply::Wait(why.clone())).await?;
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
     }
     membership.meet(&caller);
@@ -65,7 +59,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
         let ring = caller.standing.map(|standing| standing.ring);
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
     }
-    let call = stranger.reply(&reply(membership, &verdict, &caller)).await?;
+    let call = stranger.reply(call, &reply(membership, &verdict, &caller)).await?;
     if let JoinDecision::Link(peer) = verdict {
         membership.link(peer, &caller, call).await;
     }

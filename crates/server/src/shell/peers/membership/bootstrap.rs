@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -14,19 +15,22 @@ use torc_core::base::id::{NodeId, Token};
 use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};
 use torc_core::cluster::{Cluster, Snapshot};
 use torc_core::metadata::group::known;
-use torc_core::model::seal::Seals;
 use torc_core::model::storage::{LogChange, StoreOp, StoreReply};
 use torc_store::Opened;
 
 use crate::config::{Config, peer_address};
 use crate::shell::admin::begin_bucket_history;
 use crate::shell::engine::completions::Completions;
-use crate::shell::peers::membership::call::{Call, Strangers};
+use crate::shell::peers::membership::call::{Call, Strangers, Warnings};
 use crate::shell::peers::membership::dial::RETRY_TIME_MAX;
 use crate::shell::peers::membership::startup::Startup;
+use crate::shell::peers::membership::transport::Terms;
 use crate::shell::peers::membership::{Departure, remembered};
+use crate::shell::ports::Ports;
+use crate::shell::security::{Security, now_seconds};
 use crate::shell::stop::Stop;
-use crate::shell::{Ports, seed};
+use crate::shell::{seed, systemd};
+use crate::{secrets, tls};
 
 /// The first wait between two rounds; doubled up to `ROUND_PAUSE_MAX`.
 const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -45,6 +49,7 @@ const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// The cluster refuses the node, or the disk fails.
 pub async fn enter(
     config: &Config,
+    security: &Arc<Security>,
     ports: &Ports,
     mut opened: Opened,
     completions: &Completions,
@@ -61,13 +66,13 @@ pub async fn enter(
     let bootstrap = Rc::new(RefCell::new(Bootstrap::new(hello.clone())));
     let startup = Startup::default();
     let found = tokio::select! {
-        change = find_cluster(config, &hello, &bootstrap, &startup) => change.map(Some),
+        change = find_cluster(config, security, &hello, &bootstrap, &startup) => change.map(Some),
         (reason, _) = stop.asked() => {
             tracing::info!(reason, "the node stops before it has a cluster");
             Ok(None)
         }
-        never = answer_nodes(&ports.peers, &bootstrap, config.seals()) => match never {},
-        never = startup.answer_clients(ports, QUIET_TIME) => match never {},
+        never = answer_nodes(ports.peers.as_ref(), &bootstrap, config, security) => match never {},
+        never = startup.answer_clients(&ports.clients, security, QUIET_TIME) => match never {},
     };
     let Ok(Some(change)) = found else {
         // The operator may have to correct the name of the node or of the cluster.
@@ -96,7 +101,7 @@ pub async fn enter(
 /// any more.
 ///
 /// # Errors
-/// This release is too old for the cluster.
+/// This release is too old for the cluster, or the node is less protected than the cluster is.
 pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<Option<Departure>> {
     let noted = Departure::of(&config.dir);
     let Some(member) = cluster.member(id).filter(|member| !member.is_gone && noted.is_none()) else {
@@ -105,6 +110,16 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
     ensure!(
         cluster.features() & !features::ALL == 0,
         "this release of Torc is older than what the cluster uses; install the release that the other members run"
+    );
+    ensure!(
+        config.is_tls_only() || !cluster.is_secured(),
+        "this node's cluster is secured, and its data directory holds the cluster's secrets; start it with its \
+         `token_file` (a node that is alone: or `password_file`), and without `plain_peers` in `allow`"
+    );
+    ensure!(
+        !config.must_be_alone() || cluster.members().all(|(other, member)| other == id || member.is_gone),
+        "this node has only a password, which does not protect its links to the other members; give all nodes the same \
+         `token_file`: see \"Securing a running cluster\" in docs/operations/security.md"
     );
     if *member.dc != config.dc || *member.rack != config.rack {
         tracing::warn!(
@@ -126,6 +141,7 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
 /// Asks round after round. Gives the beginning of this node's log of the cluster group.
 async fn find_cluster(
     config: &Config,
+    security: &Security,
     hello: &Hello,
     bootstrap: &RefCell<Bootstrap>,
     startup: &Startup,
@@ -137,7 +153,7 @@ async fn find_cluster(
         let seeker = bootstrap.borrow().seeker().and_then(peer_address);
         let mut addresses = listed.clone();
         addresses.extend(seeker.filter(|address| !listed.contains(address)));
-        let round = ask_all(&addresses, hello, bootstrap).await;
+        let round = ask_all(&addresses, hello, &terms(config, security), bootstrap).await;
         let next = bootstrap.borrow_mut().on_round(&round);
         match next {
             Next::Join(id, snapshot) => {
@@ -153,7 +169,12 @@ async fn find_cluster(
                     members = members.len(),
                     "this node founds a cluster"
                 );
-                let cluster = Cluster::found(seed(), config.partitions, members, config.first_buckets());
+                let mut cluster = Cluster::found(seed(), config.partitions, members, config.first_buckets());
+                // All the founders have answered over TLS then.
+                if config.is_tls_only() {
+                    let secret = config.secret.is_empty().then(secrets::draw).transpose()?;
+                    cluster = cluster.secured(tls::clients::new_authority(now_seconds())?, secret);
+                }
                 return Ok(Snapshot::founding(cluster, NodeId(1), seed()).log_of_founder());
             }
             Next::GiveUp(why) => bail!("cannot join: {why}"),
@@ -162,12 +183,20 @@ async fn find_cluster(
                 let is_due = waits_for != told || told_at.elapsed() > TELL_AGAIN_AFTER;
                 if is_due && began.elapsed() >= QUIET_TIME {
                     tracing::warn!(waits_for, "this node has no cluster yet, and keeps trying");
+                    systemd::show(&startup.words());
                     (told, told_at) = (waits_for, Instant::now());
                 }
             }
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).clamp(ROUND_PAUSE_MIN, ROUND_PAUSE_MAX);
+    }
+}
+
+fn terms(config: &Config, security: &Security) -> Terms {
+    Terms {
+        trust: security.peer_trust(),
+        takes_plain: !config.is_tls_only(),
     }
 }
 
@@ -186,14 +215,15 @@ fn addresses(config: &Config) -> anyhow::Result<Vec<String>> {
 async fn ask_all(
     addresses: &[String],
     hello: &Hello,
+    terms: &Terms,
     bootstrap: &RefCell<Bootstrap>,
 ) -> Vec<(String, Result<Reply, String>)> {
     let mut round = Vec::new();
     let mut calls = JoinSet::new();
     for (at, address) in addresses.iter().enumerate() {
         round.push((address.clone(), Err("no answer yet".to_owned())));
-        let (address, hello) = (address.clone(), hello.clone());
-        calls.spawn_local(async move { (at, Call::make(&address, &hello).await) });
+        let (address, hello, terms) = (address.clone(), hello.clone(), terms.clone());
+        calls.spawn_local(async move { (at, Call::make(&address, &hello, &terms).await) });
     }
     while let Some(Ok((at, called))) = calls.join_next().await {
         let reply = called.map(|(reply, _)| reply).map_err(|error| format!("{error:#}"));
@@ -209,17 +239,30 @@ async fn ask_all(
 }
 
 /// Tells callers that there is no cluster here. Once this is dropped, nobody is told so any more.
-async fn answer_nodes(listener: &TcpListener, bootstrap: &Rc<RefCell<Bootstrap>>, seals: Seals) -> Infallible {
-    let strangers = Strangers::default();
+async fn answer_nodes(
+    listener: Option<&TcpListener>,
+    bootstrap: &Rc<RefCell<Bootstrap>>,
+    config: &Config,
+    security: &Arc<Security>,
+) -> Infallible {
+    let Some(listener) = listener else {
+        return std::future::pending().await;
+    };
+    let (strangers, warnings) = (Strangers::default(), Rc::<Warnings>::default());
     let mut callers = JoinSet::new();
     loop {
-        let mut stranger = strangers.accept(listener).await;
+        let (mut stranger, socket) = strangers.accept(listener).await;
         while callers.try_join_next().is_some() {}
-        let bootstrap = Rc::clone(bootstrap);
+        let (bootstrap, warnings, security) = (Rc::clone(bootstrap), Rc::clone(&warnings), Arc::clone(security));
+        let (terms, seals) = (terms(config, &security), config.seals());
         callers.spawn_local(async move {
-            let caller = stranger.hello().await?;
-            let reply = bootstrap.borrow_mut().reply(&caller, &seals, stranger.origin());
-            stranger.reply(&reply).await.map(drop)
+            match stranger.hello(socket, &terms).await {
+                Ok((caller, call)) => {
+                    let reply = bootstrap.borrow_mut().reply(&caller, &seals, stranger.origin());
+                    drop(stranger.reply(call, &reply).await);
+                }
+                Err(error) => warnings.turned_away(&security, stranger.address, &error),
+            }
         });
     }
 }

@@ -1,11 +1,12 @@
 //! The peer handshake's IO, on either side. Every step has a timeout, and pending inbound connections are limited.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bytes::BytesMut;
@@ -18,6 +19,11 @@ use torc_core::cluster::handshake::{Hello, Origin, Reply};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 
 use crate::shell::peers::connection::set_options;
+use crate::shell::peers::membership::transport::{self, Distrusted, Proof, Terms};
+use crate::shell::security::Security;
+use crate::shell::security::audit::Refusal;
+use crate::shell::stream::Stream;
+use crate::tls::peers::Realm;
 
 /// A handshake that takes longer is given up.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -26,16 +32,18 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 pub const STRANGERS_MAX: usize = 64;
 /// How long accepting pauses after the system ran out of descriptors.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
+const WARN_EVERY: Duration = Duration::from_secs(10);
 
 pub struct Call {
-    pub stream: TcpStream,
+    pub stream: Stream,
+    /// `None` without TLS.
+    pub proof: Option<Proof>,
     /// What was read beyond the handshake.
     pub buffer: BytesMut,
 }
 
 /// A caller that has no reply yet.
 pub struct Stranger {
-    call: Call,
     pub address: SocketAddr,
     /// Ends when a newer caller takes its place. It is closed once the caller has said hello.
     replaced: oneshot::Receiver<Infallible>,
@@ -56,25 +64,55 @@ impl Call {
     ///
     /// # Errors
     /// Why there is no reply.
-    pub async fn make(address: &str, hello: &Hello) -> anyhow::Result<(Reply, Self)> {
+    pub async fn make(address: &str, hello: &Hello, terms: &Terms) -> anyhow::Result<(Reply, Self)> {
         let mut frame = BytesMut::new();
         encode_hello_frame(hello, &mut frame)?;
-        in_time(async {
-            let mut call = Self::new(TcpStream::connect(address).await?);
-            set_options(&call.stream)?;
-            call.stream.write_all(&frame).await?;
-            let read = call.read(&FrameDecoder::new()).await;
-            match read.context("no reply (is that a peer port, base port + 1, of this release?)")? {
-                Frame::Reply(reply) => Ok((reply.checked(), call)),
-                Frame::Hello(_) | Frame::Envelope(_) | Frame::Relay(_) => bail!("it does not reply to the handshake"),
+        let mut failures: Vec<anyhow::Error> = Vec::new();
+        for realm in terms.trust.realms().map(Some).chain(terms.takes_plain.then_some(None)) {
+            if realm.is_none() && failures.iter().any(anyhow::Error::is::<Distrusted>) {
+                break;
             }
-        })
-        .await
+            let socket = in_time(async { Ok(TcpStream::connect(address).await?) }).await?;
+            match (in_time(Self::say_hello(socket, &frame, realm)).await, realm) {
+                (Ok(called), _) => return Ok(called),
+                (Err(error), Some(realm)) => failures.push(transport::explain(error, realm)),
+                (Err(error), None) => return Err(error),
+            }
+        }
+        ensure!(
+            !failures.is_empty(),
+            "this node has only a password; give it the cluster's `token_file`"
+        );
+        let told: Vec<String> = failures.iter().map(|error| format!("{error:#}")).collect();
+        if failures.iter().any(anyhow::Error::is::<Distrusted>) {
+            bail!(Distrusted(told.join("; ")));
+        }
+        bail!("{}", told.join("; "))
     }
 
-    fn new(stream: TcpStream) -> Self {
+    async fn say_hello(socket: TcpStream, hello: &[u8], realm: Option<&Arc<Realm>>) -> anyhow::Result<(Reply, Self)> {
+        set_options(&socket)?;
+        let mut call = Self::new(match realm {
+            Some(realm) => transport::connect(socket, realm).await?,
+            None => (Stream::Tcp(socket), None),
+        });
+        // In TLS 1.3 a caller learns that its certificate is refused only when it reads, even if it could not write.
+        let written = call.write(hello).await;
+        let read = call.read(&FrameDecoder::new()).await;
+        match read.context("no reply (is that a peer port, base port + 1, of this release?)")? {
+            Frame::Reply(reply) => written.map(|()| (reply.checked(), call)),
+            Frame::Hello(_) | Frame::Envelope(_) | Frame::Relay(_) => bail!("it does not reply to the handshake"),
+        }
+    }
+
+    fn new((stream, proof): (Stream, Option<Proof>)) -> Self {
         let buffer = BytesMut::new();
-        Self { stream, buffer }
+        Self { stream, proof, buffer }
+    }
+
+    async fn write(&mut self, frame: &[u8]) -> anyhow::Result<()> {
+        self.stream.write_all(frame).await?;
+        Ok(self.stream.flush().await?)
     }
 
     async fn read(&mut self, decoder: &FrameDecoder) -> anyhow::Result<Frame> {
@@ -90,47 +128,56 @@ impl Call {
 
 impl Strangers {
     /// Accepts the next caller for which a slot is free or can be freed.
-    pub async fn accept(&self, listener: &TcpListener) -> Stranger {
-        let is_full = || Rc::strong_count(&self.counted) > STRANGERS_MAX;
+    pub async fn accept(&self, listener: &TcpListener) -> (Stranger, TcpStream) {
         loop {
-            if is_full() {
+            if self.is_full() {
                 // In a flood, a caller would otherwise be replaced before its hello is read.
                 yield_now().await;
             }
-            let (stream, address) = match listener.accept().await {
-                Ok(accepted) => accepted,
+            match listener.accept().await {
+                Ok((socket, address)) => {
+                    if let Some(stranger) = self.admit(address) {
+                        return (stranger, socket);
+                    }
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     sleep(ACCEPT_AGAIN_AFTER).await;
-                    continue;
                 }
-            };
-            let mut silent = self.silent.borrow_mut();
-            silent.retain(|stay| !stay.is_closed());
-            if is_full() && silent.pop_front().is_none() {
-                continue;
             }
-            let (stay, replaced) = oneshot::channel();
-            silent.push_back(stay);
-            return Stranger {
-                call: Call::new(stream),
-                address,
-                replaced,
-                _counted: Rc::clone(&self.counted),
-            };
         }
+    }
+
+    /// Gives a caller a slot, if one is free or can be freed.
+    pub fn admit(&self, address: SocketAddr) -> Option<Stranger> {
+        let mut silent = self.silent.borrow_mut();
+        silent.retain(|stay| !stay.is_closed());
+        if self.is_full() {
+            silent.pop_front()?;
+        }
+        let (stay, replaced) = oneshot::channel();
+        silent.push_back(stay);
+        Some(Stranger {
+            address,
+            replaced,
+            _counted: Rc::clone(&self.counted),
+        })
+    }
+
+    fn is_full(&self) -> bool {
+        Rc::strong_count(&self.counted) > STRANGERS_MAX
     }
 }
 
 impl Stranger {
-    /// Lets a step use the connection, until its time is over or a newer caller takes the place.
+    /// Runs a step on its connection, until its time is over or a newer caller takes the place.
     ///
     /// # Errors
     /// The step's, or why it was given up.
-    pub async fn in_place<T>(&mut self, step: impl AsyncFnOnce(&mut Call) -> anyhow::Result<T>) -> anyhow::Result<T> {
+    pub async fn in_place<T>(&mut self, step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
         tokio::select! {
             biased;
-            ended = in_time(step(&mut self.call)) => ended,
+            ended = in_time(step) => ended,
             _ = &mut self.replaced => bail!("it has said nothing, and a newer caller needs its place"),
         }
     }
@@ -144,17 +191,20 @@ impl Stranger {
         }
     }
 
-    /// Reads its hello.
+    /// Makes the TLS handshake if there is one, and reads its hello.
     ///
     /// # Errors
-    /// If it sends something else, or nothing.
-    pub async fn hello(&mut self) -> anyhow::Result<Hello> {
-        set_options(&self.call.stream)?;
-        let decoder = FrameDecoder::before_hello();
-        let frame = self.in_place(async |call| call.read(&decoder).await).await?;
+    /// If it is not trusted, or sends something else, or nothing.
+    pub async fn hello(&mut self, socket: TcpStream, terms: &Terms) -> anyhow::Result<(Hello, Call)> {
+        set_options(&socket)?;
+        let greeting = async {
+            let mut call = Call::new(transport::accept(socket, terms).await?);
+            Ok((call.read(&FrameDecoder::before_hello()).await?, call))
+        };
+        let (frame, call) = self.in_place(greeting).await?;
         self.replaced.close();
         match frame {
-            Frame::Hello(hello) => Ok(*hello),
+            Frame::Hello(hello) => Ok((*hello, call)),
             Frame::Reply(_) | Frame::Envelope(_) | Frame::Relay(_) => bail!("a message came before the handshake"),
         }
     }
@@ -163,11 +213,28 @@ impl Stranger {
     ///
     /// # Errors
     /// The caller does not take the reply.
-    pub async fn reply(mut self, reply: &Reply) -> anyhow::Result<Call> {
+    pub async fn reply(self, mut call: Call, reply: &Reply) -> anyhow::Result<Call> {
         let mut frame = BytesMut::new();
         encode_reply_frame(reply, &mut frame)?;
-        in_time(async { Ok(self.call.stream.write_all(&frame).await?) }).await?;
-        Ok(self.call)
+        in_time(call.write(&frame)).await?;
+        Ok(call)
+    }
+}
+
+/// Tells of callers that are turned away. They retry again and again, so at most one is logged in ten seconds.
+#[derive(Default)]
+pub struct Warnings(Cell<Option<Instant>>);
+
+impl Warnings {
+    pub fn turned_away(&self, security: &Security, address: SocketAddr, error: &anyhow::Error) {
+        let why = format!("{error:#}");
+        if error.is::<Distrusted>() {
+            security.audit.count(Refusal::Peer);
+        }
+        if self.0.get().is_none_or(|last| last.elapsed() >= WARN_EVERY) {
+            self.0.set(Some(Instant::now()));
+            tracing::warn!(%address, error = why, "a caller of the peer port is turned away");
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use torc_core::cluster::handshake::{Hello, Lesson, Reply};
 use crate::config::peer_address;
 use crate::shell::peers::membership::Membership;
 use crate::shell::peers::membership::call::Call;
+use crate::shell::peers::membership::transport::Distrusted;
 
 /// The first wait before a peer is called again; doubled up to `RETRY_TIME_MAX`.
 const RETRY_TIME_MIN: Duration = Duration::from_millis(20);
@@ -74,6 +75,7 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
     }
     membership.moved.borrow_mut().remove(&peer);
     membership.linked.borrow_mut().remove(&peer);
+    membership.shell.link_security.borrow_mut().remove(&peer);
 }
 
 /// A peer's name and address in the ring; `None` once either node is no member.
@@ -116,7 +118,21 @@ async fn call(
     source: Source,
     to: Option<NodeId>,
 ) -> anyhow::Result<Option<(Hello, Call)>> {
-    let (reply, call) = Call::make(address, &membership.hello(to)).await?;
+    let turned_away = |why: &str| {
+        if source == Source::Trusted {
+            let (shell, words) = (&membership.shell, format!("the node at {address} runs, and {why}"));
+            shell.turned_away.replace(Some((shell.common.clock.time(), words)));
+        }
+    };
+    let called = Call::make(address, &membership.hello(to), &membership.terms()).await;
+    if let Some(why) = called
+        .as_ref()
+        .err()
+        .and_then(anyhow::Error::downcast_ref::<Distrusted>)
+    {
+        turned_away(&format!("TLS with it fails: {why}"));
+    }
+    let (reply, call) = called?;
     let (hello, call) = match reply {
         Reply::Linked(hello) => (hello, Some(call)),
         Reply::Noted(hello) => (hello, None),
@@ -130,13 +146,7 @@ async fn call(
         }
         Reply::NoCluster(..) => bail!("it has not joined yet"),
         Reply::Wait(why) | Reply::Refused(why) => {
-            if source == Source::Trusted {
-                let (shell, words) = (
-                    &membership.shell,
-                    format!("the node at {address} runs, and turns this one away: {why}"),
-                );
-                shell.turned_away.replace(Some((shell.common.clock.time(), words)));
-            }
+            turned_away(&format!("turns this one away: {why}"));
             bail!("{why}")
         }
     };

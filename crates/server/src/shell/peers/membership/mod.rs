@@ -8,6 +8,7 @@ mod departure;
 mod dial;
 mod remembered;
 mod startup;
+mod transport;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +16,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_local;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::Member;
 use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
 use torc_core::cluster::ring::Ring;
+use torc_core::cluster::{LinkSecurity, Member};
+use torc_core::model::seal::Seals;
 
 use crate::config::peer_address;
 use crate::shell::net::clients;
@@ -38,6 +40,10 @@ const DESCRIBE_EVERY: Duration = Duration::from_millis(300);
 pub struct Membership {
     shell: Rc<Shell>,
     own: Hello,
+    /// Those of the configuration, which the handshake compares. A joining node can't know those of the cluster.
+    seals: Seals,
+    /// Held while a link waits to be made anew with another certificate.
+    renewing: Mutex<()>,
     /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on
     /// the change.
     moved: RefCell<BTreeMap<NodeId, String>>,
@@ -55,11 +61,13 @@ pub struct Membership {
 
 impl Membership {
     /// Answers other nodes and keeps up the links, from now on.
-    pub fn start(shell: &Rc<Shell>, listener: TcpListener) -> Rc<Self> {
+    pub fn start(shell: &Rc<Shell>, listener: Option<TcpListener>) -> Rc<Self> {
         let config = &shell.common.config;
         let membership = Rc::new(Self {
             shell: Rc::clone(shell),
             own: config.hello(seed()),
+            seals: config.seals(),
+            renewing: Mutex::default(),
             moved: RefCell::default(),
             linked: RefCell::default(),
             ahead: Cell::default(),
@@ -70,7 +78,9 @@ impl Membership {
         });
         spawn_local(Rc::clone(&membership).follow_ring());
         spawn_local(Rc::clone(&membership).describe());
-        spawn_local(accept::accept(Rc::clone(&membership), listener));
+        if let Some(listener) = listener {
+            spawn_local(accept::accept(Rc::clone(&membership), listener));
+        }
         spawn_local(dial::seek(Rc::clone(&membership)));
         spawn_local(remembered::keep(Rc::clone(shell)));
         membership
@@ -143,7 +153,14 @@ impl Membership {
             id: self.shell.common.id,
             own: &self.own,
             cluster: ring.cluster(),
-            seals: &self.shell.common.seals,
+            seals: &self.seals,
+        }
+    }
+
+    fn terms(&self) -> transport::Terms {
+        transport::Terms {
+            trust: self.shell.common.security.peer_trust(),
+            takes_plain: self.join_gate(&self.shell.common.ring()).takes_plain_links(),
         }
     }
 
@@ -194,7 +211,7 @@ impl Membership {
     /// Uses a connection as the link to a peer, until it ends.
     async fn link(&self, peer: NodeId, hello: &Hello, call: call::Call) {
         let name = &*hello.member.name;
-        if !self.shell.common.seals.takes(hello.seals) {
+        if !self.seals.takes(hello.seals) {
             tracing::warn!(
                 peer = name,
                 "a peer has another secret: contexts that it gives out are refused here; set `secret` to the same at \
@@ -202,7 +219,16 @@ impl Membership {
             );
         }
         self.linked.borrow_mut().insert(peer, hello.clone());
-        let end = crate::shell::peers::connection::run(&self.shell, peer, call.stream, call.buffer).await;
+        let (is_tls, is_tls_only) = (call.proof.is_some(), hello.is_tls_only);
+        self.shell
+            .link_security
+            .borrow_mut()
+            .insert(peer, LinkSecurity { is_tls, is_tls_only });
+        let end = tokio::select! {
+            biased;
+            end = crate::shell::peers::connection::run(&self.shell, peer, call.stream, call.buffer) => end,
+            never = self.renew_when_due(peer, call.proof) => match never {},
+        };
         self.unlinked.notify_waiters();
         tracing::info!(
             peer = name,

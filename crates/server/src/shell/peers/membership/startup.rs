@@ -9,13 +9,15 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::task::spawn_local;
+use tokio::task::{spawn_local, yield_now};
+use torc_core::access::{Need, allows};
 use torc_frontends::http::{Code, HttpReply, Problem};
 
-use crate::shell::Ports;
 use crate::shell::net::http::respond;
-use crate::shell::peers::membership::call::{Call, Strangers};
+use crate::shell::peers::membership::call::Strangers;
+use crate::shell::ports::{self, Arrival, Listeners, Protocol};
+use crate::shell::security::Security;
+use crate::shell::stream::Stream;
 
 #[derive(Debug, Default)]
 pub struct Startup {
@@ -25,27 +27,39 @@ pub struct Startup {
 
 impl Startup {
     /// Gives each client one answer. Clients that come within `quiet` wait: the node may serve by then.
-    pub async fn answer_clients(&self, ports: &Ports, quiet: Duration) -> Infallible {
+    pub async fn answer_clients(&self, listeners: &Listeners, security: &Security, quiet: Duration) -> Infallible {
         tokio::time::sleep(quiet).await;
         let strangers = Strangers::default();
         loop {
-            let (mut client, is_http) = tokio::select! {
-                client = strangers.accept(&ports.http) => (client, true),
-                client = strangers.accept(&ports.redis) => (client, false),
+            let Arrival {
+                mut stream,
+                address,
+                protocol,
+            } = listeners.accept().await;
+            let Some(mut client) = strangers.admit(address) else {
+                continue;
             };
-            let words = self.words();
-            let answer = async move |call: &mut Call| {
-                if is_http {
-                    http(&mut call.stream, words).await
-                } else {
-                    redis(&mut call.stream, words).await
+            let may_know = match &stream {
+                Stream::Unix(socket) => ports::administrator(socket).is_some(),
+                Stream::Tcp(_) | Stream::Tls(_) => allows(&security.keyless.rights, Need::Monitor).is_ok(),
+            };
+            let words = match may_know {
+                true => self.words(),
+                false => "this node has no cluster yet; its log and its admin socket say for whom it waits".into(),
+            };
+            let answer = async move {
+                match protocol {
+                    Protocol::Http => http(&mut stream, words).await,
+                    Protocol::Resp => redis(&mut stream, words).await,
                 }
             };
             spawn_local(async move { client.in_place(answer).await });
+            // In a flood, a client would otherwise be replaced before it is answered.
+            yield_now().await;
         }
     }
 
-    fn words(&self) -> String {
+    pub fn words(&self) -> String {
         let waits_for = self.waits_for.borrow();
         let waits_for = if waits_for.is_empty() {
             "the nodes of `join`"
@@ -56,7 +70,7 @@ impl Startup {
     }
 }
 
-async fn http(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
+async fn http(stream: &mut Stream, words: String) -> anyhow::Result<()> {
     let service = service_fn(|request| {
         let reply = match request.uri().path() {
             "/healthz" => HttpReply::healthy(),
@@ -69,7 +83,7 @@ async fn http(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
     Ok(server.serve_connection(TokioIo::new(stream), service).await?)
 }
 
-async fn redis(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
+async fn redis(stream: &mut Stream, words: String) -> anyhow::Result<()> {
     stream.write_all(format!("-LOADING {words}\r\n").as_bytes()).await?;
     stream.shutdown().await?;
     // A connection that is closed over unread bytes is reset, and the answer may go with it.

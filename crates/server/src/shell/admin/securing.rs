@@ -1,0 +1,105 @@
+//! `torc cluster secure`, the same for a node that is alone, and a node's account of how it is protected.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use torc_core::access;
+use torc_core::base::id::NodeId;
+use torc_core::base::time::Wall;
+use torc_core::cluster::LinkSecurity;
+use torc_frontends::http::api::{NodeSecurity, SecureMember, SecurePlan, SecureRequest};
+use torc_frontends::http::{Code, HttpReply, Problem, rfc3339};
+
+use crate::shell::Shell;
+use crate::shell::admin::decisions::{decide, need_majority};
+use crate::shell::admin::users::no_randomness;
+use crate::shell::engine::notices::name;
+use crate::shell::security::{ClientCertificate, now_seconds};
+use crate::tls;
+
+/// A node that is alone must first have elected itself, and have told its cluster of its release.
+const TRY_EVERY: Duration = Duration::from_millis(20);
+
+fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
+    let config = &shell.common.config;
+    if node == shell.common.id {
+        let (is_tls, is_tls_only) = (config.is_secured(), config.is_tls_only());
+        return Some(LinkSecurity { is_tls, is_tls_only });
+    }
+    let is_connected = shell.engine.borrow().links.is_connected(node);
+    shell
+        .link_security
+        .borrow()
+        .get(&node)
+        .copied()
+        .filter(|_| is_connected)
+}
+
+pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
+    let ring = shell.common.ring();
+    let cluster = ring.cluster();
+    if cluster.is_secured() {
+        return Err(access::Refusal::Secured.into());
+    }
+    let members = cluster
+        .readiness_to_secure(|node| link_to(shell, node))
+        .filter_map(|(node, readiness)| {
+            let member = cluster.member(node)?;
+            Some(SecureMember {
+                name: member.name.to_string(),
+                address: member.address.to_string(),
+                obstacle: readiness.err().map(|why| why.to_string()),
+            })
+        });
+    Ok(SecurePlan {
+        epoch: cluster.epoch(),
+        members: members.collect(),
+    })
+}
+
+pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<HttpReply, Problem> {
+    need_majority(shell).await?;
+    let (plan, ring) = (plan(shell)?, shell.common.ring());
+    request.epoch.map_or(Ok(()), |seen| ring.cluster().expect(seen))?;
+    let authority = tls::clients::new_authority(now_seconds()).map_err(no_randomness)?;
+    let command = ring.cluster().securing(|node| link_to(shell, node), authority);
+    let command = command.map_err(|(node, why)| {
+        let text = format!("node '{}' is not ready to be secured: {why}", name(&ring, node));
+        Problem::new(Code::ChangeRefused, text)
+    })?;
+    decide(shell, command).await?;
+    Ok(HttpReply::document(&plan))
+}
+
+/// True for a node that is alone and has got its token or password, until its cluster is secured.
+pub(super) fn is_due_alone(shell: &Shell) -> bool {
+    let ring = shell.common.ring();
+    shell.common.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
+}
+
+/// A node that is alone needs no operator's word: there is nobody else whom its secrets could reach.
+pub(super) async fn secure_alone(shell: Rc<Shell>) {
+    while is_due_alone(&shell) && !shell.common.is_draining() {
+        if let Err(problem) = secure(&shell, SecureRequest::default()).await {
+            tracing::debug!(why = problem.message, "the node is not secured yet");
+            tokio::time::sleep(TRY_EVERY).await;
+        }
+    }
+}
+
+pub(super) fn of_node(shell: &Shell) -> NodeSecurity {
+    let (config, security) = (&shell.common.config, &shell.common.security);
+    let (trust, certificate) = (security.peer_trust(), security.client_certificate());
+    let date = |seconds: u64| rfc3339(Wall(seconds * 1_000));
+    NodeSecurity {
+        node: config.name.clone(),
+        secured: config.is_secured(),
+        cluster_secured: shell.common.ring().cluster().is_secured(),
+        allow: config.allow.iter().map(|allow| allow.name().to_owned()).collect(),
+        tokens: trust.fingerprints.clone(),
+        peer_certificate_expires: trust.expiry().map(date),
+        client_certificate_expires: certificate.as_ref().and_then(|shown| shown.expires).map(date),
+        own_certificate: certificate.as_ref().is_some_and(ClientCertificate::is_own),
+        lacking: security.lacking.list(),
+    }
+}

@@ -1,0 +1,133 @@
+//! Operators' requests about users and the certificate authority for clients.
+
+use std::sync::Arc;
+
+use http::StatusCode;
+use tokio::sync::Semaphore;
+use torc_core::access::{self, Access, Change, Key, KeyId, Secret};
+use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
+use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest};
+
+use crate::shell::admin::decisions::{decide, need_majority, undecided};
+use crate::shell::admin::securing;
+use crate::shell::security::now_seconds;
+use crate::shell::{Shell, seed};
+use crate::{secrets, tls};
+
+/// A change names the revision that it was made for. If another one comes between, it is made again this often.
+const TRIES_MAX: usize = 16;
+/// So this node's own changes go one at a time.
+static CHANGER: Semaphore = Semaphore::const_new(1);
+
+pub async fn answer(shell: &Shell, request: SecurityRequest) -> Result<HttpReply, Problem> {
+    match request {
+        SecurityRequest::ListUsers => {
+            let access = access(shell)?;
+            let users = access.users().iter().map(|(name, user)| User::of(name, user)).collect();
+            Ok(HttpReply::document(&Users { users }))
+        }
+        SecurityRequest::CreateUser(name, grants, password) => {
+            with_new_key(shell, &name, password, |key| {
+                Change::CreateUser(Arc::clone(&name), grants, key)
+            })
+            .await
+        }
+        SecurityRequest::AddKey(name, password) => {
+            with_new_key(shell, &name, password, |key| Change::AddKey(Arc::clone(&name), key)).await
+        }
+        SecurityRequest::ChangeUser(name, change) => Ok(HttpReply::document(&change_user(shell, &name, change).await?)),
+        SecurityRequest::ShowAuthorities => {
+            let access = access(shell)?;
+            let bundle = access
+                .authorities()
+                .iter()
+                .map(|authority| tls::pem::encode(&authority.certificate));
+            Ok(HttpReply::text("text/plain; charset=utf-8", bundle.collect::<String>()))
+        }
+        SecurityRequest::Rotate(rotation) => {
+            let change = match rotation.finish {
+                true => Change::FinishRotation,
+                false => Change::AddAuthority(tls::clients::new_authority(now_seconds()).map_err(no_randomness)?),
+            };
+            let unaware = make(shell, change).await?;
+            let authorities = access(shell)?.authorities().len();
+            Ok(HttpReply::document(&Rotated { authorities, unaware }))
+        }
+        SecurityRequest::PlanSecure => securing::plan(shell).map(|plan| HttpReply::document(&plan)),
+        SecurityRequest::Secure(request) => securing::secure(shell, request).await,
+        SecurityRequest::ShowNode => Ok(HttpReply::document(&securing::of_node(shell))),
+    }
+}
+
+pub(super) fn no_randomness(error: anyhow::Error) -> Problem {
+    Problem::new(Code::Unavailable, format!("no key could be made: {error:#}"))
+}
+
+fn access(shell: &Shell) -> Result<Arc<Access>, access::Refusal> {
+    let engine = shell.engine.borrow();
+    let access = engine.node().group().cluster().access();
+    access.cloned().ok_or(access::Refusal::NotSecured)
+}
+
+async fn with_new_key(
+    shell: &Shell,
+    name: &str,
+    password: Option<Secret>,
+    change: impl FnOnce(Key) -> Change,
+) -> Result<HttpReply, Problem> {
+    let is_drawn = password.is_none();
+    let secret = password.map_or_else(secrets::draw, Ok).map_err(no_randomness)?;
+    secrets::check_key(secret.expose()).map_err(|why| Problem::bad_request(format!("the key is refused: {why}")))?;
+    let key = Key {
+        id: KeyId(seed()),
+        hash: secrets::hash(secret.expose()),
+        created_ms: shell.common.clock.now().wall.0,
+    };
+    // The cluster does not know of the password file.
+    if shell.common.security.keyring().authenticate(None, key.hash).is_some() {
+        return Err(access::Refusal::KeyTaken.into());
+    }
+    let changed = UserChanged {
+        key_id: Some(key.id.to_string()),
+        key: is_drawn.then(|| SecretText(String::from_utf8_lossy(secret.expose()).into_owned())),
+        ..change_user(shell, name, change(key)).await?
+    };
+    let mut reply = HttpReply::document(&changed);
+    reply.status = StatusCode::CREATED;
+    Ok(reply)
+}
+
+async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserChanged, Problem> {
+    let unaware = make(shell, change).await?;
+    Ok(UserChanged {
+        user: access(shell)?.users().get(name).map(|user| User::of(name, user)),
+        key_id: None,
+        key: None,
+        unaware,
+    })
+}
+
+/// Has the cluster group make a change, and gives the members that have not confirmed it.
+async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
+    let command = || shell.engine.borrow().node().group().cluster().changing(change.clone());
+    access(shell)?;
+    need_majority(shell).await?;
+    let _alone = CHANGER.acquire().await;
+    for _ in 0..TRIES_MAX {
+        match decide(shell, command()?).await {
+            Err(problem) if problem.code != Code::RingChanged => return Err(problem),
+            // A node that has caught up by a snapshot sees only the verdict on a retry.
+            Err(_) if !access(shell)?.shows(&change) => {}
+            Ok(_) | Err(_) => return Ok(unaware(shell, access(shell)?.revision())),
+        }
+    }
+    Err(undecided("users are being changed at other nodes all the time"))
+}
+
+fn unaware(shell: &Shell, revision: u64) -> Vec<String> {
+    let engine = shell.engine.borrow();
+    let node = engine.node();
+    let others = node.ring().members().iter().filter(|member| member.id != node.id());
+    let behind = others.filter(|member| node.ring_number_of(member.id) < revision);
+    behind.map(|member| member.name.to_string()).collect()
+}

@@ -1,0 +1,159 @@
+//! What a connection between nodes runs on: mutual TLS, or plain text where both nodes take that.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use bytes::BytesMut;
+use rustls::pki_types::{CertificateDer, ServerName};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
+use torc_core::base::id::NodeId;
+use torc_core::cluster::handshake::Reply;
+use torc_core::protocol::wire::encode_reply_frame;
+
+use crate::shell::peers::membership::Membership;
+use crate::shell::security::PeerTrust;
+use crate::shell::seed;
+use crate::shell::stream::Stream;
+use crate::tls::peers::Realm;
+use crate::tls::token::PEER_NAME;
+use crate::tls::{begins_handshake, tls_error, why_link_failed};
+
+/// How often the first bytes of a caller are looked at until there are three.
+const PEEK_EVERY: Duration = Duration::from_millis(10);
+/// How long a plain caller that is refused may go on sending.
+const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
+/// Between the renewals of two links: longer than it takes to make one, and different at each node.
+const RENEWAL_PAUSE_MS: std::ops::Range<u64> = 200..600;
+
+/// On what this node makes and takes connections at the moment.
+#[derive(Clone)]
+pub struct Terms {
+    pub trust: Arc<PeerTrust>,
+    pub takes_plain: bool,
+}
+
+/// What a link with TLS rests on.
+pub struct Proof {
+    realm: Arc<Realm>,
+    /// The other node's.
+    chain: Vec<CertificateDer<'static>>,
+}
+
+/// One end does not trust the other. Unlike a broken connection, that is no reason to try plain
+/// text: the operator must hear of a wrong token while plain links are still allowed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Distrusted(pub String);
+
+/// Puts the verdict of TLS, if the error has one, into words.
+pub fn explain(error: anyhow::Error, realm: &Realm) -> anyhow::Error {
+    match error.downcast_ref().and_then(tls_error) {
+        Some(rustls::Error::InvalidMessage(_)) | None => error,
+        Some(verdict) => Distrusted(why_link_failed(verdict, realm)).into(),
+    }
+}
+
+/// Makes the TLS handshake of a caller.
+pub async fn connect(socket: TcpStream, realm: &Arc<Realm>) -> anyhow::Result<(Stream, Option<Proof>)> {
+    let tls = TlsConnector::from(Arc::clone(&realm.client)).connect(realm.name.clone(), socket);
+    let lack = if realm.is_of_tokens() {
+        "a `token_file`"
+    } else {
+        "this `tls.peer_name`"
+    };
+    let tls = tls
+        .await
+        .with_context(|| format!("no TLS (is that a peer port, of a node with {lack}?)"))?;
+    Ok(proven(tls.into(), realm))
+}
+
+/// Tells TLS from plain text, and makes the handshake of the node that was called.
+pub async fn accept(mut socket: TcpStream, terms: &Terms) -> anyhow::Result<(Stream, Option<Proof>)> {
+    let mut first = [0; 3];
+    loop {
+        let count = socket.peek(&mut first).await?;
+        ensure!(count > 0, "it hung up during the handshake");
+        if count == first.len() {
+            break;
+        }
+        sleep(PEEK_EVERY).await;
+    }
+    if begins_handshake(first) {
+        return accept_tls(socket, &terms.trust).await;
+    } else if terms.takes_plain {
+        return Ok((Stream::Tcp(socket), None));
+    }
+    // The same words for everybody: they say nothing of this node, and no hello is read.
+    let (words, mut frame) = (
+        "it takes only TLS; give this node the cluster's `token_file`",
+        BytesMut::new(),
+    );
+    encode_reply_frame(&Reply::Wait(words.into()), &mut frame)?;
+    socket.write_all(&frame).await?;
+    socket.shutdown().await?;
+    // A connection that is closed over unread bytes is reset, and the reply may go with it.
+    drop(timeout(LINGER_TIME_MAX, tokio::io::copy(&mut socket, &mut tokio::io::sink())).await);
+    let why = "it speaks plain text, and this node takes only TLS; if it is a node, give it the cluster's `token_file`";
+    bail!(Distrusted(why.into()))
+}
+
+async fn accept_tls(socket: TcpStream, trust: &PeerTrust) -> anyhow::Result<(Stream, Option<Proof>)> {
+    let begun = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
+    let name = begun.client_hello().server_name().unwrap_or_default().to_owned();
+    let realm = ServerName::try_from(&*name).ok().and_then(|name| trust.named(&name));
+    let realm = realm.ok_or_else(|| match &*name {
+        PEER_NAME => anyhow!("it has a token, and this node has none; give this node the cluster's `token_file`"),
+        _ => anyhow!(
+            "it asks by TLS for the name '{name}', which is not this node's `tls.peer_name`; give all nodes the same. \
+             A client's port is base port + 2 for HTTP, + 3 for Redis"
+        ),
+    })?;
+    let tls = begun.into_stream(Arc::clone(&realm.server)).await;
+    Ok(proven(tls.map_err(|error| explain(error.into(), realm))?.into(), realm))
+}
+
+fn proven(tls: TlsStream<TcpStream>, realm: &Arc<Realm>) -> (Stream, Option<Proof>) {
+    let chain = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+    let realm = Arc::clone(realm);
+    (Stream::of_tls(tls), Some(Proof { realm, chain }))
+}
+
+impl Membership {
+    /// Ends a link once this node no longer trusts what it rests on, or has a new certificate to show.
+    pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<Proof>) -> Infallible {
+        if let Some(proof) = proof {
+            let why = self.until_outdated(&proof).await;
+            tracing::info!(peer = peer.0, why, "a link is made anew");
+            self.shell.engine.borrow_mut().links.renew(peer);
+        }
+        std::future::pending().await
+    }
+
+    async fn until_outdated(&self, proof: &Proof) -> &'static str {
+        let mut trusts = self.shell.common.security.peer_trusts();
+        loop {
+            let realm = trusts.borrow_and_update().named(&proof.realm.name).cloned();
+            let is_trusted =
+                |realm: &Arc<Realm>| Arc::ptr_eq(realm, &proof.realm) || realm.verify(&proof.chain).is_ok();
+            let Some(realm) = realm.filter(is_trusted) else {
+                return "its token or certificate is no longer trusted";
+            };
+            // One link at a time, so that quorums go on.
+            let turn = async {
+                let _alone = self.renewing.lock().await;
+                let spread = seed() % (RENEWAL_PAUSE_MS.end - RENEWAL_PAUSE_MS.start);
+                sleep(Duration::from_millis(RENEWAL_PAUSE_MS.start + spread)).await;
+            };
+            tokio::select! {
+                () = turn, if realm.own.cert != proof.realm.own.cert => return "this node has a new certificate",
+                // The sender lives as long as the node.
+                _ = trusts.changed() => {}
+            }
+        }
+    }
+}

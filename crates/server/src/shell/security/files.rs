@@ -1,0 +1,141 @@
+//! Reading the files that secure a node: tokens, passwords, certificates and keys. Each stands by itself, so that one
+//! broken file holds up no change of another.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use rustls::pki_types::ServerName;
+use torc_core::access::KeyHash;
+
+use crate::config::{Allow, Config, given};
+use crate::secrets;
+use crate::shell::security::certificate::{self, ClientCertificate};
+use crate::tls::peers::Realm;
+use crate::tls::token::Token;
+use crate::tls::{self, pem};
+
+/// Whom a node takes for a peer, and what it shows to them.
+#[derive(Clone, Debug, Default)]
+pub struct PeerTrust {
+    of_tokens: Option<Arc<Realm>>,
+    of_files: Option<Arc<Realm>>,
+    /// Of the tokens, in the file's order.
+    pub fingerprints: Vec<String>,
+}
+
+/// What the files hold. Of a broken one, `peers` has what it held before, and the other fields have `None`.
+pub struct Files {
+    pub(super) peers: PeerTrust,
+    pub(super) passwords: Option<Vec<KeyHash>>,
+    pub(super) certificate: Option<ClientCertificate>,
+    pub(super) names: Vec<String>,
+    /// Each names its setting and its file.
+    pub errors: Vec<String>,
+}
+
+impl PeerTrust {
+    /// In the order in which a caller tries them.
+    pub fn realms(&self) -> impl Iterator<Item = &Arc<Realm>> {
+        self.of_tokens.iter().chain(&self.of_files)
+    }
+
+    pub fn named(&self, name: &ServerName<'_>) -> Option<&Arc<Realm>> {
+        self.realms().find(|realm| realm.name == *name)
+    }
+
+    /// When the certificate of `tls.peer_cert_file` expires, in seconds since 1970.
+    pub fn expiry(&self) -> Option<u64> {
+        self.of_files.as_ref()?.own.cert.first().and_then(tls::expiry)
+    }
+
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        self.realms().count() == other.realms().count()
+            && self.realms().zip(other.realms()).all(|(own, other)| own.is_like(other))
+    }
+
+    fn read_tokens(&mut self, config: &Config) -> anyhow::Result<()> {
+        let Some(path) = given(&config.token_file) else {
+            return Ok(());
+        };
+        let tokens = Token::read_all(path).with_context(|| format!("`token_file` ({})", path.display()))?;
+        let fingerprints: Vec<String> = tokens.iter().map(Token::fingerprint).collect();
+        if fingerprints != self.fingerprints {
+            let old = self
+                .of_tokens
+                .as_ref()
+                .filter(|_| fingerprints.first() == self.fingerprints.first());
+            self.of_tokens = Some(Realm::of_tokens(&tokens, old.map(|old| Arc::clone(&old.own)))?.into());
+            self.fingerprints = fingerprints;
+        }
+        Ok(())
+    }
+
+    fn read_certificates(&mut self, config: &Config) -> anyhow::Result<()> {
+        let tls = &config.tls;
+        if given(&tls.peer_cert_file).is_some() {
+            let new = Realm::of_files(
+                &tls.peer_name,
+                &tls.peer_ca_file,
+                &tls.peer_cert_file,
+                &tls.peer_key_file,
+            )?;
+            if !self.of_files.as_ref().is_some_and(|old| old.is_like(&new)) {
+                self.of_files = Some(new.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Files {
+    /// Reads all of them. It may block.
+    pub fn read(config: &Config, before: &PeerTrust) -> Self {
+        let mut peers = before.clone();
+        let (passwords, certificate) = (read_passwords(config), read_certificate(config));
+        let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];
+        let errors = of_peers.iter().map(|read| read.as_ref().err());
+        let errors = errors.chain([passwords.as_ref().err(), certificate.as_ref().err()]);
+        Self {
+            errors: errors.flatten().map(|error| format!("{error:#}")).collect(),
+            peers,
+            passwords: passwords.ok(),
+            certificate: certificate.ok().flatten(),
+            names: certificate::names(config),
+        }
+    }
+
+    /// What an operator should know of a configuration that works.
+    pub fn warnings(config: &Config) -> Vec<String> {
+        let tls = &config.tls;
+        let files = [
+            &config.token_file,
+            &config.password_file,
+            &tls.key_file,
+            &tls.peer_key_file,
+        ];
+        let mut warnings = Vec::from_iter(files.iter().filter_map(|path| secrets::exposure_warning(given(path)?)));
+        if config.allows(Allow::PlainPeers) {
+            warnings.push("`allow` has plain_peers: whoever reaches the peer port can join the cluster".into());
+        }
+        if config.allows(Allow::Anonymous) {
+            warnings.push("`allow` has anonymous: whoever reaches a client port can read and delete all data".into());
+        }
+        warnings
+    }
+}
+
+fn read_passwords(config: &Config) -> anyhow::Result<Vec<KeyHash>> {
+    let Some(path) = given(&config.password_file) else {
+        return Ok(Vec::new());
+    };
+    let keys = secrets::read_keys(path).with_context(|| format!("`password_file` ({})", path.display()))?;
+    Ok(keys.iter().map(|key| secrets::hash(key.expose())).collect())
+}
+
+fn read_certificate(config: &Config) -> anyhow::Result<Option<ClientCertificate>> {
+    let Some(path) = given(&config.tls.cert_file) else {
+        return Ok(None);
+    };
+    let key = pem::certified_key(("tls.cert_file", path), ("tls.key_file", &config.tls.key_file))?;
+    ClientCertificate::own(key).map(Some)
+}

@@ -1,0 +1,59 @@
+//! Clients' TLS handshakes, on a thread of their own. Each takes as much processor time as a hundred requests, and
+//! anybody who reaches a port can ask for one.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+use crate::shell::security::Security;
+use crate::shell::stream::Stream;
+use crate::tls;
+
+const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Handshakes(Handle);
+
+impl Handshakes {
+    pub(super) fn start() -> anyhow::Result<Self> {
+        // A socket stays registered with its shard, which wakes the handshake's task. So this runtime needs no driver.
+        let runtime = Builder::new_current_thread().build()?;
+        let handle = runtime.handle().clone();
+        let thread = std::thread::Builder::new().name("torc-handshakes".into());
+        let started = thread.spawn(move || runtime.block_on(std::future::pending::<()>()));
+        started.context("cannot start the thread for TLS handshakes")?;
+        Ok(Self(handle))
+    }
+}
+
+impl Security {
+    /// Answers a client that has begun a TLS handshake. Dropping the future ends the handshake.
+    ///
+    /// # Errors
+    /// Why it has failed, and what to do.
+    pub async fn accept_tls(&self, socket: TcpStream) -> anyhow::Result<Stream> {
+        let (Some(Handshakes(thread)), Some(certificate)) = (&self.handshakes, self.client_certificate()) else {
+            bail!("this node has no certificate for clients yet; run `torc cluster secure`, or set `tls.cert_file`");
+        };
+        let (mut done, result) = oneshot::channel();
+        thread.spawn(async move {
+            tokio::select! {
+                biased;
+                () = done.closed() => {}
+                accepted = TlsAcceptor::from(certificate.config).accept(socket) => drop(done.send(accepted)),
+            }
+        });
+        match timeout(HANDSHAKE_TIME_MAX, result)
+            .await
+            .context("the handshake took too long")??
+        {
+            Ok(accepted) => Ok(Stream::of_tls(accepted.into())),
+            Err(error) => bail!("{}", tls::why_client_failed(&error)),
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! A node's protection, shared by all its threads: whom it trusts as a peer, which keys it accepts, and the certificate
+//! that it shows to clients. Each follows the files of the configuration and the cluster state while the node serves.
+
+pub mod audit;
+pub mod callers;
+mod certificate;
+mod files;
+mod handshakes;
+mod lacking;
+mod strangers;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use torc_core::access::{Access, Identity, KeyHash, Keyring, Rights};
+
+use crate::config::{Allow, Config};
+use crate::shell::security::audit::Audit;
+use crate::shell::security::handshakes::Handshakes;
+use crate::shell::security::lacking::Lacking;
+use crate::shell::security::strangers::Strangers;
+
+pub use certificate::{ClientCertificate, now_seconds};
+pub use files::{Files, PeerTrust};
+
+/// How often the files are read again.
+const READ_EVERY: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub struct Security {
+    /// Who a client is until it shows a key.
+    pub keyless: Identity,
+    pub audit: Audit,
+    pub lacking: Lacking,
+    config: Config,
+    peers: watch::Sender<Arc<PeerTrust>>,
+    keyring: watch::Sender<Arc<Keyring>>,
+    sources: Mutex<Sources>,
+    strangers: Arc<Strangers>,
+    /// `None` at an unsecured node.
+    handshakes: Option<Handshakes>,
+    has_broken_file: AtomicBool,
+}
+
+/// What the keyring and the certificate for clients are made of.
+#[derive(Debug, Default)]
+struct Sources {
+    access: Option<Arc<Access>>,
+    passwords: Vec<KeyHash>,
+    /// Host names and addresses of this machine.
+    names: Vec<String>,
+    certificate: Option<ClientCertificate>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Security {
+    /// Reads the files of the configuration, and goes on reading them.
+    ///
+    /// # Errors
+    /// A file is wrong.
+    pub fn start(config: &Config) -> anyhow::Result<Arc<Self>> {
+        let rights = match (config.is_secured(), config.allows(Allow::Anonymous)) {
+            (false, _) => Rights::Open,
+            (true, true) => Rights::Anonymous,
+            (true, false) => Rights::Stranger,
+        };
+        let security = Arc::new(Self {
+            keyless: Identity::keyless(rights),
+            audit: Audit::default(),
+            lacking: Lacking::default(),
+            config: config.clone(),
+            peers: watch::Sender::default(),
+            keyring: watch::Sender::default(),
+            sources: Mutex::default(),
+            strangers: Arc::default(),
+            handshakes: config.is_secured().then(Handshakes::start).transpose()?,
+            has_broken_file: AtomicBool::new(false),
+        });
+        if config.is_secured() {
+            let errors = security.take(Files::read(config, &PeerTrust::default()));
+            anyhow::ensure!(errors.is_empty(), "{}", errors.join("\n"));
+            Files::warnings(config)
+                .iter()
+                .for_each(|warning| tracing::warn!("{warning}"));
+            tokio::task::spawn_local(Arc::clone(&security).keep_reading());
+        }
+        Ok(security)
+    }
+
+    pub fn is_secured(&self) -> bool {
+        self.handshakes.is_some()
+    }
+
+    /// True while a file can't be used, so that what it held before stays in force.
+    pub fn has_broken_file(&self) -> bool {
+        self.has_broken_file.load(Ordering::Relaxed)
+    }
+
+    pub fn peer_trust(&self) -> Arc<PeerTrust> {
+        Arc::clone(&self.peers.borrow())
+    }
+
+    /// Subscribes to changes of whom this node trusts, and of what it shows.
+    pub fn peer_trusts(&self) -> watch::Receiver<Arc<PeerTrust>> {
+        self.peers.subscribe()
+    }
+
+    pub fn keyring(&self) -> Arc<Keyring> {
+        Arc::clone(&self.keyring.borrow())
+    }
+
+    /// Subscribes to changes of users and passwords.
+    pub fn keyrings(&self) -> watch::Receiver<Arc<Keyring>> {
+        self.keyring.subscribe()
+    }
+
+    /// What clients are shown; `None` until the cluster is secured, unless the operator has a certificate.
+    pub fn client_certificate(&self) -> Option<ClientCertificate> {
+        lock(&self.sources).certificate.clone()
+    }
+
+    /// Acts on the cluster's users and authorities. It is in force when this returns, so a node that reports a ring
+    /// accepts its keys.
+    pub fn follow(&self, access: Option<&Arc<Access>>) {
+        let mut sources = lock(&self.sources);
+        if sources.access.as_ref() != access {
+            sources.access = access.cloned();
+            self.publish_keys(&sources);
+            self.issue_if_due(&mut sources);
+        }
+    }
+
+    async fn keep_reading(self: Arc<Self>) {
+        let mut told = Vec::new();
+        loop {
+            tokio::time::sleep(READ_EVERY).await;
+            let security = Arc::clone(&self);
+            // A file may lie on a network's disk.
+            let read = tokio::task::spawn_blocking(move || Files::read(&security.config, &security.peer_trust()));
+            let Ok(files) = read.await else { return };
+            let errors = self.take(files);
+            for error in errors.iter().filter(|error| !told.contains(*error)) {
+                tracing::error!(error, "a file can't be used: what it held before stays in force");
+            }
+            self.has_broken_file.store(!errors.is_empty(), Ordering::Relaxed);
+            told = errors;
+        }
+    }
+
+    /// Puts into force what could be read, and gives the errors of the rest.
+    fn take(&self, files: Files) -> Vec<String> {
+        if !self.peer_trust().is_like(&files.peers) {
+            let tokens = files.peers.fingerprints.join(", ");
+            tracing::info!(tokens, "links between nodes are encrypted; the first token issues");
+            self.peers.send_replace(Arc::new(files.peers));
+        }
+        let mut sources = lock(&self.sources);
+        if let Some(passwords) = files.passwords.filter(|passwords| *passwords != sources.passwords) {
+            tracing::info!(count = passwords.len(), "the passwords are read");
+            sources.passwords = passwords;
+            self.publish_keys(&sources);
+        }
+        if let Some(own) = files.certificate {
+            sources.certificate = Some(own);
+        }
+        sources.names = files.names;
+        self.issue_if_due(&mut sources);
+        files.errors
+    }
+
+    fn publish_keys(&self, sources: &Sources) {
+        let keyring = Keyring::new(sources.access.as_deref(), &sources.passwords);
+        self.keyring.send_replace(Arc::new(keyring));
+    }
+
+    fn issue_if_due(&self, sources: &mut Sources) {
+        let Some(authority) = sources.access.as_ref().and_then(|access| access.authorities().first()) else {
+            return;
+        };
+        let is_current = |old: &ClientCertificate| old.is_current(authority, &sources.names);
+        if sources.certificate.as_ref().is_some_and(is_current) {
+            return;
+        }
+        match ClientCertificate::issue(authority, &self.config.name, &sources.names) {
+            Ok(issued) => sources.certificate = Some(issued),
+            Err(error) => tracing::error!(error = format!("{error:#}"), "cannot issue a certificate for clients"),
+        }
+    }
+}

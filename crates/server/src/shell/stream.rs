@@ -1,0 +1,131 @@
+//! The one type of connection, for clients and peers alike: plain TCP, TLS, or the admin socket.
+
+use std::io::{ErrorKind, IoSlice, Result};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::net::{TcpStream, UnixStream};
+use tokio_rustls::TlsStream;
+
+/// What TLS holds at most of encrypted bytes that the socket has not taken.
+const TLS_UNSENT_BYTES_MAX: usize = 32 << 10;
+
+#[derive(Debug)]
+pub enum Stream {
+    Tcp(TcpStream),
+    Tls(Box<TlsStream<TcpStream>>),
+    Unix(UnixStream),
+}
+
+impl Stream {
+    pub fn of_tls(mut tls: TlsStream<TcpStream>) -> Self {
+        match &mut tls {
+            TlsStream::Client(client) => client.get_mut().1.set_buffer_limit(Some(TLS_UNSENT_BYTES_MAX)),
+            TlsStream::Server(server) => server.get_mut().1.set_buffer_limit(Some(TLS_UNSENT_BYTES_MAX)),
+        }
+        Self::Tls(Box::new(tls))
+    }
+
+    /// The TCP socket below it, for its options.
+    pub fn socket(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Tcp(socket) => Some(socket),
+            Self::Tls(tls) => Some(tls.get_ref().0),
+            Self::Unix(_) => None,
+        }
+    }
+
+    /// The memory that is taken by what was written and still needs a flush. Without TLS there is no such thing.
+    pub fn unsent_bytes(&self) -> usize {
+        match self {
+            Self::Tls(tls) if tls.get_ref().1.wants_write() => TLS_UNSENT_BYTES_MAX,
+            Self::Tls(_) | Self::Tcp(_) | Self::Unix(_) => 0,
+        }
+    }
+
+    /// Waits until a read would not, or soon will not.
+    pub fn poll_read_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
+        match self {
+            Self::Tcp(socket) => socket.poll_read_ready(context),
+            Self::Unix(socket) => socket.poll_read_ready(context),
+            // The socket does not know of what TLS has decrypted already.
+            Self::Tls(_) => self.poll_has_more(context).map_ok(drop),
+        }
+    }
+
+    /// Waits for a byte without taking it; false at the end of the stream.
+    pub fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<Result<bool>> {
+        match self {
+            Self::Tcp(socket) => socket
+                .poll_peek(context, &mut ReadBuf::new(&mut [0]))
+                .map_ok(|count| count > 0),
+            Self::Unix(socket) => socket.poll_read_ready(context).map_ok(|()| true),
+            Self::Tls(tls) => Poll::Ready(match ready!(Pin::new(&mut **tls).poll_fill_buf(context)) {
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(false),
+                filled => filled.map(|bytes| !bytes.is_empty()),
+            }),
+        }
+    }
+
+    /// True if the other end has closed its direction, even behind bytes that were not read.
+    pub fn is_read_closed(&self, context: &mut Context<'_>) -> bool {
+        let ready = self
+            .socket()
+            .map(|socket| pin!(socket.ready(Interest::READABLE)).poll(context));
+        matches!(ready, Some(Poll::Ready(Ok(ready))) if ready.is_read_closed())
+    }
+}
+
+impl AsyncRead for Stream {
+    #[inline]
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+        match self.get_mut() {
+            Self::Tcp(socket) => Pin::new(socket).poll_read(context, into),
+            Self::Unix(socket) => Pin::new(socket).poll_read(context, into),
+            Self::Tls(tls) => Poll::Ready(match ready!(Pin::new(tls).poll_read(context, into)) {
+                // Most clients close without TLS's last message. Every protocol here notices a request that is cut.
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
+                read => read,
+            }),
+        }
+    }
+}
+
+impl Stream {
+    #[inline]
+    fn writer(self: Pin<&mut Self>) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
+        Pin::new(match self.get_mut() {
+            Self::Tcp(socket) => socket,
+            Self::Tls(tls) => tls,
+            Self::Unix(socket) => socket,
+        })
+    }
+}
+
+impl AsyncWrite for Stream {
+    #[inline]
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
+        self.writer().poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
+        self.writer().poll_write_vectored(context, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        self.writer().poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        self.writer().poll_shutdown(context)
+    }
+}
