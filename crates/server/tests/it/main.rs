@@ -36,6 +36,7 @@ mod redis_clients;
 mod redis_counts;
 mod redis_databases;
 mod redis_discovery;
+mod redis_grants;
 mod redis_sizes;
 mod redis_waits;
 mod releases;
