@@ -73,6 +73,8 @@ pub enum Kind {
     TorcDevAsRedis,
     /// The same with `redis_cluster`.
     TorcDevAsRedisCluster,
+    /// The same with `--secure`.
+    TorcDevSecured,
     /// Three Redises that know nothing of each other: only for trying the harness.
     ThreeRedis,
     /// A cluster of three nodes of etcd, with its default settings.
@@ -82,7 +84,7 @@ pub enum Kind {
 impl Kind {
     /// Settings for which `torc dev` has no flag.
     fn variables(self) -> Option<(&'static str, &'static str)> {
-        (self == Self::TorcDevAsRedisCluster).then_some(("TORC_REDIS_CLUSTER", "true"))
+        matches!(self, Self::TorcDevAsRedisCluster | Self::TorcDevSecured).then_some(("TORC_REDIS_CLUSTER", "true"))
     }
 }
 
@@ -215,9 +217,11 @@ impl Server {
             Kind::Torc => self.launch_torc("")?,
             Kind::TorcWithin(mib) => self.launch_torc(&format!("memory_max = \"{mib}MiB\""))?,
             Kind::TorcOfShards(shards) => self.launch_torc(&format!("shards = {shards}"))?,
-            Kind::TorcDev | Kind::TorcDevThatFails | Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster => {
-                self.launch_torc_dev()?
-            }
+            Kind::TorcDev
+            | Kind::TorcDevThatFails
+            | Kind::TorcDevAsRedis
+            | Kind::TorcDevAsRedisCluster
+            | Kind::TorcDevSecured => self.launch_torc_dev()?,
         }
         for index in 0..self.addresses.len() {
             self.wait_until_it_answers(index)?;
@@ -283,8 +287,12 @@ impl Server {
             .arg("--dir")
             .arg(&self.folder)
             .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"))
+            .args((self.kind == Kind::TorcDevSecured).then_some("--secure"))
             .envs(self.kind.variables());
-        if matches!(self.kind, Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster) {
+        if matches!(
+            self.kind,
+            Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster | Kind::TorcDevSecured
+        ) {
             command.args(["--redis", "consistent"]);
         }
         let mut child = children::start(command.stdout(Stdio::piped()), "torc dev")?;
@@ -322,6 +330,8 @@ impl Server {
                 Kind::ThreeEtcd => Client::new()
                     .json("GET", &format!("http://{address}/health"), None)
                     .is_ok(),
+                // It answers no PING without a key, and `torc dev` has waited for it.
+                Kind::TorcDevSecured => true,
                 _ => answers(address),
             };
             if is_ready {

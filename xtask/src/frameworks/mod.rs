@@ -2,9 +2,10 @@
 //!
 //! Each program in `xtask/frameworks` talks to the two nodes that do not lead, kills the leader in the middle of its
 //! work, and checks its own results exactly. Then the node is started again, and the next program has its turn.
-//! In `failover`, the clients' own node dies too.
+//! In `failover`, the clients' own node dies too. In `secured`, clients connect with TLS and a key.
 
 mod failover;
+mod secured;
 mod subject;
 mod tools;
 
@@ -31,6 +32,7 @@ const PROGRAMS: &[&str] = &[
     "with_bullmq.js",
 ];
 const FAILOVER: &str = "failover";
+const SECURED: &str = "secured";
 
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(300);
 const HEALING_TIME_MAX: Duration = Duration::from_secs(60);
@@ -47,10 +49,10 @@ pub struct Options {
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let programs: Vec<_> = PROGRAMS.iter().filter(|name| name.contains(&options.only)).collect();
-    let has_failover = FAILOVER.contains(&options.only);
+    let [has_failover, has_secured] = [FAILOVER, SECURED].map(|name| name.contains(&options.only));
     ensure!(
-        has_failover || !programs.is_empty(),
-        "no such program; there are {}, {FAILOVER}",
+        has_failover || has_secured || !programs.is_empty(),
+        "no such program; there are {}, {FAILOVER}, {SECURED}",
         PROGRAMS.join(", ")
     );
     let tools = Tools::install(root)?;
@@ -60,6 +62,9 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     }
     if has_failover {
         failover::run(&tools, &torc)?;
+    }
+    if has_secured {
+        secured::run(&tools, &torc)?;
     }
     Ok(())
 }

@@ -18,10 +18,8 @@ const FOR_ALL: &[(&str, &str)] = &[
     ("npm", "npm"),
     ("redis-cli", "redis-tools"),
 ];
+const FOR_BUILDS: &[(&str, &str)] = &[("go", "golang-go"), ("javac", "default-jdk-headless"), ("mvn", "maven")];
 const FOR_FAILOVER: &[(&str, &str)] = &[
-    ("go", "golang-go"),
-    ("javac", "default-jdk-headless"),
-    ("mvn", "maven"),
     ("sidekiq", "ruby-sidekiq"),
     ("rubocop", "rubocop"),
     ("haproxy", "haproxy"),
@@ -50,49 +48,43 @@ impl Tools {
     /// Lints and builds the programs in Go, Java and Ruby.
     pub fn build_for_failover(&self) -> anyhow::Result<()> {
         ensure_all(FOR_FAILOVER)?;
-        let run = |program: &str, place: &str, words: &[&str]| {
-            let mut command = Command::new(program);
-            command
-                .current_dir(self.sources.join("failover").join(place))
-                .args(words);
-            children::run_aside(&mut command, &self.folder.join("build.txt"), BUILD_TIME_MAX)
-        };
+        self.build("failover", "java/Clients.java")?;
+        self.run_in("failover", "rubocop", &["--cache", "false", "sidekiq_jobs.rb"])
+    }
+
+    /// Lints and builds the programs in Go and Java of one folder of the sources.
+    pub fn build(&self, place: &str, java_file: &str) -> anyhow::Result<()> {
+        ensure_all(FOR_BUILDS)?;
         let below = |name: &str| self.folder.join(name).display().to_string();
-        run("gofmt", "go_redis", &["-l", "."])?;
+        let go = &format!("{place}/go_redis");
+        self.run_in(go, "gofmt", &["-l", "."])?;
         ensure!(
             std::fs::read(self.folder.join("build.txt"))?.is_empty(),
             "run gofmt on the Go program"
         );
-        run("go", "go_redis", &["vet", "."])?;
-        run(
-            "go",
-            "go_redis",
-            &["build", "-buildvcs=false", "-o", &below("go_redis"), "."],
-        )?;
+        self.run_in(go, "go", &["vet", "."])?;
+        self.run_in(go, "go", &["build", "-buildvcs=false", "-o", &below("go_redis"), "."])?;
         let into = format!("-DoutputDirectory={}", below("java"));
-        run(
+        self.run_in(
+            "failover/java",
             "mvn",
-            "java",
             &["--quiet", "--batch-mode", "dependency:copy-dependencies", &into],
         )?;
-        let lint = "-Xlint:all,-classfile,-path";
-        run(
+        let (lint, libraries) = ("-Xlint:all,-classfile,-path", below("java/*"));
+        self.run_in(
+            place,
             "javac",
-            "java",
-            &[
-                lint,
-                "-Werror",
-                "-cp",
-                &below("java/*"),
-                "-d",
-                &below("java"),
-                "Clients.java",
-            ],
-        )?;
-        run("rubocop", "", &["--cache", "false", "sidekiq_jobs.rb"])
+            &[lint, "-Werror", "-cp", &libraries, "-d", &below("java"), java_file],
+        )
     }
 
-    /// Runs a program, named by its path below the sources.
+    fn run_in(&self, place: &str, program: &str, words: &[&str]) -> anyhow::Result<()> {
+        let mut command = Command::new(program);
+        command.current_dir(self.sources.join(place)).args(words);
+        children::run_aside(&mut command, &self.folder.join("build.txt"), BUILD_TIME_MAX)
+    }
+
+    /// Runs a program, named by its path below the sources. The one in Go is that of the last [`Self::build`].
     pub fn command(&self, program: &str) -> Command {
         let source = self.sources.join(program);
         let with = |runner: PathBuf| {
@@ -108,13 +100,8 @@ impl Tools {
                 let mut command = Command::new("java");
                 let classes = format!("{0}:{0}/*", self.folder.join("java").display());
                 // Four of them run beside the nodes.
-                command.args([
-                    "-XX:TieredStopAtLevel=1",
-                    "-XX:+UseSerialGC",
-                    "-cp",
-                    &classes,
-                    "Clients",
-                ]);
+                command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &classes]);
+                command.args(source.file_stem());
                 command
             }
             Some(_) | None => Command::new(self.folder.join("go_redis")),
