@@ -132,6 +132,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
             return departure.tell(&config);
         }
     } else {
+        admin::scaling::start_founders(&config);
         match crate::shell::peers::membership::enter(&config, &security, &ports, opened, &completions, &mut stop)
             .await?
         {
