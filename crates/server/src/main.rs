@@ -7,6 +7,7 @@ mod http_client;
 mod logging;
 mod secrets;
 mod serve;
+mod setup;
 mod shell;
 mod tls;
 
@@ -32,6 +33,7 @@ struct Torc {
 enum Task {
     Dev(dev::DevArgs),
     Serve(serve::ServeArgs),
+    Setup(setup::SetupArgs),
     #[cfg(target_os = "linux")]
     #[command(mut_arg("svg", as_path), mut_arg("fsync_dir", as_path))]
     Bench(torc_bench::BenchArgs),
@@ -73,6 +75,7 @@ fn main() -> ExitCode {
     let result = match task {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
+        Task::Setup(args) => setup::run(&args, &matches, common.json),
         #[cfg(target_os = "linux")]
         Task::Bench(args) => cli::bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),

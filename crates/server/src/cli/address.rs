@@ -9,15 +9,13 @@ use std::time::Duration;
 
 use super::client::Client;
 use super::terminal::note;
-use crate::config::{Config, HTTP_PORT, Layers, home, join_host};
+use crate::config::{ADMIN_SOCKET, Config, HTTP_PORT, Layers, home, join_host};
 use crate::http_client::{Credentials, Endpoint};
 
 /// The default HTTP address of `torc serve`.
 const SERVE: &str = "127.0.0.1:7002";
 /// The default HTTP address of the first node of `torc dev`.
 pub const DEV_ADDRESS: &str = "127.0.0.1:7012";
-/// A secured node's socket, in its data directory.
-pub const ADMIN_SOCKET: &str = "admin.sock";
 /// Those of the node that `torc setup` makes.
 const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
 const INSTALLED_SOCKET: &str = "/var/lib/torc/admin.sock";

@@ -57,7 +57,7 @@ use torc_core::base::limits::TIMEOUT_MS_MAX;
 use crate::config::home;
 use crate::http_client::Endpoint;
 use address::Sockets;
-pub use address::{ADMIN_SOCKET, DEV_ADDRESS};
+pub use address::{DEV_ADDRESS, local_address};
 pub use client::{Answer, Client};
 pub use cluster::shared_buckets;
 use failure::{Failure, Intent};

@@ -41,7 +41,7 @@ pub use migration::{migration_command, needs_migration};
 pub use problem::{Problem, Problems};
 pub use redis::RedisMode;
 pub use scaling::{Executor, ScalingConfig};
-pub use security::{Allow, TlsConfig, given};
+pub use security::{ADMIN_SOCKET, Allow, TlsConfig, given};
 pub use size::ByteSize;
 pub use torc_core::cluster::handshake::split_address;
 pub use variables::ignored_variables;

@@ -9,7 +9,7 @@ use super::{Config, home, split_address};
 use crate::tls::token::Token;
 
 /// The admin socket's name in the data directory.
-const ADMIN_SOCKET: &str = "admin.sock";
+pub const ADMIN_SOCKET: &str = "admin.sock";
 
 /// An exception that a secured node makes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

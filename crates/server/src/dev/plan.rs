@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
-use crate::cli::ADMIN_SOCKET;
-use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, migration_command, needs_migration};
+use crate::config::{ADMIN_SOCKET, HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, migration_command, needs_migration};
 use crate::shell::Departure;
 
 use super::scale::{self, Scale};

@@ -277,3 +277,59 @@ fn a_cluster_in_memory_forgets_everything_when_it_stops() {
         assert_eq!(dev.end(Signal::INT), Some(0));
     }
 }
+
+#[test]
+fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key() {
+    let (turn, parent) = (Turn::take(), folder());
+    let dir = parent.path().join("cluster");
+    let with_profile = |words: &[&str]| {
+        let mut command = Command::new(TORC);
+        command
+            .args(words)
+            .env_clear()
+            .env("TORC_PROFILE", dir.join("profile.toml"));
+        done(&command.output().expect("torc starts"))
+    };
+    let dev = Dev::start(&dir, turn.base_port(), &["--secure", "--nodes", "2"]);
+    let key = std::fs::read_to_string(dir.join("key")).expect("a key");
+    let told = dev.lines.join("\n");
+    assert!(
+        told.contains("export TORC_PROFILE=") && !told.contains(key.trim()),
+        "{told}"
+    );
+    with_profile(&["put", "default", "cart", "bread"]);
+    with_profile(&["dev", "--add", "--base-port", &turn.base_port().to_string()]);
+    with_profile(&["cluster", "wait"]);
+    assert_eq!(dev.end(Signal::INT), Some(0));
+
+    let dev = Dev::start(&dir, turn.base_port(), &[]);
+    assert_eq!(
+        dev.http(2)
+            .send("GET", "/v1/kv/default/cart", &[], b"")
+            .expect("an answer")
+            .status,
+        401
+    );
+    assert_eq!(with_profile(&["get", "default", "cart"]), "bread");
+    assert_eq!(std::fs::read_to_string(dir.join("key")).expect("a key"), key);
+}
+
+#[test]
+fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
+    let (turn, parent) = (Turn::take(), folder());
+    let dir = parent.path().join("cluster");
+    let refusal = |flags: &[&str]| {
+        let mut command = Command::new(TORC);
+        command
+            .args(["dev", "--base-port", &turn.base_port().to_string(), "--dir"])
+            .arg(&dir)
+            .args(flags);
+        err(&command.stdin(Stdio::null()).output().expect("torc starts"))
+    };
+    assert!(refusal(&["--host", "0.0.0.0"]).contains("add --secure, or --insecure"));
+    assert_eq!(
+        Dev::start(&dir, turn.base_port(), &["--nodes", "1"]).end(Signal::INT),
+        Some(0)
+    );
+    assert!(refusal(&["--secure"]).contains("was made without --secure"));
+}

@@ -1,0 +1,110 @@
+//! The system account `torc`, and the data directory that it owns.
+
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+
+use super::layout::{STATE, make_folders};
+use super::service::{output, run};
+
+pub const NAME: &str = "torc";
+
+#[derive(Clone, Copy, Debug)]
+pub struct Account {
+    uid: u32,
+    /// That of the group `torc`, in which the unit runs the node.
+    gid: u32,
+}
+
+impl Account {
+    /// `None` unless both the user and the group exist.
+    ///
+    /// # Errors
+    /// The system can't be asked.
+    pub fn find() -> anyhow::Result<Option<Self>> {
+        Ok(id("passwd")?.zip(id("group")?).map(|(uid, gid)| Self { uid, gid }))
+    }
+
+    /// Makes what is missing of it.
+    ///
+    /// # Errors
+    /// What the system's tools say.
+    pub fn make(made: &mut Vec<String>) -> anyhow::Result<Self> {
+        if id("group")?.is_none() {
+            run("groupadd", &["--system", NAME])?;
+            made.push(format!("the group {NAME}"));
+        }
+        if id("passwd")?.is_none() {
+            run(
+                "useradd",
+                &[
+                    "--system",
+                    "--gid",
+                    NAME,
+                    "--home-dir",
+                    STATE,
+                    "--shell",
+                    "/usr/sbin/nologin",
+                    NAME,
+                ],
+            )?;
+            made.push(format!("the account {NAME}"));
+        }
+        Self::find()?.with_context(|| format!("the account {NAME} was made, but `getent passwd {NAME}` lacks it"))
+    }
+
+    /// Makes it the owner of a file, unless it can read that already.
+    ///
+    /// # Errors
+    /// The file system's.
+    pub fn let_read(self, path: &Path) -> anyhow::Result<()> {
+        let file = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let is_readable = file.uid() == self.uid || (file.gid() == self.gid && file.mode() & 0o040 != 0);
+        if is_readable { Ok(()) } else { self.own(path) }
+    }
+
+    fn own(self, path: &Path) -> anyhow::Result<()> {
+        chown(path, Some(self.uid), Some(self.gid)).with_context(|| format!("cannot give {} to {NAME}", path.display()))
+    }
+}
+
+/// The third field of `torc` in a database of getent(1).
+fn id(database: &str) -> anyhow::Result<Option<u32>> {
+    let entry = output("getent", &[database, NAME])?.stdout;
+    let entry = String::from_utf8_lossy(&entry);
+    Ok(entry.split(':').nth(2).and_then(|id| id.parse().ok()))
+}
+
+/// Refuses a data directory that holds files of somebody else.
+///
+/// # Errors
+/// It is such a one, or no directory.
+pub fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<()> {
+    let Ok(found) = fs::metadata(dir) else { return Ok(()) };
+    let shown = dir.display();
+    let mut entries = fs::read_dir(dir).with_context(|| format!("{shown} can't be the data directory"))?;
+    // A fresh file system has that one.
+    let is_empty = entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found"));
+    ensure!(
+        is_empty || account.is_some_and(|account| account.uid == found.uid()),
+        "{shown} has files, and does not belong to the account {NAME}; name an empty --dir, or if they are this node's \
+         data, run `useradd --system --user-group {NAME}; chown -R {NAME}: {shown}`"
+    );
+    Ok(())
+}
+
+/// Makes the data directory, or hands an empty one over.
+///
+/// # Errors
+/// The file system's.
+pub fn make_directory(dir: &Path, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
+    if !dir.is_dir() {
+        let folders = make_folders(dir.parent().unwrap_or(dir));
+        let created = folders.and_then(|()| DirBuilder::new().mode(0o700).create(dir));
+        created.with_context(|| format!("cannot make {}", dir.display()))?;
+        made.push(dir.display().to_string());
+    }
+    account.map_or(Ok(()), |account| account.own(dir))
+}

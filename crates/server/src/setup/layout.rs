@@ -1,0 +1,94 @@
+//! Where a node's files lie: on this machine, or below the directory of `--root`.
+
+use std::fs::{self, Permissions};
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+
+pub const CONFIG: &str = "/etc/torc/torc.toml";
+pub const TOKEN: &str = "/etc/torc/token";
+pub const PASSWORD: &str = "/etc/torc/password";
+/// The unit's `StateDirectory`.
+pub const STATE: &str = "/var/lib/torc";
+
+#[derive(Debug)]
+pub struct Layout {
+    /// `None`: this machine.
+    root: Option<PathBuf>,
+}
+
+impl Layout {
+    /// # Errors
+    /// It is that of this machine, which this process may not change.
+    pub fn new(root: Option<&Path>) -> anyhow::Result<Self> {
+        if root.is_none() {
+            ensure!(
+                cfg!(target_os = "linux"),
+                "torc setup is for Linux; here, run `torc serve` or `torc dev`"
+            );
+            ensure!(
+                rustix::process::geteuid().is_root(),
+                "torc setup makes an account and writes to /etc: run it with sudo, or try `torc dev`, which needs neither"
+            );
+        }
+        let root = root.map(std::path::absolute).transpose().context("--root")?;
+        Ok(Self { root })
+    }
+
+    pub fn is_of_this_machine(&self) -> bool {
+        self.root.is_none()
+    }
+
+    /// The test of sd_booted(3).
+    pub fn has_systemd(&self) -> bool {
+        self.is_of_this_machine() && Path::new("/run/systemd/system").is_dir()
+    }
+
+    /// Where an absolute path lies.
+    pub fn path(&self, path: impl AsRef<Path>) -> PathBuf {
+        let path = path.as_ref();
+        match &self.root {
+            Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
+            None => path.to_owned(),
+        }
+    }
+
+    pub fn config(&self) -> PathBuf {
+        self.path(CONFIG)
+    }
+}
+
+/// Makes a file with this mode, whatever the umask. It appears whole or not at all, and replaces no other.
+///
+/// # Errors
+/// The file system's, with the path.
+pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) -> anyhow::Result<()> {
+    let write = || {
+        let folder = path.parent().unwrap_or(path);
+        make_folders(folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        file.write_all(content)?;
+        file.as_file().set_permissions(Permissions::from_mode(mode))?;
+        file.as_file().sync_all()?;
+        file.persist_noclobber(path)?;
+        fs::File::open(folder)?.sync_all()
+    };
+    write().with_context(|| format!("cannot make {}", path.display()))?;
+    made.push(path.display().to_string());
+    Ok(())
+}
+
+/// Makes the folders that are missing so that the node's account may pass, whatever the umask.
+///
+/// # Errors
+/// The file system's.
+pub fn make_folders(path: &Path) -> std::io::Result<()> {
+    let missing = Vec::from_iter(path.ancestors().take_while(|folder| !folder.exists()));
+    for folder in missing.into_iter().rev() {
+        fs::create_dir(folder)?;
+        fs::set_permissions(folder, Permissions::from_mode(0o755))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,115 @@
+//! Starts the node through systemd, and learns whether it is ready.
+
+use std::net::TcpListener;
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail, ensure};
+use serde_json::Value;
+
+use super::layout::Layout;
+use super::{account, unit};
+use crate::cli::{Client, local_address, shell_word};
+use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::http_client::{Credentials, Endpoint};
+
+/// Enough to found or join a cluster whose nodes run.
+const WAIT_TIME_MAX: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(200);
+const SEE_LOG: &str = "`journalctl -u torc` says why";
+
+#[derive(Debug)]
+pub enum State {
+    Ready,
+    /// For what, in the node's words.
+    Waiting(String),
+    NotStarted,
+}
+
+/// # Errors
+/// A new node could not bind its ports.
+pub fn check_ports(config: &Config) -> anyhow::Result<()> {
+    for address in [PEER_PORT, HTTP_PORT, RESP_PORT].map(|port| config.address(port)) {
+        if let Err(error) = TcpListener::bind(&address) {
+            bail!(
+                "cannot bind {address}: {error}; --host is an address of this machine, and --base-port moves the ports"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Enables the service, and starts it unless it runs.
+///
+/// # Errors
+/// It does not start, or ends again.
+pub fn start(config: &Config) -> anyhow::Result<State> {
+    run("systemctl", &["daemon-reload"])?;
+    run("systemctl", &["enable", "torc"])?;
+    run("systemctl", &["start", "torc"]).with_context(|| format!("the node does not start; {SEE_LOG}"))?;
+    let endpoint = config
+        .admin_socket()
+        .map_or_else(|| Endpoint::Plain(local_address(config)), Endpoint::Unix);
+    let give_up = Instant::now() + WAIT_TIME_MAX;
+    loop {
+        match Client::probe(&endpoint, &Credentials::default(), "/readyz") {
+            Ok(answer) if answer.status == 200 => return Ok(State::Ready),
+            _ if Instant::now() < give_up => std::thread::sleep(POLL),
+            Ok(answer) => {
+                let refusal: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+                return Ok(State::Waiting(
+                    refusal["message"].as_str().unwrap_or(SEE_LOG).to_owned(),
+                ));
+            }
+            Err(error) => bail!("the node was started, and does not answer ({error}); {SEE_LOG}"),
+        }
+    }
+}
+
+/// What an operator types to start the node.
+pub fn start_command(layout: &Layout) -> String {
+    if layout.has_systemd() {
+        return "sudo systemctl enable --now torc".to_owned();
+    }
+    let [program, config] =
+        [unit::program(layout), layout.config()].map(|path| shell_word(&path.display().to_string()));
+    let serve = format!("{program} serve --config {config}");
+    if layout.is_of_this_machine() {
+        let name = account::NAME;
+        format!("runuser -u {name} -- {serve}\nsystemd does not run here; where it does: systemctl enable --now torc")
+    } else {
+        serve
+    }
+}
+
+/// Runs one of the system's tools.
+///
+/// # Errors
+/// It fails; with what it said.
+pub fn run(program: &str, words: &[&str]) -> anyhow::Result<()> {
+    let Output { status, stderr, .. } = output(program, words)?;
+    let said = String::from_utf8_lossy(&stderr);
+    ensure!(
+        status.success(),
+        "`{program} {}` ended with {status}: {}",
+        words.join(" "),
+        said.trim()
+    );
+    Ok(())
+}
+
+/// The same, whatever its exit code.
+///
+/// # Errors
+/// It can't be started.
+pub fn output(program: &str, words: &[&str]) -> anyhow::Result<Output> {
+    // After a plain `su`, PATH lacks the folders of useradd.
+    let mut path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+    path.push(":/usr/sbin:/sbin");
+    let output = Command::new(program)
+        .args(words)
+        .env("PATH", path)
+        .stdin(Stdio::null())
+        .output();
+    output.with_context(|| format!("cannot run {program}"))
+}

@@ -1,0 +1,169 @@
+//! The node's configuration: a new one from the flags, or the one that is there, if the flags agree with it.
+
+use std::io::ErrorKind;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use toml::{Table, Value};
+
+use super::SetupArgs;
+use super::layout::{Layout, PASSWORD, STATE, TOKEN};
+use crate::config::{ADMIN_SOCKET, Config, Layers, Problems, home, memory, split_address};
+use crate::tls::token::Token;
+
+const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
+
+#[derive(Debug)]
+pub struct Settings {
+    pub config: Config,
+    /// The file to write; `None` if there is one.
+    pub text: Option<String>,
+    /// What `--token-file` names, to be copied.
+    pub token_source: Option<PathBuf>,
+    /// The same for `--password-file`.
+    pub password_source: Option<PathBuf>,
+}
+
+impl Settings {
+    /// The environment does not count: the service would not have it.
+    ///
+    /// # Errors
+    /// Every problem of the configuration and of its data directory.
+    pub fn plan(args: &SetupArgs, layout: &Layout) -> anyhow::Result<Self> {
+        let mut flags = Layers::default();
+        args.node.lay_over(&mut flags);
+        ensure!(flags.problems.is_empty(), Problems(flags.problems));
+        let token_source = redirect(&mut flags.table, "token_file", &layout.path(TOKEN))?;
+        let password_source = redirect(&mut flags.table, "password_file", &layout.path(PASSWORD))?;
+        if args.new_token {
+            flags.table.insert("token_file".into(), text(&layout.path(TOKEN)));
+        }
+        if let Some(Value::String(dir)) = flags.table.get("dir") {
+            let dir = home::resolve(dir).map_err(anyhow::Error::msg).context("--dir")?;
+            flags
+                .table
+                .insert("dir".into(), text(&layout.path(std::path::absolute(dir)?)));
+        }
+        let path = layout.config();
+        let (config, text) = match std::fs::read_to_string(&path) {
+            Ok(held) => (agreeing(&path, &held, &flags.table)?, None),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                complete(&mut flags.table, layout)?;
+                let text = format!("{HEADING}{}", flags.table);
+                let config = Config::from_layers(flags)?;
+                check_reach(&config)?;
+                (config, Some(text))
+            }
+            Err(error) => bail!("cannot read {}: {error}", path.display()),
+        };
+        if let Some(problem) = config
+            .migration_problem(Some(&path), None)
+            .or_else(|| config.directory_problem())
+        {
+            bail!("{problem}");
+        }
+        Ok(Self {
+            config,
+            text,
+            token_source,
+            password_source,
+        })
+    }
+}
+
+fn text(path: &Path) -> Value {
+    path.display().to_string().into()
+}
+
+/// Lets a setting name the copy of its file, and gives the original.
+fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option<PathBuf>> {
+    let Some(given) = flags.get_mut(name) else {
+        return Ok(None);
+    };
+    let (given, flag) = (std::mem::replace(given, text(copy)), name.replace('_', "-"));
+    let given = given.as_str().unwrap_or_default();
+    ensure!(
+        Token::parse(given.as_bytes()).is_err() || Path::new(given).exists(),
+        "--{flag} takes a file, not the secret itself, which others could see in the list of processes"
+    );
+    let source = home::resolve(given).map_err(anyhow::Error::msg);
+    source.map(Some).with_context(|| format!("--{flag}"))
+}
+
+/// The configuration that is there, unless a flag asks for another.
+fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
+    let (mut layers, shown) = (Layers::default(), path.display().to_string());
+    layers.file(&shown, held);
+    let config = Config::from_layers(layers)?;
+    let settings = Table::try_from(&config)?;
+    let differing = flags.iter().filter(|(name, value)| settings.get(*name) != Some(value));
+    let differing = Vec::from_iter(differing.map(|(name, value)| format!("`{name} = {value}`")));
+    ensure!(
+        differing.is_empty(),
+        "{shown} exists, and does not say {}; edit it and restart the node, or delete it if the node has never served",
+        differing.join(" or ")
+    );
+    ensure!(
+        config.dir.is_absolute(),
+        "{shown} needs `dir = \"{STATE}\"`, or another whole path"
+    );
+    Ok(config)
+}
+
+/// Adds what no flag has said.
+fn complete(settings: &mut Table, layout: &Layout) -> anyhow::Result<()> {
+    let has_join = settings
+        .get("join")
+        .and_then(Value::as_array)
+        .is_some_and(|join| !join.is_empty());
+    if !settings.contains_key("name") {
+        settings.insert("name".into(), machine_name(has_join)?.into());
+    }
+    let is_secured = !settings.contains_key("insecure");
+    if is_secured && (has_join || !settings.contains_key("password_file")) {
+        settings.insert("token_file".into(), text(&layout.path(TOKEN)));
+    }
+    let state = layout.path(STATE);
+    if *settings.entry("dir").or_insert(text(&state)) != text(&state) && is_secured {
+        // Where the command line looks for it.
+        settings.insert("admin_socket".into(), text(&state.join(ADMIN_SOCKET)));
+    }
+    settings.entry("redis").or_insert("consistent".into());
+    if let Some(bytes) = memory::cgroup_limit_bytes().or_else(memory::machine_bytes) {
+        settings.insert(
+            "memory_max".into(),
+            format!("{}MiB", memory::share_of(bytes).0 >> 20).into(),
+        );
+    }
+    Ok(())
+}
+
+/// The host name without its domain.
+fn machine_name(has_join: bool) -> anyhow::Result<String> {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let name = name.context("this machine's name is unknown; give --name")?;
+    let name = name.trim().split('.').next().unwrap_or_default();
+    ensure!(
+        name != "localhost" || !has_join,
+        "this machine is named localhost, and each node needs a name of its own; give --name"
+    );
+    Ok(name.to_owned())
+}
+
+/// A node on loopback would join, and then be out of reach for its cluster.
+fn check_reach(config: &Config) -> anyhow::Result<()> {
+    let is_loopback = |address: &str| {
+        let host = split_address(address).map_or(address, |(host, _)| host);
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    };
+    match config.join.iter().find(|address| !is_loopback(address)) {
+        Some(other) if is_loopback(&config.advertised()) => {
+            bail!(
+                "{other} of --join can't reach this node at {}; give --host with this machine's address",
+                config.host
+            )
+        }
+        Some(_) | None => Ok(()),
+    }
+}

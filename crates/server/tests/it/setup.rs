@@ -1,0 +1,280 @@
+//! `torc setup`, `torc token`, and the manuals. No test touches this machine's files: each has a root directory of its
+//! own, or namespaces of its own with stand-ins for the system's tools.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::harness::{Node, TORC, Turn, done, err};
+
+const TOKEN: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
+const JOIN: &str = "127.0.0.1:7001,127.0.0.1:7011";
+
+fn folder() -> TempDir {
+    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory")
+}
+
+fn torc(dir: &Path, words: &str) -> Output {
+    let mut command = Command::new(TORC);
+    command.args(words.split(' ')).current_dir(dir).env_clear();
+    command.stdin(Stdio::null()).output().expect("torc starts")
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    std::fs::read_to_string(path).expect("a file")
+}
+
+fn mode(path: impl AsRef<Path>) -> u32 {
+    std::fs::metadata(path).expect("a file").permissions().mode() & 0o777
+}
+
+/// All that is below a directory, with the time of its last change.
+fn tree(dir: &Path) -> BTreeMap<PathBuf, std::time::SystemTime> {
+    let mut found = BTreeMap::new();
+    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
+        found.extend(tree(&entry.path()));
+        found.insert(
+            entry.path(),
+            entry.metadata().and_then(|it| it.modified()).expect("a time"),
+        );
+    }
+    found
+}
+
+#[test]
+fn a_token_is_private_and_never_overwritten() {
+    let dir = folder();
+    let (dir, file) = (dir.path(), dir.path().join("token"));
+    let told = done(&torc(dir, "token new token"));
+    let token = read(&file);
+    assert!(token.trim().len() == 64 && !told.contains(token.trim()), "{told}");
+    assert_eq!(mode(&file), 0o600);
+    assert_eq!(torc(dir, "token new token").status.code(), Some(1));
+    done(&torc(dir, "token new --if-missing token"));
+    assert_eq!(read(&file), token);
+    std::fs::write(&file, "").expect("written");
+    assert!(err(&torc(dir, "token new --if-missing token")).contains("empty"));
+}
+
+#[test]
+fn completions_and_man_pages_know_the_commands() {
+    let dir = folder();
+    for shell in ["bash", "zsh", "fish"] {
+        assert!(
+            done(&torc(dir.path(), &format!("completions {shell}"))).contains("save-profile"),
+            "{shell}"
+        );
+    }
+    done(&torc(dir.path(), "manpages man"));
+    for page in ["torc.1", "torc-setup.1", "torc-user-key-add.1"] {
+        assert!(
+            read(dir.path().join("man").join(page)).contains(".SH OPTIONS"),
+            "{page}"
+        );
+    }
+}
+
+#[test]
+fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
+    let (turn, dir) = (Turn::take(), folder());
+    let (dir, ports) = (dir.path(), [turn.base_port(), turn.base_port() + 10]);
+    let join = format!("127.0.0.1:{},127.0.0.1:{}", ports[0] + 1, ports[1] + 1);
+    let mut nodes = Vec::new();
+    for (name, port, token) in [
+        ("a", ports[0], "--new-token"),
+        ("b", ports[1], "--token-file a/etc/torc/token"),
+    ] {
+        let words = format!("setup --root {name} --name {name} --base-port {port} --join {join} {token}");
+        let told = done(&torc(dir, &words));
+        let root = dir.join(name);
+        assert!(
+            !told.contains(read(root.join("etc/torc/token")).trim()),
+            "a pipe got the token"
+        );
+        assert_eq!(
+            [mode(root.join("etc/torc/token")), mode(root.join("var/lib/torc"))],
+            [0o600, 0o700]
+        );
+        let mut node = Node::new(name, port, dir);
+        node.config = root.join("etc/torc/torc.toml");
+        let start = format!(" serve --config {}\n", node.config.display());
+        assert!(
+            told.contains(&start) && read(root.join("etc/systemd/system/torc.service")).contains(&start),
+            "{told}"
+        );
+
+        let before = tree(&root);
+        done(&torc(dir, &words));
+        let refused = torc(dir, &format!("{words} --rack other"));
+        assert!(err(&refused).contains("does not say `rack = \"other\"`"), "{refused:?}");
+        assert_eq!(tree(&root), before);
+        node.start();
+        nodes.push(node);
+    }
+    nodes.iter_mut().for_each(Node::await_ready);
+    assert_eq!(nodes[0].get("/v1/buckets").status, 401);
+    let mut show = Command::new(TORC);
+    show.args(["bucket", "show", "redis", "--json"])
+        .env_clear()
+        .env("TORC_CONFIG", &nodes[1].config);
+    let bucket: Value = serde_json::from_str(&done(&show.output().expect("torc starts"))).expect("JSON");
+    assert_eq!(bucket["mode"], "consistent");
+}
+
+#[test]
+fn a_mistake_is_named_before_anything_is_made() {
+    let dir = folder();
+    std::fs::write(dir.path().join("short"), "hunter2\n").expect("written");
+    for (flags, told) in [
+        (format!("--join {JOIN}"), "--token-file"),
+        (format!("--join {JOIN} --token-file short"), "line 1 is no token"),
+        (format!("--token-file {TOKEN}"), "not the secret itself"),
+        ("--token-file missing".into(), "missing"),
+        ("--password-file short".into(), "fewer than 16"),
+        ("--join 10.0.0.1 --new-token".into(), "HOST:PORT"),
+        ("--join 10.0.0.1:7001 --new-token".into(), "give --host"),
+        ("--name a/b".into(), "no node name"),
+        ("--dir /home/ann/data".into(), "the unit hides"),
+        ("--rebuild".into(), "only for `torc serve`"),
+    ] {
+        let name = if flags.contains("--name") { "" } else { " --name n1" };
+        let refused = torc(dir.path(), &format!("setup --root root {flags}{name}"));
+        let said = err(&refused);
+        assert_eq!(refused.status.code(), Some(1), "{flags}: {said}");
+        assert!(
+            said.contains(told) && !said.contains("hunter2") && !said.contains(TOKEN),
+            "{flags}: {said}"
+        );
+        assert!(!dir.path().join("root").exists(), "{flags}");
+    }
+}
+
+#[test]
+fn another_data_directory_is_opened_to_the_packaged_unit() {
+    let dir = folder();
+    let root = dir.path().join("root");
+    std::fs::create_dir_all(root.join("usr/lib/systemd/system")).expect("made");
+    std::fs::write(root.join("usr/lib/systemd/system/torc.service"), "").expect("written");
+    done(&torc(dir.path(), "setup --root root --dir /srv/data"));
+    let drop_in = read(root.join("etc/systemd/system/torc.service.d/data-directory.conf"));
+    assert!(
+        drop_in.contains(&format!("ReadWritePaths={}/srv/data\n", root.display())),
+        "{drop_in}"
+    );
+    assert!(!root.join("etc/systemd/system/torc.service").exists());
+    assert!(read(root.join("etc/torc/torc.toml")).contains("var/lib/torc/admin.sock"));
+}
+
+#[test]
+fn on_a_terminal_the_first_node_shows_the_token_and_the_next_takes_it_without_echo() {
+    let dir = folder();
+    let on_terminal = |flags: &str| {
+        let mut script = Command::new("script");
+        script.args([
+            "-qec",
+            &format!("'{TORC}' setup --name n1 --join {JOIN} {flags}"),
+            "/dev/null",
+        ]);
+        script
+            .current_dir(dir.path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+    };
+    let Ok(mut first) = on_terminal("--root a --new-token") else {
+        return println!("skipped: script(1) is not installed");
+    };
+    let _keyboard = first.stdin.take();
+    let shown = done(&first.wait_with_output().expect("a child of ours"));
+    let token = read(dir.path().join("a/etc/torc/token"));
+    assert!(shown.contains(token.trim()), "{shown}");
+
+    let mut next = on_terminal("--root b").expect("script starts");
+    let (mut screen, mut shown) = (BufReader::new(next.stdout.take().expect("a pipe")), Vec::new());
+    screen.read_until(b':', &mut shown).expect("a prompt");
+    let mut keyboard = next.stdin.take().expect("a pipe");
+    write!(keyboard, " {token}").expect("typed");
+    screen.read_to_end(&mut shown).expect("the rest");
+    let shown = String::from_utf8_lossy(&shown);
+    assert!(
+        next.wait().expect("a child of ours").success() && !shown.contains(token.trim()),
+        "{shown}"
+    );
+    assert_eq!(read(dir.path().join("b/etc/torc/token")), token);
+}
+
+/// A machine with empty folders, its own loopback, and tools that act as the real ones do. `$1` is torc.
+const MACHINE: &str = r#"
+set -eu
+ip link set lo up
+for folder in /etc /run /var/lib /usr/local /usr/lib/systemd; do
+    [ ! -d "$folder" ] || mount -t tmpfs -o mode=755 tmpfs "$folder"
+done
+mkdir -p /run/systemd/system /run/tools
+cp "$1" /run/tools/torc
+cd /run/tools
+tool() { printf '#!/bin/sh\n%s\n' "$2" > "$1"; chmod 755 "$1"; }
+tool getent 'grep "^$2:" "/run/$1"'
+tool groupadd 'echo torc:x:991: >> /run/group'
+tool useradd 'echo torc:x:990:991::/var/lib/torc:/usr/sbin/nologin >> /run/passwd'
+tool systemctl 'echo "systemctl $*" >> /run/calls
+if [ "$1" = start ] && [ ! -e /run/log ]; then
+    setpriv --reuid 990 --regid 991 --clear-groups $(sed -n "s/^ExecStart=//p" /etc/systemd/system/torc.service) \
+        > /run/log 2>&1 &
+fi'
+export PATH="/run/tools:$PATH"
+umask 077
+torc setup --name n1 || { cat /run/log; exit 1; }
+torc setup --name n1
+cat /run/calls /run/passwd
+torc user create ana --grant admin --save-profile /run/ana.toml
+torc --profile /run/ana.toml put default cart bread
+echo "root reads $(torc get default cart)"
+setpriv --reuid 992 --regid 992 --clear-groups torc get default cart 2>&1 || true
+setpriv --reuid 992 --regid 992 --clear-groups torc --addr unix:/var/lib/torc/admin.sock status 2>&1 || true
+"#;
+
+#[test]
+fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
+    let _turn = Turn::take();
+    let within = |script: &str| {
+        let mut unshare = Command::new("unshare");
+        unshare.args([
+            "--mount",
+            "--net",
+            "--pid",
+            "--mount-proc",
+            "--kill-child",
+            "sh",
+            "-c",
+            script,
+            "sh",
+            TORC,
+        ]);
+        unshare
+            .env_clear()
+            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .stdin(Stdio::null())
+            .output()
+    };
+    if !within("ip link set lo up && command -v setpriv").is_ok_and(|tried| tried.status.success()) {
+        return println!("skipped: it takes root, unshare(1), setpriv(1) and ip(8)");
+    }
+    let told = done(&within(MACHINE).expect("unshare starts"));
+    for (words, count) in [
+        ("n1 is ready", 2),
+        ("torc:x:990", 1),
+        ("systemctl enable torc", 2),
+        ("All files are there", 1),
+        ("root reads bread", 1),
+        ("torc: unauthenticated", 1),
+        ("is only for root and the node's account", 1),
+    ] {
+        assert_eq!(told.matches(words).count(), count, "{words}:\n{told}");
+    }
+}
