@@ -313,7 +313,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 94] = [
+    pub const ALL: [Self; 97] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -408,6 +408,9 @@ impl Mutant {
         Self::LastChangeUnnoticed,
         Self::DeadPrimaryNamed,
         Self::StaleForEver,
+        Self::RemovedGetsSnapshot,
+        Self::SecuredTooSoon,
+        Self::BatchCheckedOnce,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

@@ -1,6 +1,7 @@
 //! Tests of the handshake: which node founds, which is admitted, and whose snapshot is believed.
 
 use super::*;
+use crate::access::tests::authority;
 use crate::cluster::{Cluster, Command};
 use crate::model::bucket::Bucket;
 
@@ -53,6 +54,23 @@ fn at_n2<T>(ask: impl FnOnce(JoinGate<'_>) -> T) -> T {
         cluster: &snapshot(CLUSTER_ID, &[4]).cluster,
         seals: &Seals::public(),
     })
+}
+
+/// The same in a secured cluster.
+fn at_secured_n2<T>(ask: impl FnOnce(JoinGate<'_>) -> T) -> T {
+    ask(JoinGate {
+        id: NodeId(2),
+        own: &tls_only(joiner(2)),
+        cluster: &snapshot(CLUSTER_ID, &[4]).cluster.secured(authority(1), None),
+        seals: &Seals::public(),
+    })
+}
+
+pub(crate) fn tls_only(hello: Hello) -> Hello {
+    Hello {
+        is_tls_only: true,
+        ..hello
+    }
 }
 
 fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<JoinDecision, Rejection> {
@@ -260,4 +278,49 @@ fn a_node_describes_its_release_and_leaves_its_capacity_alone() {
         panic!("nothing is proposed");
     };
     assert_eq!((member.features, member.capacity), (3, 1));
+}
+
+#[test]
+fn a_secured_cluster_dismisses_a_removed_node_and_gives_its_snapshot_to_members() {
+    let ring = at_secured_n2(|join_gate| join_gate.cluster.epoch());
+    for (caller, verdict) in [
+        (member(4, ring - 1, Some(2)), JoinDecision::Dismiss),
+        (member(4, ring - 1, None), JoinDecision::Dismiss),
+        (member(3, ring - 1, None), JoinDecision::Tell),
+        (member(1, ring, Some(2)), JoinDecision::Link(NodeId(1))),
+        (joiner(3), JoinDecision::Admit),
+    ] {
+        let caller = tls_only(caller);
+        let judged = at_secured_n2(|join_gate| join_gate.judge(&caller, Origin::Network));
+        assert_eq!(judged, Ok(verdict), "{caller:?}");
+    }
+}
+
+#[test]
+fn only_a_secured_cluster_turns_away_members_and_joiners_that_take_plain_links() {
+    for caller in [member(1, 1, Some(2)), member(3, 1, None), joiner(3), joiner(5)] {
+        let judged = at_secured_n2(|join_gate| join_gate.judge(&caller, Origin::Network));
+        assert_eq!(judged, Err(Rejection::TakesPlain), "{caller:?}");
+        assert!(judge(caller, |_| {}).is_ok());
+    }
+}
+
+#[test]
+fn a_node_takes_plain_links_only_if_its_settings_and_its_cluster_both_allow_it() {
+    let (plain, strict) = (joiner(2), tls_only(joiner(2)));
+    let takes = |join_gate: JoinGate<'_>, own: &Hello| JoinGate { own, ..join_gate }.takes_plain_links();
+    assert!(at_n2(|join_gate| takes(join_gate, &plain)));
+    assert!(!at_n2(|join_gate| takes(join_gate, &strict)));
+    assert!(!at_secured_n2(|join_gate| takes(join_gate, &plain)));
+}
+
+#[test]
+fn a_dismissal_is_believed_of_members_old_and_new_and_of_nobody_else() {
+    let believes = |teller: Hello| at_secured_n2(|join_gate| join_gate.believes(&tls_only(teller)));
+    let mut foreign = member(1, 9, None);
+    foreign.standing.as_mut().expect("a member").cluster += 1;
+    assert!(believes(member(1, 9, None)) && believes(member(5, 9, None)));
+    assert!(!believes(member(4, 9, None)), "it was removed itself");
+    assert!(!believes(joiner(1)), "it has no cluster");
+    assert!(!believes(foreign));
 }

@@ -115,7 +115,7 @@ mod tests {
 
     use crate::base::cursor::crc32c;
     use crate::cluster::handshake::Reply;
-    use crate::cluster::handshake::tests::{CLUSTER_ID, joiner, member, snapshot};
+    use crate::cluster::handshake::tests::{CLUSTER_ID, joiner, member, snapshot, tls_only};
     use crate::cluster::ring::Ring;
     use crate::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
 
@@ -138,6 +138,32 @@ mod tests {
         assert_eq!(
             FrameDecoder::before_hello().next_frame(&mut frame),
             Ok(Some(Frame::Hello(Box::new(hello))))
+        );
+    }
+
+    #[test]
+    fn a_hello_without_plain_links_and_a_dismissal_have_these_bytes_for_ever() {
+        let (mut hello, mut frame) = (tls_only(member(1, 5, Some(2))), BytesMut::new());
+        hello.version = 5;
+        encode_hello_frame(&hello, &mut frame).expect("short");
+        assert_eq!(
+            format!("{frame:x}"),
+            "5500000069c4e448024a520a04746f726315010000001a026e3120053134c7c1b629c02efc394d0000000000000040054901\
+             0000000000000050025a0d31302e302e302e313a3730303062036463316a057261636b3170017801800101"
+        );
+        assert_eq!(
+            FrameDecoder::before_hello().next_frame(&mut frame),
+            Ok(Some(Frame::Hello(Box::new(hello.clone()))))
+        );
+        let reply = Reply::Removed(hello);
+        assert_eq!(
+            format!("{:x}", framed(&reply)),
+            "59000000d0de6f0d024256080712520a04746f726315010000001a026e3120053134c7c1b629c02efc394d00000000000000\
+             400549010000000000000050025a0d31302e302e302e313a3730303062036463316a057261636b3170017801800101"
+        );
+        assert_eq!(
+            FrameDecoder::new().next_frame(&mut framed(&reply)),
+            Ok(Some(Frame::Reply(Box::new(reply))))
         );
     }
 

@@ -23,6 +23,8 @@ mod message;
 mod outcome;
 mod raft;
 #[cfg(test)]
+mod relay_tests;
+#[cfg(test)]
 mod tests;
 mod tombstone_gc;
 mod v1;
