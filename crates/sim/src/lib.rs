@@ -2,6 +2,7 @@
 //! clients, and checkers of what the clients were promised. One seed gives one run, always the same.
 
 #![warn(unreachable_pub)]
+pub mod access;
 mod checkers;
 pub mod consistent;
 pub mod gossip;

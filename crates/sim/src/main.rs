@@ -13,6 +13,8 @@ const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--
     N [NAME…] | scenarios --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
+/// A sweep that names no range runs one seed about access for so many others.
+const SEEDS_PER_ACCESS_SEED: u64 = 5;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -25,7 +27,10 @@ fn main() -> ExitCode {
     let number = |name: &str| options.iter().find(|option| option.0 == name).map(|option| option.1);
     let seed = words.get(1).and_then(|word| word.parse().ok());
     match (words.first().copied(), seed, number("--seeds")) {
-        (Some("sweep"), _, Some(seeds)) => sweep_command(number("--from").unwrap_or(0), seeds),
+        (Some("sweep"), _, Some(seeds)) => match number("--from") {
+            Some(first) => sweep_command(first, seeds),
+            None => ordinary_sweep_command(seeds),
+        },
         (Some("repro"), Some(seed), _) => repro_command(seed, number("--steps").unwrap_or(60) as usize),
         #[cfg(feature = "mutants")]
         (Some("mutants"), _, Some(seeds)) => mutants_command(number("--from").unwrap_or(0), seeds, &words[1..]),
@@ -58,6 +63,15 @@ fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
         }
     }
     (words, options)
+}
+
+fn ordinary_sweep_command(seeds: u64) -> ExitCode {
+    let code = sweep_command(0, seeds);
+    if code != ExitCode::SUCCESS {
+        return code;
+    }
+    println!("about access:");
+    sweep_command(torc_sim::access::SEEDS_FROM, seeds.div_ceil(SEEDS_PER_ACCESS_SEED))
 }
 
 fn sweep_command(first: u64, seeds: u64) -> ExitCode {

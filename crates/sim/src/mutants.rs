@@ -2,6 +2,7 @@
 //! checker proves nothing.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -10,18 +11,17 @@ use torc_core::base::mutants::{Mutant, plant};
 use torc_txn::mutants as commands;
 
 use crate::checkers::Violation;
-use crate::consistent;
 use crate::gossip::rules;
 use crate::run::run;
-use crate::scenarios;
 use crate::setup::changes::{CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM};
 use crate::setup::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
 use crate::workloads::claims;
+use crate::{access, consistent, scenarios};
 
 /// A planted bug, by where it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
-    /// In available buckets, the ring or gossip.
+    /// In available buckets, the ring, gossip or access control.
     Available(Mutant),
     /// In the group of a consistent bucket.
     Consistent(Mutant),
@@ -76,7 +76,11 @@ impl Bug {
 
 /// The seed that caught each bug last, as lines of `NAME SEED`. It is tried first; if it no longer does, that costs one
 /// run.
-const REMEMBERED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutant_seeds.txt");
+fn seeds_file() -> PathBuf {
+    // Cargo sets it when it runs a program too. That is the right one if the build was made in another checkout.
+    let dir = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    PathBuf::from(dir).join("mutant_seeds.txt")
+}
 
 /// What became of one planted bug.
 #[derive(Clone, Debug)]
@@ -113,7 +117,7 @@ pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
 }
 
 fn remembered() -> BTreeMap<String, u64> {
-    let text = std::fs::read_to_string(REMEMBERED).unwrap_or_default();
+    let text = std::fs::read_to_string(seeds_file()).unwrap_or_default();
     let pairs = text.lines().filter_map(|line| line.split_once(' '));
     pairs
         .filter_map(|(name, seed)| Some((name.to_owned(), seed.parse().ok()?)))
@@ -129,7 +133,7 @@ pub fn remember(hunts: &[Hunt]) -> std::io::Result<()> {
             .filter_map(|hunt| Some((hunt.mutant.name(), hunt.caught?.0))),
     );
     let lines = seeds.iter().map(|(name, seed)| format!("{name} {seed}\n"));
-    std::fs::write(REMEMBERED, lines.collect::<String>())
+    std::fs::write(seeds_file(), lines.collect::<String>())
 }
 
 /// A seed counts only if nothing is broken without the bug.
@@ -172,6 +176,9 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::LostLeaderNamed
         | Mutant::FormerTakesWrites => run(MOVING_SEEDS_FROM + seed, 0).violation,
         Mutant::GcUnderGoal | Mutant::NewReplicaIsOld => run(GC_SEEDS.start + seed, 0).violation,
+        Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::BatchCheckedOnce => {
+            run(access::SEEDS_FROM + seed, 0).violation
+        }
         _ => run(seed, 0).violation,
     }
 }

@@ -75,6 +75,9 @@ pub struct Report {
 #[must_use]
 pub fn run(seed: u64, steps_kept: usize) -> Report {
     let world = World::new(Setup::draw(seed), steps_kept);
+    if let Some(plan) = world.setup.access {
+        return crate::access::run(plan, world);
+    }
     if let Some(plan) = world.setup.group.clone() {
         return crate::consistent::run(&plan, world, steps_kept > 0);
     }

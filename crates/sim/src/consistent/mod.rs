@@ -29,7 +29,7 @@ use crate::world::faults::Faults;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Happening, World};
 
-/// All seeds from this one on simulate a consistent bucket.
+/// All seeds from this one up to those about access simulate a consistent bucket.
 pub const SEEDS_FROM: u64 = 3_000_000_000;
 
 const BUCKET: BucketId = BucketId(1);

@@ -10,10 +10,11 @@ use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::consistent;
+use crate::access::plan::AccessPlan;
 use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
 use crate::setup::changes::{GC_SEEDS, RingPlan};
+use crate::{access, consistent};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -185,6 +186,8 @@ pub struct Setup {
     pub ring: Option<RingPlan>,
     /// The run is about a consistent bucket.
     pub group: Option<GroupPlan>,
+    /// The run is about securing a cluster, and its users.
+    pub access: Option<AccessPlan>,
     /// Anti-entropy is paused while clients work.
     pub compares_late: bool,
     /// What contexts may hold: in some runs so little that they are pruned and folded.
@@ -279,9 +282,14 @@ impl Setup {
             tombstone_gc,
             ring: None,
             group: None,
+            access: None,
             compares_late: false,
             contexts,
         };
+        if seed >= access::SEEDS_FROM {
+            setup.make_about_access();
+            return setup;
+        }
         if seed >= consistent::SEEDS_FROM {
             setup.make_consistent();
             return setup;

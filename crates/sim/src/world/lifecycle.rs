@@ -9,6 +9,7 @@ use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 
 use crate::world::disk::SyncMode;
+use crate::world::handshakes::Transport;
 use crate::world::image::{Hints, Image, Records};
 use crate::world::membership::Standing;
 use crate::world::network::End;
@@ -83,6 +84,10 @@ impl World {
         }
         let deadline = node.next_deadline();
         this.is_closed = node.ring().epoch().number < this.ring_awaited;
+        // A server refuses to start otherwise, and its operator corrects the settings.
+        if node.ring().cluster().is_secured() {
+            this.transport = Transport::TlsOnly;
+        }
         this.node = Some(node);
         let boot = this.boot;
         self.last_boot_us[host] = now_us;
@@ -329,6 +334,16 @@ impl World {
         if !both_run || self.network.is_severed(a, b) {
             return;
         }
+        if self.handshakes.is_some() {
+            self.call_member(a, b);
+            self.call_member(b, a);
+        } else {
+            self.open_link(a, b);
+        }
+    }
+
+    /// Each end hears of the new connection in its own time.
+    pub(super) fn open_link(&mut self, a: usize, b: usize) {
         self.generation += 1;
         let generation = self.generation;
         for (host, peer) in [(a, b), (b, a)] {
@@ -388,7 +403,7 @@ impl World {
         self.step(host, Input::Peer { node, up: true });
     }
 
-    fn break_end(&mut self, host: usize, peer: usize) {
+    pub(super) fn break_end(&mut self, host: usize, peer: usize) {
         let end = self.network.end(host, peer);
         if end.is_up {
             let at = self.now_us + self.rng.log_between(500, 2_000_000);

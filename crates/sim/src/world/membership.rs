@@ -11,7 +11,7 @@ use torc_core::protocol::effect::Input;
 use crate::setup::Setup;
 use crate::world::data_centres::dc_of;
 use crate::world::lifecycle::Death;
-use crate::world::{Event, Happening, Loss, World};
+use crate::world::{Event, Happening, Loss, World, handshakes};
 
 /// What a host is to its operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,7 +28,11 @@ pub(crate) enum Standing {
 
 /// The first snapshot of a setup's cluster.
 pub(super) fn founding(setup: &Setup) -> Snapshot {
-    let members = (0..setup.nodes).map(|host| member(host, setup.dcs)).collect();
+    let founder = |host| match setup.access {
+        Some(_) => handshakes::member(host),
+        None => member(host, setup.dcs),
+    };
+    let members = (0..setup.nodes).map(founder).collect();
     let cluster = Cluster::found(setup.seed, setup.partitions, members, setup.buckets.clone());
     Snapshot::founding(cluster, NodeId(1), setup.seed)
 }
@@ -88,6 +92,10 @@ impl World {
     /// A host with an empty disk asks some member. True if its disk knows the cluster now.
     pub(super) fn join(&mut self, host: usize) -> bool {
         let asked = self.rng.index(self.hosts.len());
+        if self.handshakes.is_some() {
+            self.call(host, asked, None);
+            return self.hosts[host].disk.has_log();
+        }
         let can_ask = !self.hosts[asked].is_paused && !self.network.is_severed(host, asked) && !self.is_removed(host);
         let Some(node) = self.hosts[asked].node.as_ref().filter(|_| can_ask) else {
             return false;
@@ -149,6 +157,7 @@ impl World {
     pub(super) fn on_ring(&mut self, host: usize, ring: &Ring) {
         self.trace
             .event(self.now_us, host, || format!("acts on ring {}", ring.epoch().number));
+        self.close_links_to_removed(host, ring);
         let this = &mut self.hosts[host];
         if (1..=ring.epoch().number).contains(&this.ring_awaited) {
             (this.ring_awaited, this.is_closed) = (0, false);

@@ -6,6 +6,7 @@ pub(crate) mod clock;
 pub(crate) mod data_centres;
 pub(crate) mod disk;
 pub(crate) mod faults;
+pub(crate) mod handshakes;
 pub(crate) mod image;
 pub(crate) mod lifecycle;
 pub(crate) mod membership;
@@ -35,6 +36,7 @@ use crate::setup::Setup;
 use crate::world::clients::Told;
 use crate::world::clock::Clock;
 use crate::world::disk::{Changed, Disk};
+use crate::world::handshakes::{Handshakes, Transport};
 use crate::world::image::{Image, Records};
 use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
@@ -54,6 +56,8 @@ pub(crate) struct Host {
     /// Outlives the node.
     pub disk: Disk,
     pub clock: Clock,
+    /// How its process is configured. It counts only in runs with handshakes.
+    pub transport: Transport,
     /// What its node has told it for its clients.
     pub told: Told,
     /// Counts starts: news for an earlier one is dropped.
@@ -129,6 +133,8 @@ pub(crate) enum Happening {
 pub(crate) enum Event {
     /// A message arrives.
     Deliver(usize, NodeId, Parcel),
+    /// A message arrives for the boot that has made its link.
+    DeliverOnLink(usize, u32, NodeId, Parcel),
     /// A node's deadline.
     Tick(usize, u32),
     /// A read reaches the store.
@@ -182,6 +188,8 @@ pub(crate) struct World {
     pub hosts: Vec<Host>,
     /// Between them.
     pub network: Network,
+    /// In runs about access. In others, members link without one.
+    pub handshakes: Option<Handshakes>,
     /// What happened so far.
     pub trace: Trace,
     /// For the driver to look at after each event.
@@ -233,6 +241,7 @@ impl World {
         let count = hosts.len();
         let mut world = Self {
             network: Network::new(count, setup.network.clone(), setup.seed),
+            handshakes: setup.access.map(|_| Handshakes::default()),
             trace: Trace::new(count, steps_kept),
             setup,
             hosts,
@@ -392,6 +401,11 @@ impl World {
                     self.step(to, Input::Message { from, envelope });
                 }
             }
+            Event::DeliverOnLink(to, boot, from, parcel) => {
+                if self.is_boot(to, boot) {
+                    self.on_event(Event::Deliver(to, from, parcel));
+                }
+            }
             Event::Tick(host, boot) => {
                 if self.is_boot(host, boot) && self.hosts[host].tick_at_us <= self.now_us {
                     self.hosts[host].tick_at_us = u64::MAX;
@@ -548,6 +562,7 @@ fn host(setup: &Setup, rng: &mut Rng) -> Host {
             origin_us: 0,
             booted_us: 0,
         },
+        transport: Transport::Plain,
         told: Told::default(),
         boot: 0,
         is_paused: false,

@@ -32,6 +32,9 @@ impl Parcel {
 
 impl World {
     pub(super) fn send(&mut self, from: usize, to: &[NodeId], envelope: Box<Envelope>) {
+        if self.handshakes.is_some() {
+            return self.send_on_links(from, to, &envelope);
+        }
         let is_of_group = matches!(envelope.message, Message::Raft(..) | Message::Cluster(_));
         let parcel = self.pack(envelope);
         for (&node, parcel) in to.iter().zip(repeat_n(parcel, to.len())) {

@@ -1,0 +1,111 @@
+//! What the operator does to machines: it restarts them with other settings, removes them, wipes them and starts them
+//! again. The cluster group keeps its majority, since a rescue may undo any decision.
+
+use torc_core::base::id::NodeId;
+use torc_core::cluster::Command;
+use torc_core::protocol::effect::Input;
+use torc_core::raft::MemberId;
+
+use crate::rng::Rng;
+use crate::world::World;
+use crate::world::handshakes::Transport;
+use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
+
+const STREAM: u64 = 93;
+const VOTERS_MIN: usize = 3;
+
+#[derive(Debug)]
+pub(super) struct Machines {
+    rng: Rng,
+    /// The member that is being removed.
+    doomed: Option<NodeId>,
+    /// Voters whose disks were wiped.
+    wiped: Vec<MemberId>,
+}
+
+impl Machines {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            rng: Rng::new(seed, STREAM),
+            doomed: None,
+            wiped: Vec::new(),
+        }
+    }
+
+    /// A host takes the next step towards TLS alone; mostly one that is furthest behind.
+    pub(super) fn advance(&mut self, any: usize, world: &mut World) {
+        let last = (0..world.hosts.len()).min_by_key(|host| (world.hosts[*host].transport, *host != any));
+        let host = last.filter(|_| self.rng.percent(80)).unwrap_or(any);
+        match world.hosts[host].transport {
+            Transport::Plain => self.restart(host, Transport::PlainPeers, world),
+            Transport::PlainPeers => self.restart(host, Transport::TlsOnly, world),
+            Transport::TlsOnly => {}
+        }
+    }
+
+    pub(super) fn go_back(&mut self, host: usize, world: &mut World) {
+        let transport = self
+            .rng
+            .pick(&[Transport::Plain, Transport::PlainPeers, Transport::PlainPeers]);
+        self.restart(host, transport.min(world.hosts[host].transport), world);
+    }
+
+    fn restart(&mut self, host: usize, transport: Transport, world: &mut World) {
+        world
+            .trace
+            .event(world.now_us, host, || format!("gets the settings {transport:?}"));
+        world.kill(host, Death::Process, self.rng.log_between(5_000, 1_000_000));
+        world.hosts[host].transport = transport;
+    }
+
+    /// The host goes on running, or is down for a while and comes back with its disk.
+    pub(super) fn remove(&mut self, host: usize, world: &mut World) {
+        if world.ring.members().len() > VOTERS_MIN && self.sound_voters(world).is_some() {
+            self.doomed = world.running_id(host);
+            if self.rng.percent(60) {
+                world.kill(host, Death::Process, self.rng.between(500_000, 15_000_000));
+            }
+        }
+    }
+
+    pub(super) fn wipe(&mut self, host: usize, world: &mut World) {
+        if let Some(voters) = self.sound_voters(world) {
+            let id = world.running_id(host);
+            self.wiped
+                .extend(voters.into_iter().filter(|voter| Some(voter.node) == id));
+            world.kill(host, Death::Wipe, self.rng.log_between(5_000, 3_000_000));
+        }
+    }
+
+    /// Repeats the removal. A host that has learned of its removal may be started again, with an empty disk.
+    pub(super) fn tend(&mut self, world: &mut World) {
+        let host = self.rng.index(world.hosts.len());
+        self.doomed.take_if(|id| world.ring.cluster().was_removed(*id));
+        if let Some(id) = self.doomed {
+            world.step(host, Input::Propose(Box::new(Command::Remove(id))));
+        }
+        if world.hosts[host].standing == Standing::Gone && self.rng.percent(50) {
+            world.add(host);
+        }
+    }
+
+    pub(super) fn is_removing(&self) -> bool {
+        self.doomed.is_some()
+    }
+
+    /// The voters, if all members run and agree on them, and the group can lose one.
+    fn sound_voters(&self, world: &World) -> Option<Vec<MemberId>> {
+        let mut views = world.ring.members().iter().map(|member| {
+            let node = world.hosts[world.index_of(member.id)].node.as_ref()?;
+            let voters = node.snapshot().start.voters;
+            let is_settled = node.group().voters().eq(voters.iter().map(|voter| voter.node));
+            let is_current = node.id() == member.id && node.ring().epoch() == world.ring.epoch();
+            (is_settled && is_current).then_some(voters)
+        });
+        let voters = views.next()??;
+        let is_there = |voter: &MemberId| !self.wiped.contains(voter) && world.ring.member(voter.node).is_some();
+        let is_sound = voters.len() >= VOTERS_MIN && voters.iter().all(is_there) && !self.is_removing();
+        (is_sound && views.all(|other| other.as_ref() == Some(&voters))).then_some(voters)
+    }
+}

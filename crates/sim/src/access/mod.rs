@@ -1,0 +1,183 @@
+//! Simulation of access control. While faults strike, an operator takes a plain cluster to TLS node by node, secures
+//! it, changes its users, and removes and wipes nodes. Then the faults stop, and the cluster must end up secured, with
+//! the same users everywhere.
+
+mod clients;
+mod machines;
+pub(crate) mod plan;
+mod requests;
+pub(crate) mod secrets;
+
+use std::mem::take;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use torc_core::protocol::effect::Notice;
+
+use crate::access::machines::Machines;
+use crate::access::plan::AccessPlan;
+use crate::access::requests::Requests;
+use crate::checkers::revocation::Revocation;
+use crate::checkers::secrecy::Secrecy;
+use crate::checkers::users::{self, Users};
+use crate::checkers::{Violation, dismissal};
+use crate::rng::Rng;
+use crate::run::Report;
+use crate::world::faults::Faults;
+use crate::world::{Alarm, Event, Happening, World};
+
+/// All seeds from this one on are about access.
+pub const SEEDS_FROM: u64 = 4_000_000_000;
+/// From this one on, nodes go back to plain links even while the cluster is being secured.
+pub const LATE_RETURN_SEEDS_FROM: u64 = 4_500_000_000;
+
+const STREAM: u64 = 91;
+/// How often hosts dial and repeat their proposals, in microseconds.
+const TEND_US: u64 = 250_000;
+/// Peers have noticed a restart after so long, in microseconds.
+const NOTICED_US: u64 = 2_500_000;
+/// The time that the cluster has to come to rest after the last fault, in microseconds.
+const REST_US_MAX: u64 = 200_000_000;
+
+/// A seed being run.
+struct Run {
+    world: World,
+    plan: AccessPlan,
+    rng: Rng,
+    faults: Faults,
+    machines: Machines,
+    requests: Requests,
+    secrecy: Secrecy,
+    revocation: Revocation,
+    users: Users,
+    /// The operator makes no request before then.
+    waits_until_us: u64,
+}
+
+pub(crate) fn run(plan: AccessPlan, mut world: World) -> Report {
+    let (seed, until_us) = (world.setup.seed, world.setup.hostile_us);
+    for alarm in [Alarm::Ring, Alarm::Tend] {
+        world.schedule(TEND_US, Event::Outside(alarm));
+    }
+    let mut run = Run {
+        plan,
+        rng: Rng::new(seed, STREAM),
+        faults: Faults::new(&mut world, until_us),
+        machines: Machines::new(seed),
+        requests: Requests::new(seed),
+        secrecy: Secrecy::default(),
+        revocation: Revocation::default(),
+        users: Users::default(),
+        waits_until_us: 0,
+        world,
+    };
+    let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
+    Report::of(&run.world, ended, Vec::new())
+}
+
+impl Run {
+    fn play(&mut self) -> Result<(), Violation> {
+        self.go_on_for(self.world.setup.hostile_us)?;
+        self.faults.stop(&mut self.world);
+        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
+        let give_up_us = self.world.now_us + REST_US_MAX;
+        loop {
+            let host = self.rng.index(self.world.hosts.len());
+            self.machines.advance(host, &mut self.world);
+            if !self.world.ring.cluster().is_secured() && self.world.now_us >= self.waits_until_us {
+                self.requests.ask(host, &mut self.world);
+            }
+            self.go_on_for(1_000_000)?;
+            let verdict = dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world));
+            if (verdict.is_ok() && !self.machines.is_removing()) || self.world.now_us >= give_up_us {
+                return verdict;
+            }
+        }
+    }
+
+    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
+        let until_us = self.world.now_us + us;
+        self.look()?;
+        while let Some(alarm) = self.world.advance(until_us) {
+            let is_hostile = self.world.now_us < self.world.setup.hostile_us;
+            match alarm {
+                Some(Alarm::Fault) if is_hostile => self.strike(),
+                Some(Alarm::Ring) if is_hostile => self.act(),
+                Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
+                Some(Alarm::Tend) => self.tend()?,
+                Some(_) | None => {}
+            }
+            self.look()?;
+        }
+        Ok(())
+    }
+
+    fn wake(&mut self, alarm: Alarm, (low, high): (u64, u64)) {
+        let at = self.world.now_us + self.rng.between(low, high);
+        self.world.schedule(at, Event::Outside(alarm));
+    }
+
+    fn strike(&mut self) {
+        let (kind, host) = (
+            self.rng.pick(&self.world.setup.faults),
+            self.rng.index(self.world.hosts.len()),
+        );
+        let down_us = self.rng.log_between(5_000, 10_000_000);
+        self.faults.inflict(kind, host, down_us, &mut self.world);
+        self.wake(Alarm::Fault, self.world.setup.fault_gap_us);
+    }
+
+    /// The operator's next action.
+    fn act(&mut self) {
+        let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);
+        match self.rng.below(100) {
+            0..25 => self.machines.advance(host, world),
+            25..29 if self.plan.returns_late => self.machines.go_back(host, world),
+            25..29 if !self.requests.has_begun() => {
+                self.machines.go_back(host, world);
+                self.waits_until_us = world.now_us + NOTICED_US;
+            }
+            29..33 => self.machines.remove(host, world),
+            33..35 => self.machines.wipe(host, world),
+            35..50 => self.requests.duplicate(host, world),
+            50.. if world.now_us >= self.waits_until_us => self.requests.ask(host, world),
+            _ => {}
+        }
+        self.wake(Alarm::Ring, (1_000, self.plan.gap_us_max));
+    }
+
+    fn tend(&mut self) -> Result<(), Violation> {
+        self.wake(Alarm::Tend, (TEND_US, TEND_US));
+        for host in 0..self.world.hosts.len() {
+            self.world.call_missing(host, self.rng.percent(25));
+        }
+        self.machines.tend(&mut self.world);
+        self.requests.repeat(&mut self.world);
+        clients::send_batch(self.requests.drawn, &mut self.rng, &self.world)
+    }
+
+    /// Checks the effects of the last event.
+    fn look(&mut self) -> Result<(), Violation> {
+        for happening in take(&mut self.world.happenings) {
+            if let Happening::Noticed(host, Notice::Decided { command, result, .. }) = happening {
+                self.requests.on_decided(host, &command, result, &mut self.world);
+            }
+        }
+        for sent in take(&mut self.world.handshakes().sent) {
+            self.secrecy.on_sent(&sent);
+        }
+        for host in take(&mut self.world.handshakes().admitted) {
+            self.revocation.on_new_disk(host);
+        }
+        while let Some(host) = self.world.take_stepped() {
+            let Some(cluster) = self.world.cluster_at(host) else {
+                continue;
+            };
+            if self.secrecy.on_state((host, self.world.hosts[host].boot), cluster) {
+                let access = cluster.access().map(|access| &**access);
+                self.revocation.check(host, access)?;
+                self.users.check(host, access)?;
+            }
+        }
+        self.secrecy.check()
+    }
+}

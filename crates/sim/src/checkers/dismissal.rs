@@ -1,0 +1,17 @@
+//! Dismissal: a removed node learns of its removal and ends, although a secured cluster shows it no snapshot.
+
+use crate::checkers::Violation;
+use crate::world::World;
+
+/// Checks a cluster at rest.
+pub(crate) fn check(world: &World) -> Result<(), Violation> {
+    let is_removed = |host: &usize| {
+        world
+            .running_id(*host)
+            .is_some_and(|id| world.ring.cluster().was_removed(id))
+    };
+    match (0..world.hosts.len()).find(is_removed) {
+        Some(host) => Violation::new("dismissal", format!("host {host} was removed, and goes on running")),
+        None => Ok(()),
+    }
+}
