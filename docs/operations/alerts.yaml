@@ -186,3 +186,38 @@ groups:
         annotations:
           summary: "The autoscaler's executor fails at {{ $labels.instance }}"
           action: "Run torc status at that node: scaling.failure says why."
+      - alert: TorcCertificateEnds
+        expr: torc_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the certificate that {{ $labels.instance }} shows to {{ $labels.for }} expires within a week"
+          action: "Renew tls.cert_file or tls.peer_cert_file; no restart is needed. If the node has neither, its log says why it can't issue one."
+      - alert: TorcSecurityFileBroken
+        expr: torc_security_files_broken == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} can't use a file of tokens, passwords or certificates"
+          action: "The log names the file. Its old content stays in force, but the node would not start again: repair it before a restart."
+      - alert: TorcManyRefusals
+        expr: rate(torc_access_refusals_total[5m]) > 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests or connections a second ({{ $labels.reason }})"
+          action: "The log has their addresses: look for a client with an old key or CA, a node with another token, or somebody who guesses."
+      - alert: TorcTokensDiffer
+        expr: count by (job) (count by (job, fingerprint) (torc_token_info)) > 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "the nodes have {{ $value }} tokens among them"
+          action: "torc cluster status shows who has which. Finish the rotation (docs/operations/security.md): until then the old token still admits a node."
+      - alert: TorcLeftOpen
+        expr: torc_security_allowed{exception=~"anonymous|plain_peers"} == 1
+        for: 1d
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} still allows {{ $labels.exception }}: whoever reaches it can read and delete all data"
+          action: "Finish securing the cluster (docs/operations/security.md). torc user list shows the clients that lack a key."
