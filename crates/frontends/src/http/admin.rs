@@ -1,21 +1,12 @@
 //! Control of this node's background work: `/v1/admin/hints`, `/v1/admin/anti_entropy`, `/v1/admin/scrub` and
 //! `/v1/admin/reaping` (tombstone GC). A request changes only what it names. The settings last as long as the process.
 
-use serde::{Deserialize, Serialize};
 use torc_core::protocol::work::PaceChange;
 use torc_core::site::background::Pace;
 
+use crate::http::api::{PaceBody, PaceView};
 use crate::http::object;
 use crate::http::problem::Problem;
-
-/// What an operator asks for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct PaceBody {
-    paused: Option<bool>,
-    bytes_per_second: Option<u64>,
-    run_now: bool,
-}
 
 /// Reads and checks a body.
 ///
@@ -34,17 +25,6 @@ pub(crate) fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
         bytes_per_second: body.bytes_per_second,
         run_now: body.run_now,
     })
-}
-
-/// The settings in force, and whether a run is going.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-pub struct PaceView {
-    /// Nothing new is started.
-    pub paused: bool,
-    /// Most bytes a second.
-    pub bytes_per_second: u64,
-    /// A run that an operator asked for is not over.
-    pub run_going: bool,
 }
 
 impl PaceView {

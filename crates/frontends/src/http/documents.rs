@@ -1,23 +1,18 @@
-//! The JSON documents about buckets and the ring.
+//! Builds the documents about buckets and the ring.
 
-use serde::Serialize;
 use torc_core::base::id::{NodeId, Place};
 use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::place_of;
 use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
 
-use crate::http::cluster::PlacementView;
+use crate::http::api::{
+    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, PlacementView, RingView,
+    StorageKind,
+};
 use crate::http::names;
 use crate::http::problem::Problem;
 use crate::http::reply::HttpReply;
-
-/// `GET /v1/buckets`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct BucketsView {
-    /// By id.
-    pub buckets: Vec<BucketView>,
-}
 
 impl BucketsView {
     /// All buckets of a catalog.
@@ -28,36 +23,6 @@ impl BucketsView {
     }
 }
 
-/// `GET /v1/buckets/{bucket}`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct BucketView {
-    pub name: String,
-    /// `available` or `consistent`.
-    pub mode: &'static str,
-    /// The actual number of replicas: fewer than wanted if there are fewer nodes.
-    pub n: u8,
-    /// The number of replicas wanted.
-    pub n_wanted: u8,
-    /// Answers a read waits for: a number or a name, as text.
-    pub r: String,
-    /// Answers a write waits for.
-    pub w: String,
-    /// `siblings` or `lww`.
-    pub conflict: &'static str,
-    /// `synced` or `buffered`.
-    pub durability: &'static str,
-    /// `disk` or `memory`.
-    pub storage: &'static str,
-    /// Seconds that a write without a ttl lives; null for ever.
-    pub ttl: Option<u64>,
-    /// Longest value.
-    pub value_bytes_max: u32,
-    /// Most siblings that a put may leave.
-    pub siblings_max: u32,
-    /// Where the replicas are placed.
-    pub placement: PlacementView,
-}
-
 impl BucketView {
     /// One bucket on this ring.
     #[must_use]
@@ -65,24 +30,24 @@ impl BucketView {
         Self {
             name: bucket.name.to_string(),
             mode: match bucket.mode {
-                Mode::Available => "available",
-                Mode::Consistent => "consistent",
+                Mode::Available => BucketMode::Available,
+                Mode::Consistent => BucketMode::Consistent,
             },
             n: ring.copies(bucket.id),
             n_wanted: bucket.n,
             r: bucket.r.as_text(),
             w: bucket.w.as_text(),
             conflict: match bucket.conflict {
-                Conflict::Siblings => "siblings",
-                Conflict::Lww => "lww",
+                Conflict::Siblings => ConflictRule::Siblings,
+                Conflict::Lww => ConflictRule::Lww,
             },
             durability: match bucket.durability {
-                Durability::Synced => "synced",
-                Durability::Buffered => "buffered",
+                Durability::Synced => DurabilityLevel::Synced,
+                Durability::Buffered => DurabilityLevel::Buffered,
             },
             storage: match bucket.storage {
-                StorageClass::Disk => "disk",
-                StorageClass::Memory => "memory",
+                StorageClass::Disk => StorageKind::Disk,
+                StorageClass::Memory => StorageKind::Memory,
             },
             ttl: bucket.ttl_seconds,
             value_bytes_max: bucket.value_bytes_max,
@@ -90,33 +55,6 @@ impl BucketView {
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
         }
     }
-}
-
-/// `GET /v1/ring`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct RingView {
-    /// The key's partition.
-    pub partition: u16,
-    /// The version of the ring.
-    pub ring_epoch: u64,
-    /// Names of its replicas, in order.
-    #[serde(rename = "homes")]
-    pub replicas: Vec<String>,
-    /// Names of its fallbacks, in order.
-    pub fallbacks: Vec<String>,
-    /// What moves in the partition.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub moves: Vec<MoveView>,
-}
-
-/// One replica of a partition that changes.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct MoveView {
-    stage: &'static str,
-    #[serde(rename = "gives")]
-    source: Option<String>,
-    #[serde(rename = "takes")]
-    target: Option<String>,
 }
 
 impl MoveView {
@@ -129,12 +67,17 @@ impl MoveView {
             target: name(target),
         };
         let changing = part.change.map(|change| match change.stage {
-            Stage::Joining => view("joining", change.source, change.target),
-            Stage::Leaving => view("leaving", change.source, change.target),
+            Stage::Joining => view(MoveStage::Joining, change.source, change.target),
+            Stage::Leaving => view(MoveStage::Leaving, change.source, change.target),
         });
         let planned = ring.cluster().moves(cluster::PartId { placement, partition });
-        let planned = planned.iter().map(|next| view("copying", next.source, next.target));
-        let former = part.former.iter().map(|node| view("clearing", Some(*node), None));
+        let planned = planned
+            .iter()
+            .map(|next| view(MoveStage::Copying, next.source, next.target));
+        let former = part
+            .former
+            .iter()
+            .map(|node| view(MoveStage::Clearing, Some(*node), None));
         Some(changing.into_iter().chain(planned).chain(former).collect())
     }
 }

@@ -1,60 +1,13 @@
 //! Fault injection, `POST /v1/faults`. Each request replaces the whole set of faults; `{}` clears it.
 
-use serde::{Deserialize, Serialize};
-
+use crate::http::api::{FAULT_MS_MAX, FaultSet, FsyncFault};
 use crate::http::object;
 use crate::http::problem::Problem;
 
-/// The longest injected delay or sync, in milliseconds.
-const FAULT_MS_MAX: u32 = 60_000;
 /// The length of a slow sync if none is given.
 const SLOW_FSYNC_MS_DEFAULT: u32 = 1_000;
 /// Most peers that can be named.
 const CUT_MAX: usize = 1_024;
-
-/// The fault injected into syncs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum FsyncFault {
-    /// None.
-    #[default]
-    Ok,
-    /// They fail.
-    Fail,
-    /// They report success without syncing.
-    Lie,
-    /// They take long.
-    Slow,
-}
-
-/// The faults in force.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct FaultSet {
-    /// Names of the peers whose messages are dropped while the connection stays up.
-    pub cut: Vec<String>,
-    /// Only what this node sends is dropped.
-    pub one_way: bool,
-    /// The share of messages between nodes that is lost, 0 to 1.
-    pub drop: f64,
-    /// Every message between nodes is delayed by a time between these, in milliseconds.
-    pub delay_ms: [u32; 2],
-    pub fsync: FsyncFault,
-    /// How long a slow sync takes, in milliseconds; with `fsync: slow` only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub fsync_ms: Option<u32>,
-    /// The free space to report.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub free_bytes: Option<u64>,
-    /// Overrides the configured number of concurrent client requests, to shrink the node's capacity.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub running_max: Option<u32>,
-    /// The tombstone GC grace period: how long all replicas must have held a dead record before it is collected, in
-    /// milliseconds. Less than usual is unsafe: an old message still in flight may bring deleted data back.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "reap_age_ms")]
-    pub gc_grace_ms: Option<u32>,
-}
 
 impl FaultSet {
     /// Reads and checks a body.

@@ -26,7 +26,6 @@ mod rendering;
 mod reply;
 mod route;
 mod security;
-mod status;
 mod table;
 mod warnings;
 
@@ -34,14 +33,14 @@ mod warnings;
 mod tests;
 
 pub use access::{Admitted, Credentials, admit, credentials, is_about_one_node};
-pub use admin::PaceView;
-pub use cluster::{
-    BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlanView, RescueRequest, RescueView,
-    may_stop,
+pub use api::{
+    ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
+    FaultSet, FsyncFault, GroupView, HintsForView, HintsView, HotKey, MovesView, PaceView, PeerQueue, PlanView,
+    QueuesView, RescueRequest, RescueView, RingView, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView,
+    TransferView, WaitView,
 };
+pub use cluster::{BucketChange, Order, may_stop};
 pub use dates::rfc3339;
-pub use documents::{BucketView, BucketsView, RingView};
-pub use faults::{FaultSet, FsyncFault};
 pub use inspect::inspect_context;
 pub use origin::refuse_foreign;
 pub use percent::{decode as percent_decode, encode as percent_encode, encode_into as percent_encode_into};
@@ -51,8 +50,4 @@ pub use raw::parse as parse_raw;
 pub use reply::HttpReply;
 pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
 pub use security::SecurityRequest;
-pub use status::{
-    ActorView, AntiEntropyView, BlockView, CacheView, ClockView, HintsForView, HintsView, HotKey, PeerQueue,
-    QueuesView, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView,
-};
 pub use warnings::with_warning;

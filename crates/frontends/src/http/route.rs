@@ -17,8 +17,8 @@ use torc_core::model::seal::{Seal, Seals};
 use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::http::admin::parse_pace;
+use crate::http::api::FaultSet;
 use crate::http::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
-use crate::http::faults::FaultSet;
 use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
 use crate::http::rendering::Rendering;

@@ -1,8 +1,34 @@
-//! The JSON documents of the HTTP API that the server writes and the command line reads, or the other way round.
+//! The administrative documents of the HTTP API. The server, the OpenAPI document and the command line share these
+//! types, and their doc comments are the descriptions of their schemas.
+//!
+//! A command may talk to a node of another release. So an answer's type ignores unknown fields, takes unknown words,
+//! and has a default for each field that the previous release lacks. A request's type refuses unknown fields.
 
+mod buckets;
+mod changes;
+mod cluster;
+mod controls;
 mod security;
+mod status;
+mod words;
 
+pub use buckets::{
+    BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel, MoveStage, MoveView,
+    PlacementView, RingView, StorageKind, Ttl,
+};
+pub use changes::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
+pub use cluster::{
+    Blocked, BucketGroupView, ClusterState, ClusterView, CopyRow, GroupState, GroupView, MovesView, NodeLiveness,
+    NodeRow, NodeState,
+};
+pub(crate) use controls::FAULT_MS_MAX;
+pub use controls::{FaultSet, FsyncFault, PaceBody, PaceView};
 pub use security::{
     GrantChange, Lacking, NewKey, NewUser, NodeSecurity, Rotated, Rotation, SecretText, SecureMember, SecurePlan,
     SecureRequest, User, UserChanged, UserKey, Users,
+};
+pub use status::{
+    ActorView, AntiEntropyView, BlockReason, BlockView, CacheView, CircuitState, ClockView, HintsForView, HintsView,
+    HotKey, PeerQueue, QueuesView, ScalingState, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView,
+    TransferKind, TransferView, WaitReason, WaitView,
 };

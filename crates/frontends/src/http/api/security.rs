@@ -2,11 +2,13 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A key in a document. It prints nothing.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
+#[schemars(inline)]
 pub struct SecretText(pub String);
 
 impl fmt::Debug for SecretText {
@@ -16,19 +18,21 @@ impl fmt::Debug for SecretText {
 }
 
 /// `GET /v1/users`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Users {
     pub users: Vec<User>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct User {
     pub name: String,
     pub grants: Vec<String>,
     pub keys: Vec<UserKey>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct UserKey {
     pub id: String,
     /// RFC 3339.
@@ -36,7 +40,7 @@ pub struct UserKey {
 }
 
 /// `POST /v1/users`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewUser {
     pub name: String,
@@ -48,7 +52,7 @@ pub struct NewUser {
 }
 
 /// `POST /v1/users/{user}/keys`.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct NewKey {
     /// A password that the user has already. Without it the node draws a key.
@@ -57,7 +61,7 @@ pub struct NewKey {
 }
 
 /// `POST /v1/users/{user}/grants`.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct GrantChange {
     pub add: Vec<String>,
@@ -65,7 +69,7 @@ pub struct GrantChange {
 }
 
 /// The answer to any change of a user.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct UserChanged {
     /// As it is now; absent if it was dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,14 +85,14 @@ pub struct UserChanged {
 }
 
 /// `POST /v1/tls/rotate`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Rotation {
     /// Ends the rotation, instead of beginning one.
     pub finish: bool,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Rotated {
     /// How many authorities the bundle has now.
     pub authorities: usize,
@@ -97,7 +101,7 @@ pub struct Rotated {
 }
 
 /// `POST /v1/cluster/secure`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SecureRequest {
     /// That of the plan which the operator has seen. The request is refused if the members have changed since.
@@ -106,13 +110,14 @@ pub struct SecureRequest {
 }
 
 /// The members that get the cluster's secrets.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SecurePlan {
     pub epoch: u64,
     pub members: Vec<SecureMember>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct SecureMember {
     pub name: String,
     pub address: String,
@@ -122,7 +127,7 @@ pub struct SecureMember {
 }
 
 /// `GET /v1/security`: how one node is protected.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NodeSecurity {
     pub node: String,
     /// It has a token, a peer certificate or a password.
@@ -145,7 +150,8 @@ pub struct NodeSecurity {
     pub lacking: Vec<Lacking>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Lacking {
     /// Absent if they had no key.
     #[serde(default, skip_serializing_if = "Option::is_none")]

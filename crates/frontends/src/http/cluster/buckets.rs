@@ -2,9 +2,9 @@
 //! ones or the defaults.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
-use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
@@ -13,24 +13,12 @@ use torc_core::cluster::{Cluster, Command, Flaw};
 use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Mode, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
+use crate::http::api::{BucketMode, BucketSettings, ConflictRule, DurabilityLevel, PlacementView, StorageKind};
 use crate::http::problem::{Code, Problem};
 use crate::http::route::Request;
 use crate::http::{object, percent};
 
 const SPREAD: &str = "spread";
-
-/// Where a bucket's replicas are placed.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(
-    untagged,
-    expecting = "'placement' is \"spread\", or copies by data centre such as {\"dc1\":2,\"dc2\":1}"
-)]
-pub enum PlacementView {
-    /// `spread`: over as many data centres and racks as there are.
-    Named(String),
-    /// This many in each of these data centres.
-    ByDc(BTreeMap<String, u8>),
-}
 
 impl PlacementView {
     pub(crate) fn of(wanted: Option<&Wanted>) -> Self {
@@ -41,38 +29,13 @@ impl PlacementView {
     }
 }
 
-/// The fields of `BucketView`, so that what GET shows can be sent back.
-#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct Settings {
-    name: Option<String>,
-    mode: Option<String>,
-    n: Option<u8>,
-    n_wanted: Option<u8>,
-    r: Option<Value>,
-    w: Option<Value>,
-    conflict: Option<String>,
-    durability: Option<String>,
-    storage: Option<String>,
-    /// Null takes the time to live away.
-    #[serde(deserialize_with = "given")]
-    ttl: Option<Option<u64>>,
-    value_bytes_max: Option<u32>,
-    siblings_max: Option<u32>,
-    placement: Option<PlacementView>,
-}
-
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
-}
-
 #[derive(Clone, PartialEq, Debug)]
 pub struct BucketChange {
     /// The bucket's name.
     pub name: String,
     must_exist: bool,
     must_be_new: bool,
-    settings: Settings,
+    settings: BucketSettings,
 }
 
 impl BucketChange {
@@ -81,7 +44,7 @@ impl BucketChange {
         if !Bucket::is_name(&name) {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
         }
-        let settings: Settings = object::read(&request.body, "the settings of a bucket")?;
+        let settings: BucketSettings = object::read(&request.body, "the settings of a bucket")?;
         if settings.name.as_ref().is_some_and(|other| *other != name) {
             return Err(Problem::bad_request(
                 "'name' differs from the path, and a bucket can't be renamed; leave it out",
@@ -121,8 +84,8 @@ impl BucketChange {
             }
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
-                let defaults = match self.settings.mode.as_deref() {
-                    Some("consistent") => Bucket::consistent(BucketId(0), name),
+                let defaults = match self.settings.mode {
+                    Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
                     Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
                 };
                 let bucket = self.settings.over(&defaults)?;
@@ -133,12 +96,24 @@ impl BucketChange {
     }
 }
 
-impl Settings {
+impl BucketSettings {
     fn over(&self, old: &Bucket) -> Result<Bucket, Problem> {
-        let modes = [("available", Mode::Available), ("consistent", Mode::Consistent)];
-        let conflicts = [("siblings", Conflict::Siblings), ("lww", Conflict::Lww)];
-        let durabilities = [("synced", Durability::Synced), ("buffered", Durability::Buffered)];
-        let classes = [("disk", StorageClass::Disk), ("memory", StorageClass::Memory)];
+        let modes = [
+            (BucketMode::Available, Mode::Available),
+            (BucketMode::Consistent, Mode::Consistent),
+        ];
+        let conflicts = [
+            (ConflictRule::Siblings, Conflict::Siblings),
+            (ConflictRule::Lww, Conflict::Lww),
+        ];
+        let durabilities = [
+            (DurabilityLevel::Synced, Durability::Synced),
+            (DurabilityLevel::Buffered, Durability::Buffered),
+        ];
+        let classes = [
+            (StorageKind::Disk, StorageClass::Disk),
+            (StorageKind::Memory, StorageClass::Memory),
+        ];
         let storage = choice("storage", &self.storage, classes, old.storage)?;
         let durability = match storage {
             StorageClass::Disk => old.durability,
@@ -151,7 +126,7 @@ impl Settings {
             conflict: choice("conflict", &self.conflict, conflicts, old.conflict)?,
             durability: choice("durability", &self.durability, durabilities, durability)?,
             storage,
-            ttl_seconds: self.ttl.unwrap_or(old.ttl_seconds),
+            ttl_seconds: self.ttl.map_or(old.ttl_seconds, |ttl| ttl.0),
             value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
             siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
             ..old.clone()
@@ -197,7 +172,12 @@ pub(crate) fn parse_databases(request: &Request<'_>) -> Result<Databases, Proble
     names.into_iter().map(database).collect()
 }
 
-fn choice<T: Copy>(field: &str, given: &Option<String>, choices: [(&str, T); 2], old: T) -> Result<T, Problem> {
+fn choice<W: PartialEq + Display, T: Copy>(
+    field: &str,
+    given: &Option<W>,
+    choices: [(W, T); 2],
+    old: T,
+) -> Result<T, Problem> {
     let Some(given) = given else { return Ok(old) };
     let found = choices.iter().find(|(name, _)| name == given).map(|(_, value)| *value);
     found.ok_or_else(|| Problem::bad_request(format!("'{field}' can be {} or {}", choices[0].0, choices[1].0)))

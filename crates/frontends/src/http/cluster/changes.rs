@@ -1,8 +1,7 @@
 //! Membership changes: the requests, and previews of what they would move and lose.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, Survey};
@@ -10,22 +9,11 @@ use torc_core::consistent::Rescue;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::quorum::QuorumSize;
 
+use crate::http::api::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 use crate::http::cluster::refusals::obstacle_words;
 use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::object;
 use crate::http::problem::Problem;
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct ChangeBody {
-    leave: Vec<String>,
-    remove: Vec<String>,
-    replace: BTreeMap<String, Option<String>>,
-    capacity: BTreeMap<String, u32>,
-    expect_nodes: u32,
-    epoch: Option<u64>,
-    removes: Option<BTreeSet<String>>,
-}
 
 /// A change request, and the epoch of the plan that the client has seen.
 pub(crate) fn parse_change_request(body: &[u8]) -> Result<(ChangeRequest, Option<u64>), Problem> {
@@ -50,44 +38,13 @@ pub(crate) fn parse_change_request(body: &[u8]) -> Result<(ChangeRequest, Option
         replace: body.replace,
         capacity: body.capacity,
         expect_nodes: body.expect_nodes,
-        removes: body.removes,
+        removes: body.removes.map(BTreeSet::from_iter),
     };
     Ok((change_request, body.epoch))
 }
 
-/// What a client agrees to in a rescue.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct RescueRequest {
-    /// The members that go.
-    pub remove: Vec<String>,
-    /// The consistent buckets that may lose writes.
-    pub buckets: Vec<String>,
-}
-
 pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueRequest, Problem> {
     object::read(body, "a rescue")
-}
-
-/// What a change moves, together with the moves that are under way.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct PlanView {
-    epoch: u64,
-    removes: Vec<String>,
-    copies: u32,
-    bytes: u64,
-    seconds: u64,
-    bytes_per_second: u64,
-    nodes: Vec<PlanRow>,
-    warnings: Vec<String>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct PlanRow {
-    name: String,
-    holds: u32,
-    to_take: u32,
-    to_give: u32,
 }
 
 impl PlanView {
@@ -243,16 +200,6 @@ fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Opti
         )),
         _ => None,
     }
-}
-
-/// Which members a rescue removes, and which consistent buckets it founds anew.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct RescueView {
-    remove: Vec<String>,
-    /// The buckets, by name.
-    pub buckets: Vec<String>,
-    /// What can be lost, and what is left to do.
-    pub warnings: Vec<String>,
 }
 
 impl RescueView {

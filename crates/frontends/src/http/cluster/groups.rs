@@ -1,39 +1,12 @@
 //! The status of consistent buckets' Raft groups, as one node sees them: who leads, who is missing, and what to do.
 
-use serde::Serialize;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::node::Node;
 
+use crate::http::api::{BucketGroupView, CopyRow, GroupState};
 use crate::http::cluster::{name_of, names_of};
-
-/// The group of one bucket. `docs/reference/http.md` explains the fields.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct BucketGroupView {
-    bucket: String,
-    state: &'static str,
-    message: String,
-    leader: Option<String>,
-    voters: Vec<String>,
-    #[serde(rename = "homes")]
-    replicas: Vec<String>,
-    missing: Vec<String>,
-    copy: Option<CopyRow>,
-    calls: usize,
-    waiters: usize,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct CopyRow {
-    whole: bool,
-    voter: bool,
-    term: u64,
-    last: u64,
-    committed: u64,
-    stored: u64,
-    log_bytes: u64,
-}
 
 impl BucketGroupView {
     /// The views of all consistent buckets.
@@ -48,7 +21,8 @@ impl BucketGroupView {
     /// What needs an operator's attention.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
-        matches!(self.state, "degraded" | "stopped").then(|| format!("bucket '{}' is {}", self.bucket, self.message))
+        matches!(self.state, GroupState::Degraded | GroupState::Stopped)
+            .then(|| format!("bucket '{}' is {}", self.bucket, self.message))
     }
 
     fn of(mut group: GroupView, node: &Node) -> Option<Self> {
@@ -61,8 +35,8 @@ impl BucketGroupView {
         let (state, words) = state_of(&group, &missing, node.id(), cluster);
         Some(Self {
             bucket: node.ring().catalog().bucket(group.bucket)?.name.to_string(),
-            state,
             message: format!("{state}: {words}"),
+            state,
             leader: group.leader.map(|leader| name_of(cluster, leader)),
             voters: names_of(cluster, &group.voters),
             replicas: names_of(cluster, &group.replicas),
@@ -82,11 +56,11 @@ impl BucketGroupView {
     }
 }
 
-fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (&'static str, String) {
+fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (GroupState, String) {
     let names = |nodes: &[NodeId]| names_of(cluster, nodes).join(", ");
     if !group.is_founded {
         return (
-            "unused",
+            GroupState::Unused,
             format!("its first request founds a group on {}", names(&group.replicas)),
         );
     }
@@ -104,28 +78,34 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
         } else {
             format!("it has no leader without {away}. Start what is down. If it is lost for good: torc cluster rescue")
         };
-        return ("stopped", words);
+        return (GroupState::Stopped, words);
     };
     let who = format!("{} leads; voters {}", name_of(cluster, leader), names(&group.voters));
     if !away.is_empty() {
         (
-            "degraded",
+            GroupState::Degraded,
             format!("{who}; missing {away}. Start what is down, or replace it"),
         )
     } else if group.replicas.contains(&own) && !group.is_sound_here() {
-        ("changing", format!("{who}; {} is copying it", name_of(cluster, own)))
+        (
+            GroupState::Changing,
+            format!("{who}; {} is copying it", name_of(cluster, own)),
+        )
     } else if group.voters != group.replicas {
         let (removed, replicas): (Vec<NodeId>, _) = group.replicas.iter().partition(|node| cluster.was_removed(**node));
         if replicas == group.voters {
             (
-                "changing",
+                GroupState::Changing,
                 format!("{who}; no node has taken the place of {} yet", names(&removed)),
             )
         } else {
-            ("changing", format!("{who}; they will be {}", names(&replicas)))
+            (
+                GroupState::Changing,
+                format!("{who}; they will be {}", names(&replicas)),
+            )
         }
     } else {
-        ("serving", who)
+        (GroupState::Serving, who)
     }
 }
 

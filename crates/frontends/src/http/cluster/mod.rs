@@ -10,14 +10,12 @@ use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::{ChangeRequest, Cluster};
 use torc_core::model::bucket::Databases;
 
+use crate::http::api::RescueRequest;
+
 pub use buckets::BucketChange;
-pub(crate) use buckets::PlacementView;
 pub(crate) use buckets::parse_databases;
-pub use changes::{PlanView, RescueRequest, RescueView};
 pub(crate) use changes::{parse_change_request, parse_rescue};
-pub use groups::BucketGroupView;
 pub use refusals::may_stop;
-pub use view::{ClusterView, GroupView, MovesView};
 
 /// A request that takes planning, or a decision of the cluster group.
 #[derive(Clone, PartialEq, Debug)]

@@ -1,78 +1,19 @@
 //! The cluster's status, `GET /v1/cluster`: the members as one node sees them, the progress of their moves, and what
-//! blocks them. `docs/reference/http.md` explains the fields.
+//! blocks them.
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::split_address;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Cluster, CopyCounts, Member, Phase, Survey};
 use torc_core::node::Node;
 
+use crate::http::api::{
+    Blocked, BucketGroupView, ClusterState, ClusterView, GroupView, MovesView, NodeLiveness, NodeRow, NodeState,
+};
 use crate::http::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
-use crate::http::cluster::{BucketGroupView, name_of, names_of};
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct ClusterView {
-    cluster: String,
-    ring_epoch: u64,
-    partitions: u16,
-    state: &'static str,
-    at_rest: bool,
-    nodes_awaited: u32,
-    leader: Option<String>,
-    databases: BTreeMap<u8, String>,
-    groups: Vec<BucketGroupView>,
-    blocked: Vec<Blocked>,
-    nodes: Vec<NodeRow>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct Blocked {
-    message: String,
-    advice: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct NodeRow {
-    id: String,
-    name: String,
-    host: String,
-    base_port: u16,
-    dc: String,
-    rack: String,
-    capacity: u32,
-    liveness: &'static str,
-    state: &'static str,
-    voter: bool,
-    virtual_nodes: usize,
-    bytes: Option<u64>,
-    busy_percent: Option<u8>,
-    disk_percent: Option<u8>,
-    #[serde(flatten)]
-    moves: MovesView,
-}
-
-/// A node's part in the moves, in partition replicas.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct MovesView {
-    holds: u32,
-    to_take: u32,
-    to_give: u32,
-    to_clear: u32,
-    bytes_per_second: u64,
-    eta_seconds: Option<u64>,
-}
-
-/// The cluster group, as one node sees it.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct GroupView {
-    ring_epoch: u64,
-    leader: Option<String>,
-    voters: Vec<String>,
-    has_majority: bool,
-}
+use crate::http::cluster::{name_of, names_of};
 
 impl ClusterView {
     /// As this node sees the cluster of this name.
@@ -93,11 +34,11 @@ impl ClusterView {
             ring_epoch: cluster.epoch(),
             partitions: cluster.partitions(),
             state: match cluster.phase() {
-                Phase::Settled => "settled",
-                Phase::Aborted => "aborted",
-                _ if can_move => "moving",
-                _ if blocked.is_empty() => "planning",
-                _ => "blocked",
+                Phase::Settled => ClusterState::Settled,
+                Phase::Aborted => ClusterState::Aborted,
+                _ if can_move => ClusterState::Moving,
+                _ if blocked.is_empty() => ClusterState::Planning,
+                _ => ClusterState::Blocked,
             },
             at_rest: cluster.is_at_rest(),
             nodes_awaited: cluster.nodes_awaited(),
@@ -154,13 +95,13 @@ impl NodeRow {
         let (ring, usage) = (node.ring(), survey.usage.get(&id));
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
         let state = if member.is_gone {
-            "removed"
+            NodeState::Removed
         } else if member.is_leaving() {
-            "leaving"
+            NodeState::Leaving
         } else if ring.cluster().is_joining(id) {
-            "joining"
+            NodeState::Joining
         } else {
-            "serving"
+            NodeState::Serving
         };
         Self {
             id: id.to_string(),
@@ -171,9 +112,9 @@ impl NodeRow {
             rack: member.rack.to_string(),
             capacity: member.capacity,
             liveness: if member.is_gone {
-                "left"
+                NodeLiveness::Left
             } else {
-                node.liveness(id).name()
+                node.liveness(id).name().into()
             },
             state,
             voter: survey.voters.contains(&id),

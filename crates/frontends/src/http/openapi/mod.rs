@@ -1,8 +1,7 @@
 //! The OpenAPI 3.1 document, generated once from the route table and cached.
 
-mod cluster;
+mod derived;
 mod schemas;
-mod security;
 
 use std::sync::OnceLock;
 

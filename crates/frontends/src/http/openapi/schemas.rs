@@ -1,4 +1,5 @@
-//! JSON schemas of the bodies. Tests validate every rendered document against them.
+//! JSON schemas of the bodies. Those of the data path are written here, because its documents are rendered by hand for
+//! speed and have no types. Tests validate every rendered document against its schema.
 
 use serde_json::{Map, Value, json};
 
@@ -62,40 +63,18 @@ pub(crate) fn all() -> Map<String, Value> {
         ("Record", record()),
         ("ContextParts", context_parts()),
         ("Clock", object(&[("at", moment()), ("count", whole())], &[])),
-        ("Buckets", object(&[("buckets", list(&reference("Bucket")))], &[])),
-        ("Ring", ring()),
-        ("Status", status()),
-        ("Faults", faults()),
-        (
-            "Pace",
-            object(
-                &[
-                    ("paused", truth()),
-                    ("bytes_per_second", whole()),
-                    ("run_going", truth()),
-                ],
-                &[],
-            ),
-        ),
-        (
-            "PaceChange",
-            object(
-                &[],
-                &[("paused", truth()), ("bytes_per_second", whole()), ("run_now", truth())],
-            ),
-        ),
         ("State", object(&[("status", text())], &[])),
         ("Document", json!({ "type": "object" })),
     ];
     named
         .into_iter()
-        .chain(super::cluster::all())
-        .chain(super::security::all())
+        .map(|(name, schema)| (name.to_owned(), schema))
+        .chain(super::derived::all())
         .map(|(name, mut schema)| {
-            if MAY_WARN.contains(&name) {
+            if MAY_WARN.contains(&name.as_str()) {
                 schema["properties"]["warning"] = text();
             }
-            (name.to_owned(), schema)
+            (name, schema)
         })
         .collect()
 }
@@ -103,7 +82,7 @@ pub(crate) fn all() -> Map<String, Value> {
 /// The answers to queries that name keys or owners.
 const MAY_WARN: [&str; 6] = ["Error", "Siblings", "Lock", "SortKeysPage", "Inspected", "Ring"];
 
-pub(super) fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {
+fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {
     let properties: Map<String, Value> = required
         .iter()
         .chain(optional)
@@ -113,15 +92,15 @@ pub(super) fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> 
     json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false })
 }
 
-pub(super) fn list(item: &Value) -> Value {
+fn list(item: &Value) -> Value {
     json!({ "type": "array", "items": item })
 }
 
-pub(super) fn text() -> Value {
+fn text() -> Value {
     json!({ "type": "string" })
 }
 
-pub(super) fn text_or_null() -> Value {
+fn text_or_null() -> Value {
     json!({ "type": ["string", "null"] })
 }
 
@@ -133,19 +112,15 @@ fn moment_or_null() -> Value {
     json!({ "type": ["string", "null"], "format": "date-time" })
 }
 
-pub(super) fn whole() -> Value {
+fn whole() -> Value {
     json!({ "type": "integer" })
 }
 
-pub(super) fn whole_or_null() -> Value {
-    json!({ "type": ["integer", "null"] })
-}
-
-pub(super) fn truth() -> Value {
+fn truth() -> Value {
     json!({ "type": "boolean" })
 }
 
-pub(super) fn one_of(texts: &[&str]) -> Value {
+fn one_of(texts: &[&str]) -> Value {
     json!({ "type": "string", "enum": texts })
 }
 
@@ -309,161 +284,6 @@ fn context_parts() -> Value {
             ("vector", list(&vector_entry())),
             ("dots", list(&text())),
             ("clock", reference("Clock")),
-        ],
-    )
-}
-
-fn ring() -> Value {
-    let stage = one_of(&["copying", "joining", "leaving", "clearing"]);
-    let moving = object(
-        &[("stage", stage), ("gives", text_or_null()), ("takes", text_or_null())],
-        &[],
-    );
-    object(
-        &[
-            ("partition", whole()),
-            ("ring_epoch", whole()),
-            ("homes", list(&text())),
-            ("fallbacks", list(&text())),
-        ],
-        &[("moves", list(&moving))],
-    )
-}
-
-pub(super) fn nullable(schema: Value) -> Value {
-    json!({ "oneOf": [schema, { "type": "null" }] })
-}
-
-fn status() -> Value {
-    let wholes =
-        |names: &[&'static str]| -> Vec<(&'static str, Value)> { names.iter().map(|name| (*name, whole())).collect() };
-    let wait = object(&[("node", text()), ("reason", one_of(&["away", "incomplete"]))], &[]);
-    let transfer = object(
-        &[
-            ("kind", text()),
-            ("bucket", text()),
-            ("share_done", json!({ "type": "number" })),
-            ("eta_seconds", whole_or_null()),
-            ("waits_for", list(&wait)),
-        ],
-        &[],
-    );
-    let mut peer = wholes(&["bytes", "read_p95_us", "reads_max"]);
-    peer.extend([
-        ("node", text()),
-        ("up", truth()),
-        ("circuit", text()),
-        ("says_slow", truth()),
-        ("reachable", truth()),
-        ("says_ready", truth()),
-    ]);
-    let peer = object(&peer, &[]);
-    let mut queues = wholes(&[
-        "operations",
-        "operations_max",
-        "running",
-        "running_max",
-        "waiting",
-        "waiting_ms",
-        "shed",
-        "commits",
-        "connections",
-    ]);
-    queues.push(("peers", list(&peer)));
-    let mut store = wholes(&["bytes", "free_bytes_min", "commits", "syncs"]);
-    store.extend([
-        ("free_bytes", whole_or_null()),
-        ("full", truth()),
-        ("slow", truth()),
-        ("out_of_service", truth()),
-        ("cache", object(&wholes(&["bytes", "bytes_max", "hits", "misses"]), &[])),
-    ]);
-    let mut hints = wholes(&["pending", "bytes", "bytes_max", "delivered"]);
-    let for_replica = object(&[("home", text()), ("records", whole()), ("oldest_at", moment())], &[]);
-    hints.extend([("homes", list(&for_replica)), ("run_going", truth())]);
-    let mut anti_entropy = wholes(&["exchanges", "keys_repaired", "bytes", "trees", "trees_counted"]);
-    anti_entropy.extend([("running", truth()), ("run_going", truth())]);
-    let mut tombstone_gc = wholes(&["waiting", "reaped", "quarantined", "walks"]);
-    let block = object(
-        &[
-            ("node", text()),
-            ("reason", one_of(&["away", "hints"])),
-            ("since", moment()),
-        ],
-        &[],
-    );
-    tombstone_gc.extend([("blocked_by", list(&block)), ("run_going", truth())]);
-    let hot_key = object(&[("bucket", text()), ("key", text()), ("requests", whole())], &[]);
-    object(
-        &[
-            ("name", text()),
-            ("hints", object(&hints, &[])),
-            ("dirty_ranges", whole()),
-            ("anti_entropy", object(&anti_entropy, &[])),
-            ("scrub", scrub()),
-            ("reaping", object(&tombstone_gc, &[])),
-            ("group", reference("Group")),
-            ("groups", list(&reference("BucketGroup"))),
-            ("moves", reference("Moves")),
-            ("transfers", list(&transfer)),
-            ("queues", object(&queues, &[])),
-            ("store", object(&store, &[])),
-            ("actor", object(&[("life", text()), ("incarnation", whole())], &[])),
-            ("clock", object(&[("skew_ms", whole()), ("sound", truth())], &[])),
-            ("scaling", nullable(scaling())),
-            ("hot_keys", list(&hot_key)),
-            ("warnings", list(&text())),
-        ],
-        &[],
-    )
-}
-
-fn scaling() -> Value {
-    let state = one_of(&["following", "waiting", "changing", "watching", "hot", "proposing"]);
-    let fields = [
-        ("state", state),
-        ("message", text()),
-        ("nodes_wanted", whole_or_null()),
-        ("failure", text_or_null()),
-    ];
-    object(&fields, &[])
-}
-
-fn scrub() -> Value {
-    object(
-        &[
-            ("running", truth()),
-            ("run_going", truth()),
-            ("share_done", json!({ "type": "number" })),
-            ("began_at", nullable(moment())),
-            ("ended_at", nullable(moment())),
-            ("records", whole()),
-            ("bytes", whole()),
-            ("damaged", whole()),
-            ("damaged_now", whole()),
-            ("mended", whole()),
-        ],
-        &[],
-    )
-}
-
-fn faults() -> Value {
-    object(
-        &[],
-        &[
-            ("cut", list(&text())),
-            ("one_way", truth()),
-            ("drop", json!({ "type": "number", "minimum": 0, "maximum": 1 })),
-            (
-                "delay_ms",
-                json!({ "type": "array", "items": { "type": "integer", "minimum": 0, "maximum": 60_000 }, "minItems": 2,
-                    "maxItems": 2 }),
-            ),
-            ("fsync", one_of(&["ok", "fail", "lie", "slow"])),
-            ("fsync_ms", whole()),
-            ("running_max", whole()),
-            ("reap_age_ms", whole()),
-            ("free_bytes", whole()),
         ],
     )
 }

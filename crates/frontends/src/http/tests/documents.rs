@@ -1,6 +1,9 @@
 //! Tests of the documents about the node and the cluster, of fault injection, and of inspection.
 
+use std::fmt::Debug;
+
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use torc_core::base::id::NodeId;
 use torc_core::model::causality::token;
@@ -8,6 +11,7 @@ use torc_core::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcom
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::background::Background;
 
+use crate::http::api::{BlockReason, CircuitState, NodeState, TransferKind, WaitReason};
 use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};
 use crate::http::{
@@ -16,10 +20,12 @@ use crate::http::{
     inspect_context,
 };
 
-pub(super) fn held(document: &impl Serialize, name: &str) -> Value {
+/// A document as it is sent. It must fit its schema, and read back as it was.
+pub(super) fn held<T: Serialize + DeserializeOwned + PartialEq + Debug>(document: &T, name: &str) -> Value {
     let body = body_of(&HttpReply::document(document));
     let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
     schema::check(&body, &schema).expect("as documented");
+    assert_eq!(T::deserialize(&body).expect("it can be read"), *document);
     body
 }
 
@@ -100,13 +106,13 @@ fn the_shells_documents_are_as_documented() {
         anti_entropy: AntiEntropyView::default(),
         dirty_ranges: 0,
         transfers: vec![TransferView {
-            kind: "rebuild",
+            kind: TransferKind::Rebuild,
             bucket: "default".into(),
             share_done: 0.5,
             eta_seconds: Some(9),
             waits_for: vec![WaitView {
                 node: "n3".into(),
-                reason: "away",
+                reason: WaitReason::Away,
             }],
         }],
         hot_keys: vec![HotKey {
@@ -117,7 +123,7 @@ fn the_shells_documents_are_as_documented() {
         tombstone_gc: TombstoneGcView {
             blocked_by: vec![BlockView {
                 node: "n2".into(),
-                reason: "away",
+                reason: BlockReason::Away,
                 since: "2026-01-01T00:00:00.000Z".into(),
             }],
             ..TombstoneGcView::default()
@@ -128,20 +134,49 @@ fn the_shells_documents_are_as_documented() {
         node: "n2".into(),
         up: true,
         bytes: 0,
-        circuit: "closed",
+        circuit: CircuitState::Closed,
         reads_max: 256,
         read_p95_us: 900,
         says_slow: false,
         reachable: true,
         says_ready: true,
     });
-    held(&status, "Status");
+    let mut older = held(&status, "Status");
+    let peer = older["queues"]["peers"][0].as_object_mut().expect("a peer");
+    peer.remove("read_p95_us").expect("release 0.2.0 lacks it");
+    status.queues.peers[0].read_p95_us = 0;
+    assert_eq!(
+        serde_json::from_value::<StatusView>(older).expect("it can be read"),
+        status
+    );
     assert_eq!(HttpReply::healthy().status.as_u16(), 200);
     assert_eq!(HttpReply::readiness(Ok(())).status.as_u16(), 200);
     let waiting = HttpReply::readiness(Err("a copy is being rebuilt".into()));
     assert_eq!(
         (error(&waiting), message(&waiting)),
         ((503, "unavailable".into()), "a copy is being rebuilt".into())
+    );
+}
+
+#[test]
+fn fields_and_words_of_a_later_release_are_read_though_this_one_documents_neither() {
+    let mut cluster = ClusterView::of("torc", &Server::new().node);
+    let now = held(&cluster, "Cluster");
+    let fits = |body: &Value| schema::check(body, &json!({ "$ref": "#/components/schemas/Cluster" })).is_ok();
+    let mut later = now.clone();
+    later["nodes"][0]["state"] = "resting".into();
+    assert!(!fits(&later));
+    for (part, field) in [("", "weather"), ("/nodes/0", "age")] {
+        let mut wider = now.clone();
+        for body in [&mut wider, &mut later] {
+            body.pointer_mut(part).expect(part)[field] = 7.into();
+        }
+        assert!(!fits(&wider), "{field}");
+    }
+    cluster.nodes[0].state = NodeState::Other("resting".into());
+    assert_eq!(
+        serde_json::from_value::<ClusterView>(later).expect("it can be read"),
+        cluster
     );
 }
 

@@ -2,11 +2,17 @@
 
 use std::sync::LazyLock;
 
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 
 use crate::http::openapi::document as openapi_document;
 
 pub(crate) static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi_document);
+
+/// The keywords that are checked, and those that only annotate. Any other would be passed over in silence.
+const KEYWORDS: &str = "$ref anyOf oneOf enum type minimum maximum items minItems maxItems required properties \
+    patternProperties additionalProperties description default format contentEncoding";
+/// The only pattern of field names that the document has.
+const DIGITS: &str = r"^\d+$";
 
 /// What is wrong with `value`, or nothing.
 pub(crate) fn check(value: &Value, schema: &Value) -> Result<(), String> {
@@ -14,6 +20,12 @@ pub(crate) fn check(value: &Value, schema: &Value) -> Result<(), String> {
 }
 
 fn check_at(at: &str, value: &Value, schema: &Value, document: &Value) -> Result<(), String> {
+    for keyword in schema.as_object().into_iter().flat_map(Map::keys) {
+        assert!(
+            KEYWORDS.split(' ').any(|known| known == keyword),
+            "the document uses {keyword}"
+        );
+    }
     if let Some(reference) = schema["$ref"].as_str() {
         let target = document
             .pointer(&reference[1..])
@@ -52,7 +64,20 @@ fn check_at(at: &str, value: &Value, schema: &Value, document: &Value) -> Result
     if !types.is_empty() && !types.iter().any(|name| is_of(value, name)) {
         return Err(format!("{at}: {value} is no {types:?}"));
     }
+    let is_outside = |number: f64, least: &str, most: &str| {
+        schema[least].as_f64().is_some_and(|least| number < least)
+            || schema[most].as_f64().is_some_and(|most| number > most)
+    };
+    if value
+        .as_f64()
+        .is_some_and(|number| is_outside(number, "minimum", "maximum"))
+    {
+        return Err(format!("{at}: {value} is out of bounds"));
+    }
     if let Value::Array(items) = value {
+        if is_outside(items.len() as f64, "minItems", "maxItems") {
+            return Err(format!("{at}: {value} has too few or too many items"));
+        }
         for (index, item) in items.iter().enumerate() {
             check_at(&format!("{at}[{index}]"), item, &schema["items"], document)?;
         }
@@ -67,7 +92,9 @@ fn check_at(at: &str, value: &Value, schema: &Value, document: &Value) -> Result
         }
     }
     for (name, field) in fields {
-        match schema["properties"].get(name) {
+        let is_number = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
+        let by_pattern = schema["patternProperties"].get(DIGITS).filter(|_| is_number);
+        match schema["properties"].get(name).or(by_pattern) {
             Some(schema) => check_at(&format!("{at}.{name}"), field, schema, document)?,
             None if schema["additionalProperties"] == Value::Bool(false) => {
                 return Err(format!("{at}: '{name}' is not documented"));
@@ -98,7 +125,6 @@ fn is_of(value: &Value, name: &str) -> bool {
 
 #[test]
 fn a_document_that_does_not_fit_is_noticed() {
-    use serde_json::json;
     let error = json!({ "$ref": "#/components/schemas/Error" });
     let good = json!({ "error": "busy", "message": "m", "outcome": "not_applied", "retry_after_ms": 5 });
     assert_eq!(check(&good, &error), Ok(()));
@@ -112,5 +138,49 @@ fn a_document_that_does_not_fit_is_noticed() {
         let mut body = good.clone();
         body[name] = bad;
         assert!(check(&body, &error).is_err(), "{body}");
+    }
+}
+
+#[test]
+fn derived_schemas_keep_nulls_words_and_bounds_apart() {
+    let user = json!({ "name": "shop", "grants": [], "keys": [] });
+    let group = json!({ "ring_epoch": 1, "leader": null, "voters": [], "has_majority": true });
+    for (name, good, bad) in [
+        (
+            "Group",
+            group,
+            json!({ "ring_epoch": 1, "voters": [], "has_majority": true }),
+        ),
+        (
+            "UserChanged",
+            json!({ "unaware": [], "user": user }),
+            json!({ "unaware": [], "user": null }),
+        ),
+        ("BucketChange", json!({ "ttl": null }), json!({ "n": null })),
+        ("BucketChange", json!({ "mode": "consistent" }), json!({ "mode": null })),
+        ("BucketChange", json!({ "r": 2, "w": "all" }), json!({ "r": true })),
+        (
+            "BucketChange",
+            json!({ "placement": "spread" }),
+            json!({ "placement": "near" }),
+        ),
+        (
+            "BucketChange",
+            json!({ "placement": { "dc1": 2 } }),
+            json!({ "placement": null }),
+        ),
+        ("Change", json!({ "replace": { "n1": null } }), json!({ "epoch": null })),
+        ("Databases", json!({ "15": "strong" }), json!({ "first": "strong" })),
+        ("Faults", json!({ "drop": 1 }), json!({ "drop": 1.5 })),
+        (
+            "Faults",
+            json!({ "delay_ms": [0, 60_000] }),
+            json!({ "delay_ms": [0, 60_001] }),
+        ),
+        ("Faults", json!({ "fsync": "lie" }), json!({ "delay_ms": [0] })),
+    ] {
+        let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
+        assert_eq!(check(&good, &schema), Ok(()), "{name}");
+        assert!(check(&bad, &schema).is_err(), "{name}: {bad}");
     }
 }

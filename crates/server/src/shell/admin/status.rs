@@ -13,6 +13,7 @@ use torc_core::gossip::liveness::Liveness;
 use torc_core::model::storage::DiskSpace;
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
+use torc_frontends::http::api::{BlockReason, CircuitState, TransferKind};
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
     GroupView, HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem,
@@ -153,8 +154,8 @@ fn tombstone_gc(shell: &Shell, engine: &Engine) -> TombstoneGcView {
     let blocks = progress.blocks.into_iter().map(|(peer, block, since)| BlockView {
         node: name(&shell.common.ring(), peer),
         reason: match block {
-            Block::Away => "away",
-            Block::KeepsHints => "hints",
+            Block::Away => BlockReason::Away,
+            Block::KeepsHints => BlockReason::Hints,
         },
         since: rfc3339(Wall(
             now.wall.0.saturating_sub(now.time.0.saturating_sub(since.0) / 1_000),
@@ -223,7 +224,7 @@ fn status(shell: &Shell) -> StatusView {
     let skew_ms = node.clock_skew_ms();
     let transfers = node.rebuilding().into_iter().map(|(bucket, share_done)| TransferView {
         eta_seconds: node.rebuild_eta_ms(bucket).map(|ms| ms.div_ceil(1_000)),
-        kind: "rebuild",
+        kind: TransferKind::Rebuild,
         bucket: shell
             .common
             .ring()
@@ -239,8 +240,8 @@ fn status(shell: &Shell) -> StatusView {
         up,
         bytes: bytes as u64,
         circuit: match circuits.get(&peer) {
-            Some(circuit) if circuit.is_open => "open",
-            Some(_) | None => "closed",
+            Some(circuit) if circuit.is_open => CircuitState::Open,
+            Some(_) | None => CircuitState::Closed,
         },
         reads_max: circuits.get(&peer).map_or(0, |circuit| circuit.limit as u64),
         read_p95_us: circuits.get(&peer).map_or(0, |circuit| circuit.p95_us),
@@ -309,7 +310,7 @@ fn waits_for(shell: &Shell, node: &Node, bucket: BucketId) -> Vec<WaitView> {
     let lacking = node.rebuild_waits_for(bucket).into_iter();
     let views = lacking.map(|(peer, lack)| WaitView {
         node: name(&shell.common.ring(), peer),
-        reason: lack.name(),
+        reason: lack.name().into(),
     });
     views.collect()
 }

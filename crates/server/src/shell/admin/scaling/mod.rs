@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use torc_core::cluster::ChangeRequest;
 use torc_core::cluster::scaling::{Action, Order, Scaler, State};
-use torc_frontends::http::ScalingView;
+use torc_frontends::http::api::{ScalingState, ScalingView};
 
 use crate::shell::Shell;
 use crate::shell::metrics::exposition::Exposition;
@@ -95,26 +95,32 @@ async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
 }
 
 /// A state's name, and a description for people.
-fn told(shell: &Shell, state: State) -> (&'static str, String) {
+fn told(shell: &Shell, state: State) -> (ScalingState, String) {
     let ring = shell.common.ring();
     let name = |node| ring.member(node).map_or("a former member", |member| &member.name);
     match state {
-        State::Following => ("following", "the leader of the cluster group decides".to_owned()),
-        State::Missing(node) => ("waiting", format!("it waits until {} answers and is ready", name(node))),
+        State::Following => (
+            ScalingState::Following,
+            "the leader of the cluster group decides".to_owned(),
+        ),
+        State::Missing(node) => (
+            ScalingState::Waiting,
+            format!("it waits until {} answers and is ready", name(node)),
+        ),
         State::Changing(nodes) => (
-            "changing",
+            ScalingState::Changing,
             format!("it waits until the ring has settled with {nodes} nodes"),
         ),
-        State::Watching => ("watching", "it watches the load".to_owned()),
+        State::Watching => (ScalingState::Watching, "it watches the load".to_owned()),
         State::Hot(node) => (
-            "hot",
+            ScalingState::Hot,
             format!(
                 "{} is above the limits, and no nodes are added: look at its hot keys, its disk and `scaling.max`",
                 name(node)
             ),
         ),
         State::Proposing(nodes) => (
-            "proposing",
+            ScalingState::Proposing,
             format!("there should be {nodes} nodes: start more with --join, or run `torc cluster leave`"),
         ),
     }

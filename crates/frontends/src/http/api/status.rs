@@ -1,11 +1,14 @@
-//! A node's status, `GET /v1/status`. Sections for what a version does not have yet are null.
+//! The document about one node's inner state.
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-use crate::http::cluster::{BucketGroupView, GroupView, MovesView};
+use crate::http::api::words::words;
+use crate::http::api::{BucketGroupView, GroupView, MovesView};
 
-/// The whole document.
-#[derive(Clone, PartialEq, Debug, Default, Serialize)]
+/// `GET /v1/status`.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Status")]
 pub struct StatusView {
     /// This node's name.
     pub name: String,
@@ -43,11 +46,11 @@ pub struct StatusView {
 }
 
 /// The autoscaler.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ScalingView {
-    /// `following`, `waiting`, `changing`, `watching`, `hot` or `proposing`.
-    pub state: &'static str,
-    /// The same for people.
+    pub state: ScalingState,
+    /// The state in words.
     pub message: String,
     /// How many nodes there should be; null if another node leads.
     pub nodes_wanted: Option<usize>,
@@ -55,8 +58,21 @@ pub struct ScalingView {
     pub failure: Option<String>,
 }
 
+words! {
+    /// What the autoscaler is doing.
+    ScalingState {
+        Following = "following",
+        Waiting = "waiting",
+        Changing = "changing",
+        Watching = "watching",
+        Hot = "hot",
+        Proposing = "proposing",
+    }
+}
+
 /// Hinted handoff.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct HintsView {
     /// A run that an operator asked for is not over.
     pub run_going: bool,
@@ -68,23 +84,26 @@ pub struct HintsView {
     pub bytes_max: u64,
     /// Delivered since the start.
     pub delivered: u64,
-    /// The same by replica; empty if nothing waits.
+    /// What waits, by replica; empty if nothing waits.
     #[serde(rename = "homes")]
     pub replicas: Vec<HintsForView>,
 }
 
 /// What is kept for one node.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct HintsForView {
     #[serde(rename = "home")]
     pub replica: String,
     pub records: u64,
     /// When the oldest was taken.
+    #[schemars(extend("format" = "date-time"))]
     pub oldest_at: String,
 }
 
 /// Anti-entropy.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct AntiEntropyView {
     /// A comparison is under way.
     pub running: bool,
@@ -103,7 +122,8 @@ pub struct AntiEntropyView {
 }
 
 /// The scrub: its pass, or the last one.
-#[derive(Clone, PartialEq, Debug, Default, Serialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ScrubView {
     /// A pass is under way.
     pub running: bool,
@@ -112,8 +132,10 @@ pub struct ScrubView {
     /// How far it has come, 0 to 1.
     pub share_done: f64,
     /// When it began; null if none ever did.
+    #[schemars(extend("format" = "date-time"))]
     pub began_at: Option<String>,
     /// When the last whole pass ended; null if none ever did.
+    #[schemars(extend("format" = "date-time"))]
     pub ended_at: Option<String>,
     /// Records that it has verified.
     pub records: u64,
@@ -129,7 +151,8 @@ pub struct ScrubView {
 }
 
 /// Tombstone GC.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct TombstoneGcView {
     /// A run that an operator asked for is not over.
     pub run_going: bool,
@@ -147,20 +170,30 @@ pub struct TombstoneGcView {
 }
 
 /// A node that blocks tombstone GC.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct BlockView {
     pub node: String,
     /// `away`: it can't be asked; `hints`: it keeps hints, has lately delivered some, or was started lately.
-    pub reason: &'static str,
+    pub reason: BlockReason,
     /// Since when.
+    #[schemars(extend("format" = "date-time"))]
     pub since: String,
 }
 
+words! {
+    /// Why a node blocks tombstone GC.
+    BlockReason {
+        Away = "away",
+        Hints = "hints",
+    }
+}
+
 /// One replica's transfer.
-#[derive(Clone, PartialEq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct TransferView {
-    /// `rebuild`.
-    pub kind: &'static str,
+    pub kind: TransferKind,
     /// The bucket's name.
     pub bucket: String,
     /// 0 to 1.
@@ -171,23 +204,40 @@ pub struct TransferView {
     pub waits_for: Vec<WaitView>,
 }
 
+words! {
+    /// Why a replica is transferred.
+    TransferKind {
+        Rebuild = "rebuild",
+    }
+}
+
 /// A node that a transfer waits for.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct WaitView {
     pub node: String,
     /// `away`: it can't be asked; `incomplete`: its own replica is being rebuilt.
-    pub reason: &'static str,
+    pub reason: WaitReason,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+words! {
+    /// Why a transfer waits for a node.
+    WaitReason {
+        Away = "away",
+        Incomplete = "incomplete",
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct QueuesView {
     /// Client operations that this node coordinates now.
     pub operations: u64,
-    /// And how many there can be.
+    /// The limit of `operations`.
     pub operations_max: u64,
     /// Client requests that run now.
     pub running: u64,
-    /// And how many may (`limits.running_max`).
+    /// The limit of `running`: the setting `limits.running_max`.
     pub running_max: u64,
     /// Client requests that wait their turn.
     pub waiting: u64,
@@ -204,7 +254,8 @@ pub struct QueuesView {
 }
 
 /// What waits for one peer.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct PeerQueue {
     pub node: String,
     /// A connection is up.
@@ -213,10 +264,11 @@ pub struct PeerQueue {
     pub bytes: u64,
     /// The circuit breaker. `closed`: reads ask the peer; `open`: it answers none, and they avoid it while others are
     /// enough.
-    pub circuit: &'static str,
+    pub circuit: CircuitState,
     /// Reads that may be in flight to it.
     pub reads_max: u64,
     /// A running estimate of the 95th percentile of its read latency. 0 before its first answer.
+    #[serde(default)]
     pub read_p95_us: u64,
     /// It reports that its syncs are slow.
     pub says_slow: bool,
@@ -226,7 +278,16 @@ pub struct PeerQueue {
     pub says_ready: bool,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+words! {
+    /// The state of a circuit breaker.
+    CircuitState {
+        Closed = "closed",
+        Open = "open",
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct StoreView {
     /// Bytes on disk.
     pub bytes: u64,
@@ -234,7 +295,7 @@ pub struct StoreView {
     pub free_bytes: Option<u64>,
     /// With less free space than this clients' values are refused.
     pub free_bytes_min: u64,
-    /// Free space is under that.
+    /// Free space is under `free_bytes_min`.
     pub full: bool,
     /// Syncs are slow: writes are forwarded where they can be.
     pub slow: bool,
@@ -249,11 +310,12 @@ pub struct StoreView {
 }
 
 /// The record cache.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct CacheView {
     /// Its bytes.
     pub bytes: u64,
-    /// And how many there can be.
+    /// The limit of `bytes`.
     pub bytes_max: u64,
     /// Reads answered by it.
     pub hits: u64,
@@ -261,7 +323,8 @@ pub struct CacheView {
     pub misses: u64,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ActorView {
     /// The node's actor epoch, 16 hex digits.
     #[serde(rename = "life")]
@@ -270,7 +333,8 @@ pub struct ActorView {
     pub incarnation: u64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ClockView {
     /// Milliseconds off the median of the nodes; positive is ahead.
     pub skew_ms: i64,
@@ -279,7 +343,8 @@ pub struct ClockView {
 }
 
 /// A key that is asked for often.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct HotKey {
     /// The bucket's name.
     pub bucket: String,

@@ -1,0 +1,178 @@
+//! The documents about buckets and the ring.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use crate::http::api::words::words;
+
+/// `GET /v1/buckets`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Buckets")]
+pub struct BucketsView {
+    /// By id.
+    pub buckets: Vec<BucketView>,
+}
+
+/// `GET /v1/buckets/{bucket}`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Bucket")]
+pub struct BucketView {
+    pub name: String,
+    pub mode: BucketMode,
+    /// The actual number of replicas: fewer than wanted if there are fewer nodes.
+    pub n: u8,
+    /// The number of replicas wanted.
+    pub n_wanted: u8,
+    /// Answers a read waits for: a number or a name, as text.
+    pub r: String,
+    /// Answers a write waits for.
+    pub w: String,
+    pub conflict: ConflictRule,
+    pub durability: DurabilityLevel,
+    pub storage: StorageKind,
+    /// Seconds that a write without a ttl lives; null for ever.
+    pub ttl: Option<u64>,
+    /// Longest value.
+    pub value_bytes_max: u32,
+    /// Most siblings that a put may leave.
+    pub siblings_max: u32,
+    /// Where the replicas are placed.
+    pub placement: PlacementView,
+}
+
+words! {
+    /// Whether a bucket takes writes whenever a node can, or only those that a majority agrees on.
+    BucketMode {
+        Available = "available",
+        Consistent = "consistent",
+    }
+}
+
+words! {
+    /// Whether concurrent writes are all kept, or the last one wins.
+    ConflictRule {
+        Siblings = "siblings",
+        Lww = "lww",
+    }
+}
+
+words! {
+    /// Whether a write counts once it is synced, or once it is applied.
+    DurabilityLevel {
+        Synced = "synced",
+        Buffered = "buffered",
+    }
+}
+
+words! {
+    /// Where records live.
+    StorageKind {
+        Disk = "disk",
+        Memory = "memory",
+    }
+}
+
+/// Where a bucket's replicas are placed.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+#[serde(
+    untagged,
+    expecting = "'placement' is \"spread\", or copies by data centre such as {\"dc1\":2,\"dc2\":1}"
+)]
+pub enum PlacementView {
+    /// `spread`: over as many data centres and racks as there are.
+    #[schemars(extend("enum" = ["spread"]))]
+    Named(String),
+    /// This many in each of these data centres.
+    ByDc(BTreeMap<String, u8>),
+}
+
+/// `PUT /v1/buckets/{bucket}`. It has the fields of a bucket, so that what GET shows can be sent back.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BucketChange")]
+#[serde(deny_unknown_fields, default)]
+pub struct BucketSettings {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<BucketMode>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub n: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub n_wanted: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("type" = ["integer", "string"]))]
+    pub r: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("type" = ["integer", "string"]))]
+    pub w: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<ConflictRule>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub durability: Option<DurabilityLevel>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage: Option<StorageKind>,
+    /// Null takes the time to live away.
+    #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Ttl>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_bytes_max: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub siblings_max: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement: Option<PlacementView>,
+}
+
+/// Seconds that a write without a ttl lives; null for ever.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Ttl(pub Option<u64>);
+
+/// Tells a null from a field that is left out.
+fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Ttl>, D::Error> {
+    Ttl::deserialize(deserializer).map(Some)
+}
+
+/// The bucket of each Redis database.
+pub type Databases = BTreeMap<u8, String>;
+
+/// `GET /v1/ring`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Ring")]
+pub struct RingView {
+    /// The key's partition.
+    pub partition: u16,
+    /// The version of the ring.
+    pub ring_epoch: u64,
+    /// Names of its replicas, in order.
+    #[serde(rename = "homes")]
+    pub replicas: Vec<String>,
+    /// Names of its fallbacks, in order.
+    pub fallbacks: Vec<String>,
+    /// What moves in the partition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MoveView>,
+}
+
+/// One replica of a partition that changes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct MoveView {
+    pub stage: MoveStage,
+    #[serde(rename = "gives")]
+    pub source: Option<String>,
+    #[serde(rename = "takes")]
+    pub target: Option<String>,
+}
+
+words! {
+    /// How far a move has come.
+    MoveStage {
+        Copying = "copying",
+        Joining = "joining",
+        Leaving = "leaving",
+        Clearing = "clearing",
+    }
+}
