@@ -1,4 +1,5 @@
-//! What the process tests use: redis-cli, redis-benchmark, curl, strace, and redis-py in a virtual environment.
+//! What the process tests use: redis-cli, redis-benchmark, curl, openssl, strace, faketime, and redis-py in a virtual
+//! environment.
 //!
 //! A missing client would fail a test, not skip it, so they are made ready first. Tests find the Python at
 //! `target/clients/bin/python3`.
@@ -31,6 +32,14 @@ const PROGRAMS: &[Program] = &[
     Program {
         command: "strace",
         package: "strace",
+    },
+    Program {
+        command: "openssl",
+        package: "openssl",
+    },
+    Program {
+        command: "faketime",
+        package: "faketime",
     },
     Program {
         command: "git",

@@ -64,6 +64,7 @@ pub const PLAN: &[Round] = &[
     Round {
         lanes: &[&[
             step("frameworks", &[], frameworks),
+            step("prometheus", &[], prometheus),
             step("redis-suite", &[], redis_suite),
             step("dist", &[], crate::dist::step),
             step("failing-calls", &[], failing_calls),
@@ -137,6 +138,19 @@ fn tests(root: &Path) -> anyhow::Result<String> {
     })?;
     anyhow::ensure!(count.passed > 0, "the build has made no tests");
     Ok(format!(": {} tests passed, {} ignored", count.passed, count.ignored))
+}
+
+/// The one process test that needs a Prometheus server.
+fn prometheus(root: &Path) -> anyhow::Result<String> {
+    let (command, package) = ("prometheus", "prometheus");
+    packages::ensure(&[packages::Program { command, package }])?;
+    let tests = built(root)?.iter().find(|program| program.kind == Kind::ProcessTests);
+    let mut tests = tests.context("the build has made no process tests")?.command();
+    let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
+    cargo_aside(root, "prometheus", tests.args(["--ignored", "--exact", name]))?;
+    let told = std::fs::read_to_string(output_file(root, "prometheus")?)?;
+    anyhow::ensure!(told.contains("1 passed"), "there is no test {name}");
+    Ok(String::new())
 }
 
 fn changed_tests(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {

@@ -44,6 +44,7 @@ mod releases;
 mod restarts;
 mod retries;
 mod scaling;
+mod security;
 mod setup;
 mod shards;
 mod time_to_live;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, Settings};
 
 const ALERTS: &str = include_str!("../../../../docs/operations/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../../docs/operations/dashboard.json");
@@ -104,7 +104,7 @@ fn expressions() -> Vec<(String, String)> {
 
 #[test]
 fn every_metric_and_label_of_the_alerts_and_the_dashboard_exists() {
-    let cluster = Cluster::of_three();
+    let cluster = Cluster::secured(&Settings::default());
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
     cluster[0].get("/v1/kv/default/k").expect(200);
     let known = metrics_of(&cluster[0].get("/metrics").expect(200).text());

@@ -27,6 +27,7 @@ pub struct Node {
     pub open_files_max: Option<u32>,
     /// What its clients show, at a secured node.
     pub key: Option<String>,
+    pub variables: Vec<(&'static str, std::ffi::OsString)>,
     process: Option<Child>,
 }
 
@@ -39,6 +40,7 @@ impl Node {
             config: dir.join(format!("{name}.toml")),
             open_files_max: None,
             key: None,
+            variables: Vec::new(),
             process: None,
         }
     }
@@ -68,6 +70,7 @@ impl Node {
             .args(["serve", "--exit-with-parent", "--config"])
             .arg(&self.config)
             .args(flags)
+            .envs(self.variables.clone())
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log.expect("a log file"))

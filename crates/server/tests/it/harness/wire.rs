@@ -37,6 +37,7 @@ pub fn unix(path: &Path) -> Result<Wire> {
 }
 
 /// TLS to a node that must be `localhost` by one of these authorities, in PEM.
+#[expect(deprecated, reason = "it takes the provider that the server is built with")]
 pub fn tls(address: &str, authorities: &str) -> Result<Wire> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten());

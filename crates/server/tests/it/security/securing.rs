@@ -1,0 +1,146 @@
+//! From an unsecured cluster to a secured one, and the same for a node that is alone.
+
+use std::os::unix::net::UnixDatagram;
+
+use serde_json::{Value, json};
+
+use super::{WAIT, small};
+use crate::harness::{Cluster, Load, Node, Reply, TOKEN, eventually, wire};
+
+fn restart(node: &mut Node, allow: &[&str]) {
+    node.stop();
+    node.give_token(TOKEN);
+    node.set("allow", &format!("{allow:?}"));
+    node.start();
+    node.await_ready();
+}
+
+fn refuses_to_start(node: &mut Node, words: &str) {
+    node.start();
+    assert!(!node.await_end().success());
+    assert!(
+        node.log().lines().last().is_some_and(|line| line.contains(words)),
+        "{}",
+        node.log()
+    );
+}
+
+#[test]
+fn a_running_cluster_is_secured_in_five_steps_and_not_too_early() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"before").expect(204);
+    let mut written = Vec::new();
+    // Each node is restarted while clients write at the other two.
+    let mut round = |cluster: &mut Cluster, nodes: &[usize], allow: &[&str]| {
+        for &node in nodes {
+            let bucket = format!("b{}", written.len());
+            cluster.make_bucket(&bucket, "{}");
+            let load = Load::start(&bucket, [&cluster[(node + 1) % 3], &cluster[(node + 2) % 3]]);
+            restart(&mut cluster[node], allow);
+            load.await_writes(30);
+            written.push(load.finish());
+        }
+    };
+    let secure = |cluster: &Cluster| cluster[0].at_socket("POST", "/v1/cluster/secure", &Value::Null);
+    round(&mut cluster, &[0, 1], &["plain_peers", "plain_clients", "anonymous"]);
+    let plan = cluster[0].at_socket("GET", "/v1/cluster/secure", &Value::Null).json();
+    assert!(
+        plan["members"][2]["obstacle"]
+            .as_str()
+            .is_some_and(|why| why.contains("not encrypted")),
+        "{plan}"
+    );
+    round(&mut cluster, &[2], &["plain_peers", "plain_clients", "anonymous"]);
+    round(&mut cluster, &[0, 1], &["plain_clients", "anonymous"]);
+    assert!(
+        secure(&cluster)
+            .expect(409)
+            .text()
+            .contains("'n3' is not ready to be secured: it still takes plain")
+    );
+    cluster[0]
+        .at_socket("POST", "/v1/users", &json!({ "name": "early" }))
+        .expect(409);
+    round(&mut cluster, &[2], &["plain_clients", "anonymous"]);
+    cluster[0].ask("POST", "/v1/cluster/secure", &[], b"").expect(401);
+    eventually("the cluster is secured", WAIT, || secure(&cluster).status == 200);
+    secure(&cluster).expect(409);
+
+    let mut anonymous = cluster[1].stranger();
+    assert_eq!(anonymous.call("SET k v"), Reply::ok());
+    cluster.create_root();
+    let lacking = cluster[1].json("/v1/security")["lacking"].clone();
+    assert_eq!(
+        lacking,
+        json!([{ "host": "127.0.0.1", "tls": false, "connections": 1, "idle_seconds": 0 }])
+    );
+    round(&mut cluster, &[0, 1, 2], &[]);
+    cluster[0].ask_as("", "GET", "/v1/kv/strong/k", b"").expect(401);
+    assert_eq!(cluster[1].get("/v1/kv/strong/k").expect(200).text(), "before");
+    written
+        .iter()
+        .for_each(|written| written.check(&cluster[2], "strict=true"));
+
+    cluster[2].stop();
+    cluster[2].set("allow", "[\"plain_peers\"]");
+    refuses_to_start(&mut cluster[2], "without `plain_peers`");
+    std::fs::remove_dir_all(&cluster[2].dir).expect("wiped");
+    refuses_to_start(&mut cluster[2], "still takes plain links");
+}
+
+#[test]
+fn a_node_that_is_alone_needs_one_restart_with_a_password_and_a_token_to_grow() {
+    let password = "a long enough password";
+    let mut cluster = Cluster::start(&small(1));
+    let node = &mut cluster[0];
+    assert_eq!(node.resp().call("SET k v"), Reply::ok());
+    node.stop();
+    node.give_file("password_file", password);
+    refuses_to_start(node, "give all nodes the same `token_file`");
+    node.set("join", "");
+    node.start();
+    node.await_ready();
+    assert!(wire::tcp(&node.peer_address()).is_err(), "no peer port");
+    let ca = cluster.ca();
+    assert_eq!(cluster[0].tls_resp_as(&ca, password).call("GET k"), Reply::bulk("v"));
+    let key = cluster.create_user("shop", &["read:redis"]);
+    cluster[0].kill();
+    cluster[0].set("password_file", "");
+    refuses_to_start(&mut cluster[0], "this node's cluster is secured");
+    cluster.add();
+    cluster.nodes.iter().for_each(|node| node.give_token(TOKEN));
+    cluster.start_all();
+    assert_eq!(cluster[1].tls_resp_as(&ca, &key).call("GET k"), Reply::bulk("v"));
+}
+
+#[test]
+fn a_node_that_waits_to_join_tells_systemd_and_its_socket_for_whom_and_strangers_nothing() {
+    let mut cluster = Cluster::configure(&small(2));
+    cluster.nodes.iter().for_each(|node| node.give_token(TOKEN));
+    let path = cluster.dir.path().join("notify");
+    let manager = UnixDatagram::bind(&path).expect("bound");
+    manager.set_read_timeout(Some(WAIT)).expect("set");
+    let next = || {
+        let mut buffer = [0; 4_096];
+        let count = manager.recv(&mut buffer).expect("a notification");
+        String::from_utf8_lossy(&buffer[..count]).into_owned()
+    };
+    cluster[0].variables = vec![("NOTIFY_SOCKET", path.into())];
+    cluster[0].start();
+    let other = cluster[1].peer_address();
+    assert!(next().starts_with("READY=1\n"));
+    assert!(next().contains(&other));
+    assert!(
+        cluster[0]
+            .at_socket("GET", "/readyz", &Value::Null)
+            .expect(503)
+            .text()
+            .contains(&other)
+    );
+    assert!(!cluster[0].get("/readyz").expect(503).text().contains(&other));
+    cluster[1].start();
+    while next() != "STATUS=ready" {}
+    cluster[0].stop();
+    while !next().starts_with("STOPPING=1") {}
+    assert!(!cluster[0].admin_socket().exists());
+}
