@@ -34,6 +34,18 @@ pub enum SecurityRequest {
 }
 
 impl SecurityRequest {
+    /// What the audit log adds to method and path: the new user, and the grants that are given and revoked.
+    #[must_use]
+    pub fn details(&self) -> String {
+        let listed = |sign, grants: &[Grant]| grants.iter().map(|grant| format!(" {sign}{grant}")).collect::<String>();
+        match self {
+            Self::CreateUser(name, grants, _) => format!(" {name}{}", listed('+', grants)),
+            Self::ChangeUser(_, access::Change::Grants { add, remove, .. }) => listed('+', add) + &listed('-', remove),
+            Self::Rotate(Rotation { finish: true }) => " finish".into(),
+            _ => String::new(),
+        }
+    }
+
     pub(crate) fn create_user(body: &[u8]) -> Result<Self, Problem> {
         let user: NewUser = with_key(body, r#"{"name":"shop","grants":["write:carts"]}"#)?;
         Ok(Self::CreateUser(

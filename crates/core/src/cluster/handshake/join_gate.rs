@@ -56,13 +56,20 @@ impl JoinGate<'_> {
         !self.own.is_tls_only && !self.cluster.is_secured()
     }
 
+    /// False if a link to this node could lead the cluster's secrets into plain text.
+    #[must_use]
+    pub fn may_share_with(&self, other: &Hello) -> bool {
+        other.is_tls_only || !self.cluster.is_secured()
+    }
+
     /// Judges a caller.
     ///
     /// # Errors
     /// Why it is turned away. It learns neither the cluster's id nor anything of the secret.
     pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<JoinDecision, Rejection> {
         check(self.own, caller, self.seals, origin)?;
-        if self.cluster.is_secured() && !caller.is_tls_only {
+        let was_removed = caller.standing.is_some_and(|its| self.cluster.was_removed(its.node));
+        if !self.may_share_with(caller) && !was_removed {
             return Err(Rejection::TakesPlain);
         }
         match caller.standing {

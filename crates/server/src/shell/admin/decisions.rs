@@ -23,7 +23,7 @@ pub(super) const DECISION_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long it then waits for the other nodes to learn the decision. A silent node counts as unreachable by then.
 const NEWS_TIME_MAX: Duration = Duration::from_secs(10);
 /// The retry interval: a proposal may get lost.
-const PROPOSE_EVERY: Duration = Duration::from_millis(500);
+pub(super) const PROPOSE_EVERY: Duration = Duration::from_millis(500);
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
 type Verdict = Result<Answer, Refusal>;

@@ -1,6 +1,7 @@
 //! Operators' requests about users and the certificate authority for clients.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
@@ -8,7 +9,7 @@ use torc_core::access::{self, Access, Change, Key, KeyId, Secret};
 use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
 use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest};
 
-use crate::shell::admin::decisions::{decide, need_majority, undecided};
+use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority, undecided};
 use crate::shell::admin::securing;
 use crate::shell::security::now_seconds;
 use crate::shell::{Shell, seed};
@@ -114,14 +115,17 @@ async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
     need_majority(shell).await?;
     let _alone = CHANGER.acquire().await;
     for _ in 0..TRIES_MAX {
+        let began = Instant::now();
         match decide(shell, command()?).await {
             Err(problem) if problem.code != Code::RingChanged => return Err(problem),
-            // A node that has caught up by a snapshot sees only the verdict on a retry.
+            // A node that has caught up by a snapshot sees only the verdict on a repeated proposal. The first one may
+            // have been made and undone since, and to make it again would bring a revoked key back.
+            Err(_) if !access(shell)?.shows(&change) && began.elapsed() >= PROPOSE_EVERY => break,
             Err(_) if !access(shell)?.shows(&change) => {}
             Ok(_) | Err(_) => return Ok(unaware(shell, access(shell)?.revision())),
         }
     }
-    Err(undecided("users are being changed at other nodes all the time"))
+    Err(undecided("users were changed at another node at the same time"))
 }
 
 fn unaware(shell: &Shell, revision: u64) -> Vec<String> {

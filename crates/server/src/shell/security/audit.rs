@@ -12,8 +12,8 @@ use crate::shell::security::lock;
 
 /// Anybody can cause a refusal, and must not be able to fill the disk or crowd out other lines.
 const REFUSALS_PER_SECOND: u32 = 10;
-/// Of an action, which may name a path.
-const ACTION_CHARS_MAX: usize = 300;
+/// Of an action, which names a path and perhaps grants.
+const ACTION_CHARS_MAX: usize = 2_000;
 
 /// Why a client or a node was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

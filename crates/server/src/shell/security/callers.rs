@@ -96,12 +96,18 @@ impl Security {
     }
 
     /// Whose key this is. A wrong one is logged, but neither it nor the name that came with it, which may be a key.
-    pub fn authenticate(&self, client: &Client, user: Option<&[u8]>, key: &[u8], action: &str) -> Option<Identity> {
+    pub fn authenticate(
+        &self,
+        client: &Client,
+        user: Option<&[u8]>,
+        key: &[u8],
+        action: impl FnOnce() -> String,
+    ) -> Option<Identity> {
         let identity = self.keyring.borrow().authenticate(user, secrets::hash(key)).cloned();
         if identity.is_none() {
             let why = "the key is unknown or revoked, or belongs to another user than the one named";
             self.audit
-                .refused(Refusal::WrongKey, &self.keyless, client.address(), action, why);
+                .refused(Refusal::WrongKey, &self.keyless, client.address(), &action(), why);
         }
         identity
     }

@@ -1,5 +1,5 @@
-//! Clients' TLS handshakes, on a thread of their own. Each takes as much processor time as a hundred requests, and
-//! anybody who reaches a port can ask for one.
+//! Clients' TLS handshakes, on a thread of their own. Each costs far more than a request, and anybody who reaches a
+//! port can ask for one.
 
 use std::time::Duration;
 

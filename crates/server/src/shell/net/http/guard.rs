@@ -88,7 +88,7 @@ fn identify(common: &Common, client: &Client, head: &Parts) -> Result<Identity, 
         return Ok(Identity::clone(&keyless));
     };
     let user = user.as_ref().map(|user| user.expose());
-    security.authenticate(client, user, key.expose(), head.uri.path()).ok_or_else(|| {
+    security.authenticate(client, user, key.expose(), || action(head)).ok_or_else(|| {
         let text = "the key is wrong: it is unknown or revoked, or belongs to another user than the one named; `torc \
             user key add` makes a new one";
         Problem::new(Code::Unauthenticated, text)

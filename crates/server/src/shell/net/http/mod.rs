@@ -20,7 +20,7 @@ use hyper_util::rt::TokioIo;
 use torc_core::access::{Identity, Rights};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_frontends::http as frontend;
-use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route, SecurityRequest};
+use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
 use torc_frontends::resp::Ticket;
 
 use crate::shell::engine::waiters::Waiter;
@@ -202,10 +202,8 @@ async fn reply(
     ) {
         Route::Answer(reply) => reply,
         Route::Node(request) => {
-            if let (NodeRequest::Security(request), Some(audited)) = (&request, audited)
-                && let SecurityRequest::CreateUser(name, ..) = &**request
-            {
-                audited.action += &format!(" {name}");
+            if let (NodeRequest::Security(request), Some(audited)) = (&request, audited) {
+                audited.action += &request.details();
             }
             shard.document(request, &head.method, rights).await
         }

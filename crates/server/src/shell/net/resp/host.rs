@@ -147,7 +147,11 @@ impl Host for RespHost<'_> {
     }
 
     fn authenticate(&mut self, user: Option<&[u8]>, key: &[u8]) -> bool {
-        let known = self.shard.common.security.authenticate(self.client, user, key, "AUTH");
+        let known = self
+            .shard
+            .common
+            .security
+            .authenticate(self.client, user, key, || "AUTH".into());
         let is_known = known.is_some();
         match known {
             Some(identity) => self.identify(identity),

@@ -7,8 +7,8 @@ use anyhow::{bail, ensure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::Snapshot;
 use torc_core::cluster::handshake::{Hello, Lesson, Reply};
+use torc_core::cluster::{Snapshot, Unready};
 
 use crate::config::peer_address;
 use crate::shell::peers::membership::Membership;
@@ -152,6 +152,10 @@ async fn call(
     };
     let peer = membership.meet(&hello);
     ensure!(to.is_none() || peer == to, "node '{}' answers there", hello.member.name);
+    let may_share = membership
+        .join_gate(&membership.shell.common.ring())
+        .may_share_with(&hello);
+    ensure!(may_share, "the cluster is secured, and {}", Unready::TakesPlain);
     Ok(call.map(|call| (hello, call)))
 }
 

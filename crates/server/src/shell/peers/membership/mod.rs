@@ -107,6 +107,7 @@ impl Membership {
                 return self.depart();
             }
             self.has_handed_over.set(self.join_gate(&ring).has_handed_over());
+            self.end_unsafe_links(&ring);
             let members: BTreeSet<NodeId> = ring.members().iter().map(|member| member.id).collect();
             for &peer in members.difference(&known).filter(|id| **id != common.id) {
                 spawn_local(dial::keep_link(Rc::clone(&self), peer));
@@ -121,6 +122,17 @@ impl Membership {
             if rings.changed().await.is_err() {
                 return;
             }
+        }
+    }
+
+    /// A node may have gone back to plain links in the moment in which its cluster was secured.
+    fn end_unsafe_links(&self, ring: &Ring) {
+        let (gate, linked) = (self.join_gate(ring), self.linked.borrow());
+        for (peer, _) in linked
+            .iter()
+            .filter(|(_, its)| !gate.may_share_with(its) || !gate.may_share_with(&self.own))
+        {
+            self.shell.engine.borrow_mut().links.renew(*peer);
         }
     }
 
