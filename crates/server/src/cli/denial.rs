@@ -24,8 +24,8 @@ pub fn of_connection(failure: &ConnectError, endpoint: &Endpoint, credentials: &
         ConnectError::Handshake(error) => match tls_error(error) {
             Some(error) => barred("tls_failed", of_tls(error, endpoint, credentials)),
             None => CallError::NotSent(format!(
-                "{endpoint} hangs up during the TLS handshake, as a node does that stops, or that has no certificate \
-                 until its cluster is founded or secured"
+                "{endpoint} hangs up during the TLS handshake: it is a peer port (base port + 1), or the node stops, \
+                 or it has no certificate until its cluster is founded or secured"
             )),
         },
         ConnectError::NoRoots => barred("tls_failed", format!("{failure} to verify {endpoint} by; {GIVE_CA}")),
@@ -65,24 +65,28 @@ fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> Stri
     }
 }
 
-/// A node's refusal, with advice if it is about who asks.
+/// A node's refusal, with the cure in this program's terms if it is about who asks.
 pub fn with_advice(refusal: Failure, endpoint: &Endpoint, credentials: &Credentials) -> Failure {
-    let advice = match refusal.error["error"].as_str() {
+    let has_key = credentials.key().is_some();
+    let words = match refusal.error["error"].as_str() {
         _ if endpoint.address().is_none() => return refusal,
-        Some("unauthenticated") if credentials.key().is_some() => {
-            "the profile's key is revoked, or of another cluster: `torc user key add USER --save-profile FILE` makes a \
-             new one"
+        Some("forbidden") if has_key => {
+            return refusal.with_advice("an admin adds a grant with `torc user grant USER GRANT`");
+        }
+        Some("forbidden") => return refusal.with_advice("on a node's machine, use --addr unix:DIR/admin.sock"),
+        Some("unauthenticated") if has_key => {
+            "does not know the profile's key: it is revoked, or of another cluster; an admin makes a new one with \
+             `torc user key add USER --save-profile FILE`"
         }
         Some("unauthenticated") => {
-            "torc takes a key from --profile FILE or TORC_PROFILE; on a node's machine, sudo or --addr \
-             unix:DIR/admin.sock needs none"
+            "is secured, and needs a key: give --profile FILE or TORC_PROFILE. On the node's machine, sudo or --addr \
+             unix:DIR/admin.sock needs none, and `torc user create USER --save-profile FILE` writes such a file"
         }
-        Some("forbidden") if credentials.key().is_some() => "an admin adds a grant with `torc user grant USER GRANT`",
-        Some("forbidden") => "on a node's machine, --addr unix:DIR/admin.sock may do everything",
         Some("tls_required") => {
-            "torc takes CA and key from --profile FILE, which `torc user create USER --save-profile FILE` writes"
+            "is secured, and takes only TLS from other machines: give --profile FILE, which `torc user create USER \
+             --save-profile FILE` writes on the node's machine"
         }
         Some(_) | None => return refusal,
     };
-    refusal.with_advice(advice)
+    refusal.reworded(|_| format!("{endpoint} {words}"))
 }

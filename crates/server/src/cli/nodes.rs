@@ -91,7 +91,7 @@ impl Nodes {
                     ));
                 }
                 Err(CallError::Barred { error, why }) => {
-                    self.pass_over(at, &why);
+                    self.pass_over(at, &format!("{error} at {}", self.endpoint()));
                     refusal.get_or_insert(Failure::local(error, why));
                     continue;
                 }
@@ -124,7 +124,10 @@ fn none_answered(silences: &[Failure], last: &Endpoint) -> Failure {
         return Failure::local("connection_lost", reasons);
     }
     let failure = Failure::unanswered(CallError::NotSent(reasons), Intent::Read);
-    match last.address().and_then(wrong_port::of_refusal) {
+    let is_closed = silences
+        .last()
+        .is_some_and(|why| why.message().starts_with("cannot connect"));
+    match last.address().filter(|_| is_closed).and_then(wrong_port::of_refusal) {
         Some(advice) => failure.with_advice(&advice),
         None => failure,
     }

@@ -22,7 +22,7 @@ pub fn of_refusal(address: &str) -> Option<String> {
 
 /// A better reason than `why` for a new connection that brought no answer, if the port tells one.
 pub async fn of_loss(endpoint: &Endpoint, why: String) -> String {
-    let Endpoint::Plain(address) = endpoint else { return why };
+    let Some(address) = endpoint.address() else { return why };
     let first_byte = async {
         let mut stream = TcpStream::connect(address).await.ok()?;
         let request = format!("GET /healthz HTTP/1.1\r\nhost: {address}\r\n\r\n");
@@ -36,6 +36,7 @@ pub async fn of_loss(endpoint: &Endpoint, why: String) -> String {
             "{address} is a Redis port, and torc speaks HTTP: a node's HTTP port is one lower, so use --addr {}",
             http(RESP_PORT)
         ),
+        Some(_) if matches!(endpoint, Endpoint::Tls(_)) => why,
         Some(None) => format!(
             "{address} hangs up without an answer, as a node's peer port does: its HTTP port is one higher, so use \
              --addr {}",

@@ -425,7 +425,7 @@ pub const FIELDS: &[Field] = &[
         "scaling.kubernetes",
         Kind::Text,
         "",
-        "An executor: the http URL of a StatefulSet's scale subresource, behind `kubectl proxy`",
+        "An executor: `statefulset/NAME` in a pod, or the http URL of its scale subresource behind `kubectl proxy`",
     ),
 ];
 

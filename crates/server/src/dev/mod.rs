@@ -58,7 +58,8 @@ pub struct DevArgs {
     pub secure: bool,
 
     /// The address to bind: 0.0.0.0 is for ports that a container publishes, and needs --secure or --insecure
-    #[arg(long, value_parser = [plan::LOOPBACK, plan::EVERYWHERE], default_value = plan::LOOPBACK, conflicts_with = "add")]
+    #[arg(long, value_parser = [plan::LOOPBACK, plan::EVERYWHERE], default_value = plan::LOOPBACK,
+        conflicts_with = "add")]
     pub host: String,
 
     /// Allow --host 0.0.0.0 without --secure: whoever reaches the ports may do everything

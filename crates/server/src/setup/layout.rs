@@ -30,7 +30,7 @@ impl Layout {
             );
             ensure!(
                 rustix::process::geteuid().is_root(),
-                "torc setup makes an account and writes to /etc: run it with sudo, or try `torc dev`, which needs neither"
+                "torc setup makes an account and writes to /etc: run it with sudo; `torc dev` needs no root"
             );
         }
         let root = root.map(std::path::absolute).transpose().context("--root")?;

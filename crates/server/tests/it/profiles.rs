@@ -141,7 +141,7 @@ fn keys_and_grants_are_added_and_revoked_and_no_profile_is_left_without_a_user()
     );
     assert!(first["key"].is_null());
     cluster[0].resp_as("the old password of the shop");
-    refused(&cluster, "user create shop --save-profile again", &["shop"]);
+    refused(&cluster, "user create shop --save-profile again", &["name exists"]);
     refused(&cluster, "user create other --save-profile first", &["it exists"]);
     assert!(!cluster.dir.path().join("again").exists() && !run(&cluster, "user list").contains("other"));
 
@@ -187,6 +187,8 @@ fn whatever_keeps_a_command_out_is_named_with_its_cure() {
             &["tls_failed", "`tls.names`"],
         );
     }
+    let words = format!("--profile old --addr {} status", cluster[0].resp_address());
+    refused(&cluster, &words, &["is a Redis port", &address]);
     refused(&cluster, "--profile missing status", &["bad_profile", "missing"]);
 
     run(&cluster, "tls rotate");

@@ -16,9 +16,9 @@ use crate::cli::{Session, print_line, typed};
 const SECURE: &str = "/v1/cluster/secure";
 const SECURITY: &str = "/v1/security";
 
-pub(super) const AFTER_REMOVAL: &str = "A removed node's disk holds the cluster's secrets. If it may be in other hands, \
-    rotate the token, the CA (`torc tls rotate`) and the passwords, then check `torc user list` and `torc cluster \
-    status`. After a new token nobody can tell that node of its removal, so turn it off.";
+pub(super) const AFTER_REMOVAL: &str = "A removed node's disk holds the cluster's secrets. If it may be in other \
+    hands, rotate the token, the CA (`torc tls rotate`) and the passwords, then check `torc user list` and `torc \
+    cluster status`. After a new token nobody can tell that node of its removal, so turn it off.";
 pub(super) const BEFORE_RESCUE: &str = "A rescue can undo the latest changes of users: a revoked key or grant may work \
     again. Check `torc user list` afterwards.";
 

@@ -38,8 +38,8 @@ impl StatefulSet {
         let variable = |name| std::env::var(name).ok();
         let port = variable("KUBERNETES_SERVICE_PORT").and_then(|port| port.parse().ok());
         let (host, port) = variable("KUBERNETES_SERVICE_HOST").zip(port).context(
-            "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT name no API server; `statefulset/NAME` works only in a \
-             pod",
+            "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT name no API server; `statefulset/NAME` works only in \
+             a pod",
         )?;
         Ok(Self {
             name: name.to_owned(),

@@ -182,3 +182,36 @@ impl Failure {
         self.0.is_none()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use torc_core::cluster::{Command, Member};
+
+    use super::*;
+
+    fn apply(cluster: &mut Cluster, command: Command) {
+        cluster.apply(cluster.epoch() + 1, command).expect("taken");
+    }
+
+    #[test]
+    fn only_the_volume_of_a_node_that_has_handed_over_is_spare_and_only_until_another_joins() {
+        let (mut cluster, mut leavers) = (Cluster::new(8), Leavers::default());
+        for id in 1..=5 {
+            apply(
+                &mut cluster,
+                Command::Join(NodeId(id), Member::named(&format!("t-{}", id - 1))),
+            );
+        }
+        // The change is called off for t-3, which takes records again, and is then lost.
+        leavers.note(&cluster, vec![NodeId(4), NodeId(5)]);
+        leavers.note(&cluster, vec![NodeId(5)]);
+        assert!(leavers.spare.is_empty());
+        apply(&mut cluster, Command::Remove(NodeId(4)));
+        apply(&mut cluster, Command::Remove(NodeId(5)));
+        leavers.note(&cluster, Vec::new());
+        assert_eq!(leavers.spare, ["t-4".into()].into());
+        apply(&mut cluster, Command::Join(NodeId(6), Member::named("t-4")));
+        leavers.note(&cluster, Vec::new());
+        assert!(leavers.spare.is_empty());
+    }
+}
