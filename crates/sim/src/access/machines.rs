@@ -37,7 +37,12 @@ impl Machines {
     pub(super) fn advance(&mut self, any: usize, world: &mut World) {
         let last = (0..world.hosts.len()).min_by_key(|host| (world.hosts[*host].transport, *host != any));
         let host = last.filter(|_| self.rng.percent(80)).unwrap_or(any);
+        let is_removed = world
+            .running_id(host)
+            .is_some_and(|id| world.ring.cluster().was_removed(id));
         match world.hosts[host].transport {
+            // With a token it must learn of its removal unaided.
+            Transport::PlainPeers if is_removed => {}
             Transport::Plain => self.restart(host, Transport::PlainPeers, world),
             Transport::PlainPeers => self.restart(host, Transport::TlsOnly, world),
             Transport::TlsOnly => {}

@@ -27,7 +27,8 @@ use crate::world::{Alarm, Event, Happening, World};
 
 /// All seeds from this one on are about access.
 pub const SEEDS_FROM: u64 = 4_000_000_000;
-/// From this one on, nodes go back to plain links even while the cluster is being secured.
+/// From this one on, nodes go back to plain links even while the cluster is being secured, which operators must not do.
+/// Some of these runs expose a secret.
 pub const LATE_RETURN_SEEDS_FROM: u64 = 4_500_000_000;
 
 const STREAM: u64 = 91;
@@ -126,13 +127,26 @@ impl Run {
         self.wake(Alarm::Fault, self.world.setup.fault_gap_us);
     }
 
+    /// From the first proposal until every member knows that the cluster is secured.
+    fn is_securing(&self) -> bool {
+        let mut hosts = self
+            .world
+            .ring
+            .members()
+            .iter()
+            .map(|member| self.world.index_of(member.id));
+        let knows = |host| self.world.cluster_at(host).is_some_and(|cluster| cluster.is_secured());
+        self.requests.has_begun() && !hosts.all(knows)
+    }
+
     /// The operator's next action.
     fn act(&mut self) {
+        let is_securing = self.is_securing();
         let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);
         match self.rng.below(100) {
             0..25 => self.machines.advance(host, world),
             25..29 if self.plan.returns_late => self.machines.go_back(host, world),
-            25..29 if !self.requests.has_begun() => {
+            25..29 if !is_securing => {
                 self.machines.go_back(host, world);
                 self.waits_until_us = world.now_us + NOTICED_US;
             }

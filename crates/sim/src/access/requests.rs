@@ -38,6 +38,7 @@ struct Open {
     boot: u32,
     command: Command,
     until_us: u64,
+    is_repeated: bool,
 }
 
 #[derive(Debug)]
@@ -123,6 +124,7 @@ impl Requests {
                 boot,
                 command,
                 until_us,
+                is_repeated: false,
             },
         );
     }
@@ -131,8 +133,9 @@ impl Requests {
     pub(super) fn repeat(&mut self, world: &mut World) {
         self.open
             .retain(|host, open| world.hosts[*host].boot == open.boot && world.now_us < open.until_us);
-        for (&host, open) in &self.open {
+        for (&host, open) in &mut self.open {
             if world.is_awake(host) {
+                open.is_repeated = true;
                 world.step(host, Input::Propose(Box::new(open.command.clone())));
             }
         }
@@ -146,7 +149,7 @@ impl Requests {
         }
     }
 
-    /// A change that was made for an older revision is made anew, unless the users show it.
+    /// A change that was made for an older revision is made anew, unless an earlier copy of it may have counted.
     pub(super) fn on_decided(
         &mut self,
         host: usize,
@@ -158,8 +161,9 @@ impl Requests {
         if !self.open.get(&host).is_some_and(is_awaited) {
             return;
         }
-        self.open.remove(&host);
+        let is_first = self.open.remove(&host).is_some_and(|open| !open.is_repeated);
         if let (Command::Access { change, .. }, Err(Refusal::Stale)) = (command, verdict)
+            && is_first
             && let Some(cluster) = world.cluster_at(host)
             && cluster.access().is_some_and(|access| !access.shows(change))
             && let Ok(command) = cluster.changing(change.clone())

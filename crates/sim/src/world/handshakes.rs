@@ -1,5 +1,5 @@
 //! Links that begin with the real handshake. The core's join gate decides; this file does what the server does around
-//! it: it picks TLS or plain text, dials, and closes the links to removed nodes. A handshake takes no time. Every frame
+//! it: it picks TLS or plain text, dials, and closes links that must not stay. A handshake takes no time. Every frame
 //! that leaves a node is kept for the checkers.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,6 @@ use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Envelope;
 use torc_core::protocol::wire::{encode_frame, encode_reply_frame};
 
-use crate::world::network::End;
 use crate::world::sending::Parcel;
 use crate::world::{Event, World};
 
@@ -140,9 +139,10 @@ impl World {
         let mut frame = BytesMut::new();
         encode_reply_frame(&reply, &mut frame).expect("a reply can be encoded");
         self.note_sent(called, self.remote(caller, is_tls), frame.freeze());
+        let is_wanted = |gate: JoinGate<'_>, its: &Hello| gate.peer(its) == to && gate.may_share_with(its);
         match reply {
             reply if hello.standing.is_none() => self.enter(caller, hello, reply),
-            Reply::Linked(its) if self.at_gate(caller, |gate| gate.peer(&its)) == Some(to) => {
+            Reply::Linked(its) if self.at_gate(caller, |gate| is_wanted(gate, &its)) == Some(true) => {
                 self.link(caller, called, is_tls);
             }
             reply => self.learn(caller, reply),
@@ -251,13 +251,22 @@ impl World {
         remote.filter(|remote| remote.id == Some(node))
     }
 
-    pub(super) fn close_links_to_removed(&mut self, host: usize, ring: &Ring) {
+    /// A host with a new ring closes its links to removed nodes, and those that are not fit for secrets.
+    pub(super) fn review_links(&mut self, host: usize, ring: &Ring) {
         for peer in 0..self.hosts.len() {
-            let id = self.linked(host, peer).and_then(|remote| remote.id);
-            if id.is_some_and(|id| ring.member(id).is_none()) {
-                let end = self.network.end(host, peer);
-                self.network.set_end(host, peer, End { is_up: false, ..end });
-                self.break_end(peer, host);
+            let Some(remote) = self.linked(host, peer) else {
+                continue;
+            };
+            let its = Hello {
+                is_tls_only: remote.transport == Transport::TlsOnly,
+                ..self.hello(peer, None)
+            };
+            let is_fit = self.at_gate(host, |gate| gate.may_share_with(&its) && gate.may_share_with(gate.own));
+            let is_member = remote.id.is_some_and(|id| ring.member(id).is_some());
+            if !is_member || is_fit == Some(false) {
+                self.disconnect(host, peer);
+                let end = (self.network.end(host, peer).generation, host);
+                self.handshakes().remotes.remove(&end);
             }
         }
     }

@@ -403,7 +403,7 @@ impl World {
         self.step(host, Input::Peer { node, up: true });
     }
 
-    pub(super) fn break_end(&mut self, host: usize, peer: usize) {
+    fn break_end(&mut self, host: usize, peer: usize) {
         let end = self.network.end(host, peer);
         if end.is_up {
             let at = self.now_us + self.rng.log_between(500, 2_000_000);

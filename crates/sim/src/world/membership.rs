@@ -157,7 +157,7 @@ impl World {
     pub(super) fn on_ring(&mut self, host: usize, ring: &Ring) {
         self.trace
             .event(self.now_us, host, || format!("acts on ring {}", ring.epoch().number));
-        self.close_links_to_removed(host, ring);
+        self.review_links(host, ring);
         let this = &mut self.hosts[host];
         if (1..=ring.epoch().number).contains(&this.ring_awaited) {
             (this.ring_awaited, this.is_closed) = (0, false);
