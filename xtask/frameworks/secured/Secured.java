@@ -67,7 +67,7 @@ final class Secured {
             case "sentinel" -> {
                 var uri = RedisURI.builder().withSentinelMasterId("mymaster").withSentinel(node).withSsl(true)
                         .withPassword(KEY.toCharArray()).build();
-                // This kind of connection follows Sentinel with PSUBSCRIBE *.
+                // This kind of connection subscribes to Sentinel's events.
                 var connection = MasterReplica.connect(RedisClient.create(), StringCodec.UTF8, uri);
                 connection.setReadFrom(ReadFrom.UPSTREAM);
                 yield connection.sync();

@@ -14,6 +14,14 @@ use crate::resp::table::CommandSpec;
 /// Some clients compare more than the prefix with Redis's.
 pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";
 
+/// Lettuce and node-redis listen to these events of Sentinel without their `+`, so on ordinary channels.
+const MISNAMED_EVENTS: [&[u8]; 4] = [
+    b"switch-master",
+    b"fix-slave-config",
+    b"failover-end",
+    b"failover-end-for-timeout",
+];
+
 /// What a row of the command table needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Needs {
@@ -84,22 +92,30 @@ pub(crate) fn check(
         Needs::Manage => allows(rights, Need::Manage(bucket)),
         Needs::NamedBucket => allows(rights, Need::Read(&Choice::name_in(args))),
         Needs::Publish => allows(rights, Need::Publish(args.at(1))),
-        Needs::Subscribe => each(&|channel| allows(rights, Need::Subscribe(channel))),
+        Needs::Subscribe => each(&|channel| allows(rights, need_of_channel(channel))),
         Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
         Needs::AdminToChange if args.is(1, "get") || args.is(1, "help") => allows(rights, Need::Key),
         Needs::Admin | Needs::AdminToChange => allows(rights, Need::Admin),
     }
 }
 
-/// Sentinel's clients need no grant, and some listen through patterns: Lettuce through `*`, node-redis through
-/// `switch-master`, `[-+]sdown` and the like. A subscriber gets only the messages of its channels through any pattern.
+/// Sentinel's clients need no grant, and don't connect if a subscription is refused. A subscriber still gets only the
+/// messages that its grants cover.
+pub(crate) fn need_of_channel(channel: &[u8]) -> Need<'_> {
+    if MISNAMED_EVENTS.contains(&channel) {
+        Need::Key
+    } else {
+        Need::Subscribe(channel)
+    }
+}
+
+/// The same for patterns: `[-+]sdown` and the like of node-redis, and `*` of older releases of Lettuce.
 pub(crate) fn need_of_pattern<'a>(pattern: &'a [u8], roster: &Roster) -> Need<'a> {
     let is_for_events = match pattern {
         b"*" => roster.has_sentinel_clients(),
-        b"switch-master" => true,
         [b'[', b'-', b'+', b']', event @ ..] => is_sentinel_channel(&[b"+", event].concat()),
         [b'+' | b'-', ..] => is_sentinel_channel(pattern),
-        _ => false,
+        _ => MISNAMED_EVENTS.contains(&pattern),
     };
     if is_for_events {
         Need::Key

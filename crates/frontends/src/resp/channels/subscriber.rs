@@ -143,7 +143,7 @@ pub(crate) struct Subscriber {
     inbox: Arc<Inbox>,
     /// By kind.
     names: [BTreeSet<Bytes>; 3],
-    /// A pattern of Sentinel's clients may match more than these allow.
+    /// The subscriptions of Sentinel's clients may cover more than these allow.
     pub rights: Rights,
     bytes: usize,
 }
@@ -172,7 +172,7 @@ impl Subscriber {
         let channels = self.names(Kind::Channel).iter().chain(self.names(Kind::Shard));
         let patterns = self.names(Kind::Pattern).iter();
         let patterns = patterns.map(|pattern| access::need_of_pattern(pattern, &self.channels.roster));
-        let mut needs = channels.map(|channel| Need::Subscribe(channel)).chain(patterns);
+        let mut needs = channels.map(|channel| access::need_of_channel(channel)).chain(patterns);
         needs.all(|need| allows(rights, need).is_ok())
     }
 
@@ -230,7 +230,7 @@ impl Subscriber {
         for message in messages {
             let Message { kind, name, content } = &*message;
             let Content { channel, text, .. } = &**content;
-            if *kind == Kind::Pattern && allows(&self.rights, Need::Subscribe(channel)).is_err() {
+            if allows(&self.rights, Need::Subscribe(channel)).is_err() {
                 continue;
             }
             let words: &[&[u8]] = match kind {

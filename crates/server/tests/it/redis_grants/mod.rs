@@ -303,12 +303,13 @@ fn every_user_follows_sentinel_and_hears_nothing_else_that_way() {
     tell(
         &mut listener,
         "SUBSCRIBE +switch-master => subscribe
+         SUBSCRIBE failover-end => subscribe
          PSUBSCRIBE switch-master => psubscribe
          PSUBSCRIBE [-+]sdown => psubscribe
          PSUBSCRIBE * => psubscribe",
     );
     let mut publisher = cluster.client(0, &cluster.user("channels:*"), 0);
-    for channel in ["theirs", "switch-master", "mine"] {
+    for channel in ["theirs", "failover-end", "switch-master", "mine"] {
         publisher.call(&format!("PUBLISH {channel} m"));
     }
     assert_eq!(listener.reply().expect("a message").text(), "pmessage * mine m");
