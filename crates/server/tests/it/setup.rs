@@ -139,7 +139,7 @@ fn a_mistake_is_named_before_anything_is_made() {
         ("--join 10.0.0.1 --new-token".into(), "HOST:PORT"),
         ("--join 10.0.0.1:7001 --new-token".into(), "give --host"),
         ("--name a/b".into(), "no node name"),
-        ("--dir /home/ann/data".into(), "the unit hides"),
+        ("--dir /var/tmp/data".into(), "the unit hides"),
         ("--rebuild".into(), "only for `torc serve`"),
     ] {
         let name = if flags.contains("--name") { "" } else { " --name n1" };
