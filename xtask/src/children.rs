@@ -82,6 +82,19 @@ pub fn ask(program: &str, arguments: &[&str]) -> Option<String> {
         .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
+/// Runs a short program quietly, and gives back its stdout; an error has all that it said.
+pub fn said(command: &mut Command) -> anyhow::Result<String> {
+    let name = describe(command);
+    let output = command.output().with_context(|| format!("cannot start `{name}`"))?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    ensure!(
+        output.status.success(),
+        "`{name}` failed ({}): {stdout}{stderr}",
+        output.status
+    );
+    Ok(stdout.trim().to_owned())
+}
+
 /// Starts a program as the leader of a new process group.
 pub fn start(command: &mut Command, name: &str) -> anyhow::Result<Child> {
     command

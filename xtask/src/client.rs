@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use serde_json::Value;
-use ureq::Agent;
 use ureq::http::{Request, Response};
+use ureq::{Agent, RequestBuilder};
 
 /// Longer than any request of the load is allowed to take at the server.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
@@ -36,9 +36,11 @@ impl Answer {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Client {
     agent: Agent,
+    /// A user's key. It is sent in plain text, which a secured node takes from its own machine.
+    key: Option<String>,
 }
 
 impl Client {
@@ -57,13 +59,36 @@ impl Client {
             .build();
         Self {
             agent: config.new_agent(),
+            key: None,
         }
+    }
+
+    /// The same connections, with this key or none.
+    pub fn with_key(&self, key: Option<&str>) -> Self {
+        Self {
+            agent: self.agent.clone(),
+            key: key.map(str::to_owned),
+        }
+    }
+
+    fn signed<B>(&self, request: RequestBuilder<B>) -> RequestBuilder<B> {
+        match self.authorization() {
+            Some(value) => request.header("authorization", value),
+            None => request,
+        }
+    }
+
+    fn authorization(&self) -> Option<String> {
+        self.key.as_ref().map(|key| format!("Bearer {key}"))
     }
 
     /// A request of an operator: it has to succeed. An empty answer is `null`.
     pub fn json(&self, method: &str, url: &str, body: Option<&Value>) -> anyhow::Result<Value> {
         let body = body.map(Value::to_string).unwrap_or_default();
-        let request = Request::builder().method(method).uri(url);
+        let mut request = Request::builder().method(method).uri(url);
+        if let Some(value) = self.authorization() {
+            request = request.header("authorization", value);
+        }
         let answer = match body.as_str() {
             "" => self.agent.run(request.body(())?),
             body => self
@@ -83,13 +108,13 @@ impl Client {
     /// # Errors
     /// The kind of transport failure: the request may or may not have been carried out.
     pub fn get(&self, url: &str) -> Result<Answer, String> {
-        read(self.agent.get(url).call())
+        read(self.signed(self.agent.get(url)).call())
     }
 
     /// # Errors
     /// As [`Self::get`].
     pub fn put(&self, url: &str, context: Option<&str>, body: &str) -> Result<Answer, String> {
-        let mut request = self.agent.put(url);
+        let mut request = self.signed(self.agent.put(url));
         if let Some(context) = context {
             request = request.header("torc-context", context);
         }
@@ -99,7 +124,7 @@ impl Client {
     /// # Errors
     /// As [`Self::get`].
     pub fn delete(&self, url: &str, context: Option<&str>) -> Result<Answer, String> {
-        let mut request = self.agent.delete(url);
+        let mut request = self.signed(self.agent.delete(url));
         if let Some(context) = context {
             request = request.header("torc-context", context);
         }

@@ -8,6 +8,7 @@ mod client;
 mod dist;
 mod frameworks;
 mod fuzz;
+mod hosts;
 mod packages;
 mod redis_suite;
 mod server;
@@ -47,6 +48,8 @@ enum Task {
     Bench(bench::Options),
     /// Run real nodes under load, ring changes and every kind of fault, and check what clients were promised.
     Chaos(chaos::Options),
+    /// Set up three hosts in network namespaces, use them from a fourth, and search their traffic for secrets.
+    Hosts(hosts::Options),
     /// Let real frameworks and clients work on three nodes while these are killed.
     Frameworks(frameworks::Options),
     /// Fuzz every parser that reads bytes from outside.
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
         Task::Frameworks(options) => frameworks::run(&root, &options),
         Task::Fuzz(options) => fuzz::run(&root, &options),
         Task::Chaos(options) => chaos::run(&root, &options),
+        Task::Hosts(options) => hosts::run(&root, &options),
         Task::RedisSuite(options) => redis_suite::run(&root, &options),
         Task::Sweep { arguments } => simulate(simulator::Job::Sweep, &arguments),
         Task::Repro { arguments } => simulate(simulator::Job::Repro, &arguments),

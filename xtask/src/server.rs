@@ -374,8 +374,20 @@ pub fn serve(program: &Path, config: &Path) -> anyhow::Result<Command> {
     Ok(command)
 }
 
+/// Writes a new token, or password, into a new file.
+pub fn new_token(program: &Path, file: &Path) -> anyhow::Result<()> {
+    children::said(Command::new(program).args(["token", "new"]).arg(file)).map(drop)
+}
+
+/// Runs a command of `torc` at the admin socket of the node in `folder`, and gives back what it printed.
+pub fn at_socket(program: &Path, folder: &Path, words: &str) -> anyhow::Result<String> {
+    let mut command = Command::new(program);
+    command.current_dir(folder).env_remove("TORC_PROFILE");
+    children::said(command.args(["--addr", "unix:admin.sock"]).args(words.split(' ')))
+}
+
 /// All that the program says is added to a file.
-fn logged<'a>(command: &'a mut Command, log: &Path) -> anyhow::Result<&'a mut Command> {
+pub fn logged<'a>(command: &'a mut Command, log: &Path) -> anyhow::Result<&'a mut Command> {
     let log = File::options().create(true).append(true).open(log)?;
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
 }

@@ -1,6 +1,6 @@
 //! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has
 //! five times more data than memory, three that repair what differs between them, one with more threads, three of which
-//! one is killed, and a consistent bucket against etcd.
+//! one is killed, a consistent bucket against etcd, and what keys and TLS cost.
 //!
 //! Runs alternate (Redis, Torc, Redis, Torc, …), so that a machine that slows down slows both; what is compared are
 //! medians. Every result stands beside the disk's fdatasync rate; directories in memory are refused.
@@ -15,6 +15,7 @@ mod loading;
 mod memory;
 mod picture;
 mod repair;
+mod security;
 mod shards;
 mod table;
 
@@ -46,10 +47,10 @@ pub struct Options {
     /// Try the harness itself: Redis on both sides, so all ratios should be near 1.
     #[arg(long)]
     self_check: bool,
-    /// Pairs of runs of each case [default: 5, quick: 3].
+    /// Pairs of runs of each case [default: 5, quick: 3, only security: 7].
     #[arg(long)]
     pairs: Option<usize>,
-    /// Measured seconds of each run [default: 3, quick: 1].
+    /// Measured seconds of each run [default: 3, quick or only security: 1].
     #[arg(long)]
     seconds: Option<f64>,
     /// Where the servers keep their data; must be on a disk [default: target/bench/data].
@@ -61,6 +62,9 @@ pub struct Options {
     /// Measure this `torc` instead of one that is built now with the profile `dist`.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
+    /// An older `torc`, with which the part `security` compares an unsecured node.
+    #[arg(long, value_name = "FILE")]
+    before: Option<PathBuf>,
     /// Keys of the nodes in the anti-entropy benchmark.
     #[arg(long, default_value_t = 1_000_000)]
     repair_keys: u64,
@@ -85,6 +89,8 @@ enum Part {
     Failover,
     /// A consistent bucket on three nodes against etcd.
     Etcd,
+    /// What keys and TLS cost one node, and Valkey.
+    Security,
 }
 
 impl Options {
@@ -93,11 +99,14 @@ impl Options {
     }
 
     fn pairs(&self) -> usize {
-        self.pairs.unwrap_or(if self.quick { 3 } else { 5 }).max(1)
+        // Differences of a few percent need many runs.
+        let usual = if self.only == Some(Part::Security) { 7 } else { 5 };
+        self.pairs.unwrap_or(if self.quick { 3 } else { usual }).max(1)
     }
 
     fn seconds(&self) -> f64 {
-        self.seconds.unwrap_or(if self.quick { 1.0 } else { 3.0 })
+        let is_short = self.quick || self.only == Some(Part::Security);
+        self.seconds.unwrap_or(if is_short { 1.0 } else { 3.0 })
     }
 }
 
@@ -136,6 +145,8 @@ pub struct Results {
     pub failover: Option<Failover>,
     /// Three nodes against etcd.
     pub etcd: Option<etcd::AgainstEtcd>,
+    /// The cost of keys and TLS.
+    pub security: Option<security::Costs>,
 }
 
 /// Builds, measures, prints, and writes `target/bench/bench.json` and `bench.md`.
@@ -192,9 +203,10 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         shards: Vec::new(),
         failover: None,
         etcd: None,
+        security: None,
     };
     // What was measured before a failure is still written.
-    let measured = bench.measure(options, &mut results);
+    let measured = bench.measure(root, options, &mut results);
     results.ended_early = measured.as_ref().err().map(|error| format!("{error:#}"));
     std::fs::create_dir_all(&folder)?;
     let text = table::markdown(&results);
@@ -216,7 +228,7 @@ struct Bench {
 }
 
 impl Bench {
-    fn measure(&self, options: &Options, results: &mut Results) -> anyhow::Result<()> {
+    fn measure(&self, root: &Path, options: &Options, results: &mut Results) -> anyhow::Result<()> {
         if options.wants(Part::Single) {
             for durability in [Durability::Always, Durability::EverySecond] {
                 self.compare(durability, &Case::all(durability, options.quick), results)?;
@@ -243,6 +255,9 @@ impl Bench {
         }
         if options.wants(Part::Etcd) && !self.self_check {
             etcd::measure(self, results)?;
+        }
+        if options.wants(Part::Security) && !self.self_check {
+            results.security = Some(security::measure(root, self, options.before.as_deref())?);
         }
         Ok(())
     }

@@ -93,6 +93,9 @@ pub fn markdown(results: &Results) -> String {
     if !results.shards.is_empty() {
         shards::append(&mut text, &results.shards);
     }
+    if let Some(security) = &results.security {
+        security.append(&mut text);
+    }
     text
 }
 

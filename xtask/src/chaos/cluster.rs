@@ -1,13 +1,14 @@
 //! The cluster as its operator sees it: nodes that are members or spare, and a diary of what was done to them.
 
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::access::Access;
 use super::node::{Node, Standing};
 use super::patiently;
 use crate::client::Client;
@@ -57,6 +58,7 @@ impl View {
 }
 
 pub struct Cluster {
+    pub access: Arc<Access>,
     nodes: Vec<Node>,
     started: Instant,
     diary: Mutex<Vec<(f64, String)>>,
@@ -70,18 +72,30 @@ impl Cluster {
         partitions: u32,
         capacities: &[u64],
         data_centres: u16,
+        is_secured: bool,
     ) -> anyhow::Result<Self> {
-        let base = server::free_base_port()?;
+        let (base, access) = (server::free_base_port()?, Arc::default());
         let node = |number| {
             let (name, dc) = (format!("n{}", number + 1), format!("dc{}", number % data_centres + 1));
-            Node::new(name, dc, base + 8 * number, partitions, program, dir)
+            Node::new(name, dc, base + 8 * number, partitions, program, dir, &access)
         };
         let cluster = Self {
             nodes: (0..NODES).map(node).collect(),
+            access,
             started: Instant::now(),
             diary: Mutex::default(),
         };
-        cluster.add(capacities)?;
+        if is_secured {
+            let token = cluster.nodes[0].draw_token()?;
+            for node in &cluster.nodes {
+                node.hold_tokens(&[&token])?;
+                node.secure(&[]);
+            }
+        }
+        let founders = cluster.add(capacities)?;
+        if is_secured {
+            cluster.access.create_users(&founders)?;
+        }
         cluster.await_rest()?;
         Ok(cluster)
     }
@@ -104,6 +118,16 @@ impl Cluster {
     pub fn diary_since(&self, at_s: f64) -> Vec<(f64, String)> {
         let diary = self.diary.lock().expect("no holder panics");
         diary[diary.partition_point(|line| line.0 < at_s).saturating_sub(4)..].to_vec()
+    }
+
+    /// Members and spare ones.
+    pub fn nodes(&self) -> &[Node] {
+        &self.nodes
+    }
+
+    /// The operator's.
+    pub fn client(&self) -> Client {
+        self.contact().client()
     }
 
     /// Those that leave are among them.
@@ -164,7 +188,7 @@ impl Cluster {
     /// Asks for a change until it is taken: the group may have no leader just now.
     pub fn order(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<()> {
         patiently(ORDER_TIME_MAX, || {
-            Client::new().json(method, &self.contact().url(path), body)
+            self.client().json(method, &self.contact().url(path), body)
         })
         .map(drop)
     }
@@ -216,7 +240,7 @@ impl Cluster {
     /// Waits until the replicas of these keys hold the same, without anybody reading them. Says how many do not in the
     /// end.
     pub fn await_equal(&self, mut keys: Vec<String>) -> anyhow::Result<u64> {
-        let (client, copies) = (Client::new(), self.copies()?);
+        let (client, copies) = (self.client(), self.copies()?);
         let are_equal = |replicas: Vec<Value>| {
             let is_as_first = |replica: &Value| {
                 (replica["state"] == "record" || replica["state"] == "absent")

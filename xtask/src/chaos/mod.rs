@@ -3,6 +3,7 @@
 //! After each fault the ring must come to rest by itself, and at the end all replicas must hold the same. What clients
 //! of the consistent bucket were answered must be linearizable.
 
+mod access;
 mod calm;
 mod change;
 mod cluster;
@@ -13,14 +14,17 @@ mod meter;
 mod node;
 mod plot;
 mod report;
+mod rotation;
 mod rounds;
 mod sample;
+mod securing;
 mod stages;
 mod strong;
-pub mod upgrade;
+mod upgrade;
 mod wave;
 mod writer;
 
+use std::ffi::OsStr;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,6 +32,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use clap::Parser;
 
 use crate::{children, server};
 
@@ -87,9 +92,26 @@ pub struct Options {
     #[arg(long, value_name = "TORC", requires = "torc",
         conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
     upgrade_to: Option<PathBuf>,
+    /// Secure the cluster, and rotate its token during the faults. With --upgrade-to: secure it after the upgrade.
+    #[arg(long, conflicts_with_all = ["calm", "wave", "stages"])]
+    secured: bool,
     /// Where chaos.json, chaos.svg and the history strong.jsonl go.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
+}
+
+/// Runs it with the flags of `words`, and with those that name programs.
+pub fn check(root: &Path, words: &str, programs: &[(&str, &Path)]) -> anyhow::Result<()> {
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+    let words = ["chaos"].into_iter().chain(words.split(' ')).map(OsStr::new);
+    let programs = programs
+        .iter()
+        .flat_map(|(flag, path)| [flag.as_ref(), path.as_os_str()]);
+    run(root, &Line::try_parse_from(words.chain(programs))?.options)
 }
 
 /// Runs it, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
@@ -107,13 +129,14 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         dir.display()
     );
     let cluster = Arc::new(match is_calm {
-        true => Cluster::start(&program, &dir, options.partitions, &meter::CAPACITIES[..3], 1)?,
+        true => Cluster::start(&program, &dir, options.partitions, &meter::CAPACITIES[..3], 1, false)?,
         false => Cluster::start(
             &program,
             &dir,
             options.partitions,
             &[1; 5],
             1 + (options.seed % 2) as u16,
+            options.secured && options.upgrade_to.is_none(),
         )?,
     });
     let tally = Arc::new(Mutex::new(Totals::default()));
@@ -168,9 +191,15 @@ fn inject_fault(
     };
     let ended = under_load(writers, beside, || {
         if let Some(program) = &options.upgrade_to {
-            upgrade::run(program, cluster, &strong, tally, &mut marks)
+            upgrade::run(program, cluster, &strong, tally, &mut marks)?;
+            if options.secured {
+                securing::run(cluster, &strong, tally, &mut marks)?;
+            }
+            Ok(())
         } else if options.stages {
             stages::run(options, cluster, &mut marks)
+        } else if options.secured {
+            rotation::during(cluster, || rounds::run(options, cluster, &strong, tally, &mut marks))
         } else {
             rounds::run(options, cluster, &strong, tally, &mut marks)
         }
@@ -221,7 +250,7 @@ fn under_load<T>(writers: &mut [Writer], beside: impl FnOnce(&AtomicBool) + Send
 }
 
 /// Tries again until it succeeds or the time is over.
-fn patiently<T>(time_max: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub fn patiently<T>(time_max: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let began = Instant::now();
     loop {
         match attempt() {

@@ -1,16 +1,19 @@
 //! One node: a process of `torc` with a directory and a log of its own.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Child;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
+use super::access::Access;
 use super::cluster::View;
 use super::patiently;
 use crate::client::Client;
@@ -41,6 +44,7 @@ pub struct Node {
     pub settings: Mutex<String>,
     /// What it runs from its next start on.
     pub program: Mutex<PathBuf>,
+    pub access: Arc<Access>,
     base_port: u16,
     partitions: u32,
     config: PathBuf,
@@ -51,7 +55,15 @@ pub struct Node {
 
 impl Node {
     /// A spare one.
-    pub fn new(name: String, dc: String, base_port: u16, partitions: u32, program: &Path, dir: &Path) -> Self {
+    pub fn new(
+        name: String,
+        dc: String,
+        base_port: u16,
+        partitions: u32,
+        program: &Path,
+        dir: &Path,
+        access: &Arc<Access>,
+    ) -> Self {
         Self {
             dir: dir.join(&name),
             config: dir.join(format!("{name}.toml")),
@@ -59,6 +71,7 @@ impl Node {
             dc,
             is_damaged: AtomicBool::new(false),
             settings: Mutex::default(),
+            access: Arc::clone(access),
             base_port,
             partitions,
             program: Mutex::new(program.to_owned()),
@@ -104,12 +117,58 @@ impl Node {
         )?)
     }
 
+    /// A token that no node has yet.
+    pub fn draw_token(&self) -> anyhow::Result<String> {
+        let file = self.config.with_extension("drawn");
+        server::new_token(&self.program(), &file)?;
+        let token = std::fs::read_to_string(&file)?;
+        std::fs::remove_file(file)?;
+        Ok(token.trim().to_owned())
+    }
+
+    /// The only one that it holds.
+    pub fn token(&self) -> anyhow::Result<String> {
+        Ok(std::fs::read_to_string(self.token_file())?.trim().to_owned())
+    }
+
+    /// Replaces its `token_file` at once, as an editor does.
+    pub fn hold_tokens(&self, tokens: &[&str]) -> anyhow::Result<()> {
+        let draft = self.config.with_extension("draft");
+        std::fs::write(&draft, tokens.join("\n") + "\n")?;
+        std::fs::set_permissions(&draft, Permissions::from_mode(0o600))?;
+        Ok(std::fs::rename(draft, self.token_file())?)
+    }
+
+    /// Its next configuration names its `token_file`, and these exceptions.
+    pub fn secure(&self, allow: &[&str]) {
+        let file = toml::Value::String(self.token_file().display().to_string());
+        *self.settings.lock().expect("no holder panics") = format!("token_file = {file}\nallow = {allow:?}");
+    }
+
+    fn token_file(&self) -> PathBuf {
+        self.config.with_extension("token")
+    }
+
+    pub fn program(&self) -> PathBuf {
+        self.program.lock().expect("no holder panics").clone()
+    }
+
+    /// A command of `torc` at its admin socket.
+    pub fn at_socket(&self, words: &str) -> anyhow::Result<String> {
+        server::at_socket(&self.program(), &self.dir, words)
+    }
+
+    /// The operator's.
+    pub fn client(&self) -> Client {
+        Client::new().with_key(self.access.operator_key())
+    }
+
     pub fn start(&self) -> anyhow::Result<()> {
         self.start_with_clock(0)
     }
 
     pub fn start_with_clock(&self, clock_offset_ms: i64) -> anyhow::Result<()> {
-        let mut command = server::serve(&self.program.lock().expect("no holder panics"), &self.config)?;
+        let mut command = server::serve(&self.program(), &self.config)?;
         command
             // A flipped bit may be met at any later start. The flag sets aside only data that can't be opened.
             .args(self.is_damaged.load(Ordering::Relaxed).then_some("--rebuild"))
@@ -158,7 +217,7 @@ impl Node {
 
     /// A GET that has to succeed.
     pub fn ask(&self, path: &str) -> anyhow::Result<Value> {
-        Client::new().json("GET", &self.url(path), None)
+        self.client().json("GET", &self.url(path), None)
     }
 
     /// The cluster as it sees it.
@@ -168,14 +227,14 @@ impl Node {
 
     /// Its metrics, each summed over its labels; none while it is down.
     pub fn metrics(&self) -> BTreeMap<String, u64> {
-        let sums = Client::new().metrics(&self.url("/metrics"));
+        let sums = self.client().metrics(&self.url("/metrics"));
         sums.into_iter().map(|(name, sum)| (name, sum as u64)).collect()
     }
 
     /// Replaces the faults in force; `{}` heals. `set` is asked anew for each try.
     pub fn faults(&self, set: impl Fn() -> Value) -> anyhow::Result<()> {
         patiently(STOP_TIME_MAX, || {
-            let answer = Client::new().json("POST", &self.url("/v1/faults"), Some(&set()));
+            let answer = self.client().json("POST", &self.url("/v1/faults"), Some(&set()));
             // A node that is about to go has closed its port. A restart ends its faults too.
             if answer.is_err() && self.standing() == Standing::Leaving {
                 self.kill();

@@ -15,7 +15,6 @@ use super::fault::{Fault, Strike};
 use super::node::Node;
 use super::rounds::Mark;
 use super::{Draw, Options, change, patiently};
-use crate::client::Client;
 
 const STAGES: [&str; 4] = ["copying", "joining", "leaving", "clearing"];
 const ROLES: [&str; 4] = ["source", "target", "leader", "bystander"];
@@ -248,7 +247,9 @@ impl<'a> Scenario<'a> {
     /// `joining` back.
     fn abort(&self, stage: &str) -> anyhow::Result<bool> {
         let before = self.look()?;
-        Client::new().json("DELETE", &self.witness.url("/v1/cluster/changes"), None)?;
+        self.witness
+            .client()
+            .json("DELETE", &self.witness.url("/v1/cluster/changes"), None)?;
         let after = self.look()?;
         let is_next = before["ring_epoch"].as_u64().map(|epoch| epoch + 1) == after["ring_epoch"].as_u64();
         let is_back = stage == "joining" && before["homes"] == after["homes"];
@@ -285,7 +286,7 @@ fn paths(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
 fn set_transfers(cluster: &Cluster, settings: &Value) -> anyhow::Result<()> {
     cluster.members().into_iter().try_for_each(|node| {
         let url = node.url("/v1/admin/transfers");
-        patiently(REST_TIME_MAX, || Client::new().json("POST", &url, Some(settings))).map(drop)
+        patiently(REST_TIME_MAX, || node.client().json("POST", &url, Some(settings))).map(drop)
     })
 }
 

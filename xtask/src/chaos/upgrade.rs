@@ -2,47 +2,26 @@
 //! serve together for a while, and the leader of `strong` is killed. Half-way a node joins and another leaves, so
 //! partitions move between releases.
 
-use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use clap::Parser;
 
 use super::cluster::Cluster;
 use super::node::Node;
+use super::patiently;
 use super::rounds::Mark;
 use super::strong::Strong;
 use super::writer::Totals;
-use super::{Options, patiently};
 
 /// Each mix of releases serves at least so long, and acknowledges at least so many writes.
 const MIXED_TIME: Duration = Duration::from_secs(5);
 const MIXED_WRITES: u64 = 200;
 const MIXED_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// The whole run, with a load that programs without optimisation can bear.
-pub fn check(root: &Path, from: &Path, to: &Path) -> anyhow::Result<()> {
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        options: Options,
-    }
-    let load = "chaos --keys 5000 --rate 300 --partitions 64"
-        .split(' ')
-        .map(OsStr::new);
-    let programs = [
-        "--torc".as_ref(),
-        from.as_os_str(),
-        "--upgrade-to".as_ref(),
-        to.as_os_str(),
-    ];
-    super::run(root, &Line::try_parse_from(load.chain(programs))?.options)
-}
-
 /// Returns once all members run `program`.
-pub(super) fn run(
+pub fn run(
     program: &Path,
     cluster: &Cluster,
     strong: &Strong,
@@ -80,7 +59,7 @@ pub(super) fn run(
 }
 
 /// Does something to the cluster, and waits until it is at rest.
-fn step(cluster: &Cluster, what: String, act: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<Mark> {
+pub fn step(cluster: &Cluster, what: String, act: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<Mark> {
     cluster.note(what.clone());
     let began_s = cluster.seconds();
     act()?;
@@ -96,7 +75,7 @@ fn step(cluster: &Cluster, what: String, act: impl FnOnce() -> anyhow::Result<()
 }
 
 /// A cluster that refused everything would break no promise.
-fn serve(tally: &Mutex<Totals>) -> anyhow::Result<()> {
+pub fn serve(tally: &Mutex<Totals>) -> anyhow::Result<()> {
     let writes = || tally.lock().expect("no holder panics").writes;
     let before = writes();
     std::thread::sleep(MIXED_TIME);

@@ -26,6 +26,9 @@ const BROKEN_MAX: usize = 10;
 /// Requests that are remembered of each key.
 const HISTORY_MAX: usize = 12;
 
+/// A client does not try again after these errors, so no fault may cause them.
+const DENIALS: [&str; 3] = ["unauthenticated", "forbidden", "tls_required"];
+
 /// Ends the name of an error if the connection to a node failed that leaves or has left.
 pub const AT_LEAVER: &str = ", at a leaver";
 
@@ -181,7 +184,7 @@ impl Writer {
         let node = self.draw.one_of(&self.cluster.members());
         let url = node.url(&format!("/v1/kv/default/{}?strict={}", self.name(key), self.strict));
         let (at_s, began) = (self.cluster.seconds(), Instant::now());
-        let answer = send(&self.client, &url).and_then(served);
+        let answer = send(&self.client.with_key(self.cluster.access.client_key()), &url).and_then(served);
         let took = began.elapsed();
         let answer = answer.map_err(|error| {
             let is_leaving = error.starts_with("connection:") && node.standing() != Standing::Member;
@@ -198,6 +201,7 @@ impl Writer {
             Ok(_) => "acknowledged".to_owned(),
             Err(error) => error.clone(),
         };
+        let is_denied = answer.as_ref().is_err_and(|error| DENIALS.contains(&error.as_str()));
         let strict = if self.strict { "strict " } else { "" };
         let history = &mut self.keys[key].history;
         history.push_back((
@@ -205,6 +209,9 @@ impl Writer {
             format!("  {strict}{what} at {}, {took:.0?}: {outcome}", node.name),
         ));
         history.drain(..history.len().saturating_sub(HISTORY_MAX));
+        if is_denied {
+            self.breaks(key, "a request was denied that its client may make");
+        }
         answer
     }
 
@@ -221,7 +228,7 @@ impl Writer {
         lines.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut words = format!("{name}: {what}\n");
         words.extend(lines.iter().map(|(at_s, line)| format!("{at_s:>10.3} s  {line}\n")));
-        for replica in self.cluster.replicas(&self.client, &name).unwrap_or_default() {
+        for replica in self.cluster.replicas(&self.cluster.client(), &name).unwrap_or_default() {
             let replica: String = replica.to_string().chars().take(400).collect();
             words.push_str(&format!("         now  {replica}\n"));
         }

@@ -70,6 +70,8 @@ pub const PLAN: &[Round] = &[
             step("failing-calls", &[], failing_calls),
             step("judge", &[], judge),
             step("upgrade", &[], upgrade),
+            step("secured-chaos", &[], secured_chaos),
+            step("hosts", &[], crate::hosts::step),
             step("search", &[], search),
             step("mutants", &[], mutants),
         ]],
@@ -266,11 +268,18 @@ fn judge(root: &Path) -> anyhow::Result<String> {
     children::run(cargo(root).args(words.split(' ')), STEP_TIME_MAX).map(|()| String::new())
 }
 
-/// A rolling upgrade from the previous release, under the clients of `cargo xtask chaos`.
+/// A rolling upgrade from the previous release, and the securing of that cluster, under the checking clients.
 fn upgrade(root: &Path) -> anyhow::Result<String> {
     let (from, to) = (previous::build(root)?, crate::server::build_quickly(root)?);
-    crate::chaos::upgrade::check(root, &from, &to)?;
+    let programs = [("--torc", from.as_path()), ("--upgrade-to", to.as_path())];
+    crate::chaos::check(root, "--secured --keys 5000 --rate 300 --partitions 64", &programs)?;
     Ok(format!(": from {:.7}", previous::COMMIT))
+}
+
+/// A minute of faults on a secured cluster whose token is being rotated.
+fn secured_chaos(root: &Path) -> anyhow::Result<String> {
+    let words = "--secured --minutes 1 --fault-seconds 8 --keys 2000 --rate 200 --partitions 32";
+    crate::chaos::check(root, words, &[("--torc", &crate::server::build_quickly(root)?)]).map(|()| String::new())
 }
 
 fn mutants(root: &Path) -> anyhow::Result<String> {

@@ -8,7 +8,7 @@ mod image;
 mod licences;
 mod stage;
 mod tarball;
-mod tools;
+pub mod tools;
 
 use std::ffi::OsStr;
 use std::fs;

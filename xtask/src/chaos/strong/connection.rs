@@ -1,6 +1,7 @@
-//! A connection to a node's Redis port, in the bucket `strong` unless another is named.
+//! A connection to a node's Redis port, in the bucket `strong` unless another is named. Once the cluster has users, it
+//! speaks TLS and shows a key.
 
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -11,9 +12,12 @@ use crate::chaos::node::Node;
 /// Longer than a node works on a command.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(12);
 
+trait Stream: Read + Write + Send {}
+impl<T: Read + Write + Send> Stream for T {}
+
 pub struct Connection {
     pub node: String,
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Box<dyn Stream>>,
 }
 
 impl Connection {
@@ -24,10 +28,20 @@ impl Connection {
     pub fn open_in(node: &Node, bucket: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(("127.0.0.1", node.resp_port()))?;
         stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
+        let users = node.access.users();
+        let stream: Box<dyn Stream> = match users {
+            Some(users) => Box::new(users.encrypt(stream)?),
+            None => Box::new(stream),
+        };
         let mut connection = Self {
             node: node.name.clone(),
             stream: BufReader::new(stream),
         };
+        if let Some(users) = users {
+            connection
+                .ask(&["AUTH", &users.client_key])?
+                .map_err(io::Error::other)?;
+        }
         connection.ask(&["TORC.USE", bucket])?.map_err(io::Error::other)?;
         Ok(connection)
     }
@@ -37,6 +51,7 @@ impl Connection {
         let mut request = format!("*{}\r\n", words.len());
         request.extend(words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())));
         self.stream.get_mut().write_all(request.as_bytes())?;
+        self.stream.get_mut().flush()?;
         self.read()
     }
 
