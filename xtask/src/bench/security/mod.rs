@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
@@ -23,6 +24,9 @@ use crate::dist::tools::{self, Tool};
 const CONNECTIONS: u64 = 50;
 /// Round trips of each connection in the run that warms a server up, and tells its speed.
 const TRIAL_TRIPS: u64 = 200;
+/// A server is at rest once it runs for less than a tenth of this time.
+const LOOK_EVERY: Duration = Duration::from_millis(30);
+const LOOKS_MAX: u32 = 1_000;
 
 #[derive(Debug, Serialize)]
 pub struct Costs {
@@ -53,6 +57,9 @@ struct Setting<'a> {
     /// The place in the list of the setting that it is compared with.
     against: Option<usize>,
 }
+
+/// For how many nanoseconds each thread has run.
+type Times = BTreeMap<std::ffi::OsString, u64>;
 
 /// `before` is an older `torc`.
 pub fn measure(root: &Path, bench: &Bench, before: Option<&Path>) -> anyhow::Result<Costs> {
@@ -96,21 +103,26 @@ pub fn measure(root: &Path, bench: &Bench, before: Option<&Path>) -> anyhow::Res
 }
 
 fn compare(bench: &Bench, settings: &[Setting], operation: &'static str, pipeline: u64) -> anyhow::Result<Vec<Row>> {
-    let mut trips = Vec::new();
+    let (mut trips, mut connecting_ns) = (Vec::new(), Vec::new());
     for setting in settings {
         let (per_second, _) = setting.load(operation, pipeline, TRIAL_TRIPS)?;
         let operations = (per_second * bench.generator.seconds) as u64;
         trips.push(operations.div_ceil(pipeline * CONNECTIONS));
+        let connect = |_| Ok(setting.load(operation, pipeline, 1)?.1 as f64);
+        connecting_ns.push(median((0..3).map(connect).collect::<anyhow::Result<_>>()?));
     }
     let mut cpu_us = vec![Vec::new(); settings.len()];
     for round in 0..bench.pairs {
         let mut order = Vec::from_iter(0..settings.len());
-        // No setting always runs while the same other one is still writing its files.
+        // A machine that gets faster or slower favours no setting.
         if round % 2 == 1 {
             order.reverse();
         }
         for at in order {
-            cpu_us[at].push(settings[at].cpu_us(operation, pipeline, trips[at])?);
+            // A run of one round trip is subtracted: it has the handshakes, which no operation should be charged with.
+            let ns = settings[at].load(operation, pipeline, trips[at] + 1)?.1 as f64 - connecting_ns[at];
+            ensure!(ns > 0.0, "the runs are too short; give more --seconds");
+            cpu_us[at].push(ns / 1e3 / (trips[at] * pipeline * CONNECTIONS) as f64);
         }
     }
     let row = |(setting, own): (&Setting, &Vec<f64>)| Row {
@@ -134,18 +146,6 @@ fn added_percent(own: &[f64], others: &[f64]) -> Vec<f64> {
 }
 
 impl Setting<'_> {
-    /// A run of one round trip is subtracted: it has the handshakes, which no operation should be charged with.
-    fn cpu_us(&self, operation: &str, pipeline: u64, trips: u64) -> anyhow::Result<f64> {
-        let (_, connecting_ns) = self.load(operation, pipeline, 1)?;
-        let (_, all_ns) = self.load(operation, pipeline, trips + 1)?;
-        ensure!(
-            all_ns > connecting_ns,
-            "{}: the run is too short; give more --seconds",
-            self.name
-        );
-        Ok((all_ns - connecting_ns) as f64 / 1e3 / (trips * pipeline * CONNECTIONS) as f64)
-    }
-
     /// So many round trips of each connection: operations a second, and the server's CPU time in nanoseconds.
     fn load(&self, operation: &str, pipeline: u64, trips: u64) -> anyhow::Result<(f64, u64)> {
         let (mut command, mut port) = (Command::new("redis-benchmark"), self.subject.port);
@@ -161,29 +161,45 @@ impl Setting<'_> {
             "-h 127.0.0.1 -p {port} -t {operation} -n {count} -P {pipeline} -c {CONNECTIONS} -r {KEYS} -d \
              {VALUE_BYTES} --csv"
         );
-        let before = thread_times(self.subject.pid())?;
+        let before = times_at_rest(self.subject.pid())?;
         // It ends with an error as soon as the server answers with one.
         let output = command
             .args(words.split(' '))
             .output()
             .context("cannot start redis-benchmark")?;
-        let after = thread_times(self.subject.pid())?;
+        let after = times_at_rest(self.subject.pid())?;
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{}: redis-benchmark failed: {said}", self.name);
-        let spent = after
-            .iter()
-            .map(|(thread, ns)| ns.saturating_sub(*before.get(thread).unwrap_or(&0)));
         let table = String::from_utf8_lossy(&output.stdout);
         let rate = table.lines().last().and_then(|row| row.split('"').nth(3)?.parse().ok());
         Ok((
             rate.with_context(|| format!("redis-benchmark names no rate: {table}"))?,
-            spent.sum(),
+            spent(&before, &after),
         ))
     }
 }
 
-/// For how many nanoseconds each thread has run. The ticks of `stat` are too coarse for a difference of one percent.
-fn thread_times(pid: u32) -> anyhow::Result<BTreeMap<std::ffi::OsString, u64>> {
+/// Waits for flushes and compactions, which belong to the run that has caused them.
+fn times_at_rest(pid: u32) -> anyhow::Result<Times> {
+    let mut before = thread_times(pid)?;
+    for _ in 0..LOOKS_MAX {
+        std::thread::sleep(LOOK_EVERY);
+        let after = thread_times(pid)?;
+        if Duration::from_nanos(spent(&before, &after)) < LOOK_EVERY / 10 {
+            return Ok(after);
+        }
+        before = after;
+    }
+    anyhow::bail!("the server stays busy without any load")
+}
+
+fn spent(before: &Times, after: &Times) -> u64 {
+    let of = |(thread, ns): (_, &u64)| ns.saturating_sub(before.get(thread).copied().unwrap_or(0));
+    after.iter().map(of).sum()
+}
+
+/// The ticks of `stat` are too coarse for a difference of one percent.
+fn thread_times(pid: u32) -> anyhow::Result<Times> {
     let mut times = BTreeMap::new();
     for task in std::fs::read_dir(format!("/proc/{pid}/task")).context("the server runs")? {
         let task = task?;
