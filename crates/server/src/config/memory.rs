@@ -15,35 +15,53 @@ pub fn machine_bytes() -> Option<u64> {
     Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
 }
 
+/// The memory limits of a process, in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Limits {
+    /// The lowest of its cgroup and of those above it.
+    lowest: u64,
+    /// Its own cgroup has one. Otherwise it shares the limit with others.
+    has_own: bool,
+}
+
+fn limits() -> Option<Limits> {
+    let membership = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+    limits_in(
+        Path::new("/sys/fs/cgroup"),
+        &membership,
+        machine_bytes().unwrap_or(u64::MAX),
+    )
+}
+
 /// The lowest memory limit of this process's cgroup and of those above it; `None` unless it is below the machine's.
 pub fn cgroup_limit_bytes() -> Option<u64> {
-    let membership = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    limit_in(Path::new("/sys/fs/cgroup"), &membership).filter(|limit| machine_bytes().is_none_or(|all| *limit < all))
+    limits().map(|limits| limits.lowest)
+}
+
+/// The default of `memory_max` under a cgroup's limit. One that is shared, such as a slice's, can only lower it.
+pub(super) fn default_max() -> Option<ByteSize> {
+    let limits = limits()?;
+    Some(share_of(limits.lowest)).filter(|share| limits.has_own || share.0 < Config::default().memory_max.0)
 }
 
 /// `membership` has a line `ID:CONTROLLERS:PATH` for each hierarchy (cgroups(7)). In a container the path may not exist
 /// below `root`, whose own files then hold the limit.
-fn limit_in(root: &Path, membership: &str) -> Option<u64> {
-    let limit_of = |line: &str| {
+fn limits_in(root: &Path, membership: &str, machine_bytes: u64) -> Option<Limits> {
+    membership.lines().find_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
         let (root, file) = match controllers {
             "" => (root.to_owned(), "memory.max"),
             _ if controllers.split(',').any(|name| name == "memory") => (root.join("memory"), "memory.limit_in_bytes"),
             _ => return None,
         };
-        let read = |group: &Path| {
-            std::fs::read_to_string(root.join(group).join(file))
-                .ok()?
-                .trim()
-                .parse()
-                .ok()
-        };
-        Path::new(path.trim_start_matches('/'))
-            .ancestors()
-            .filter_map(read)
-            .min()
-    };
-    membership.lines().filter_map(limit_of).min()
+        let groups = Path::new(path.trim_start_matches('/')).ancestors();
+        let texts = groups.filter_map(|group| std::fs::read_to_string(root.join(group).join(file)).ok());
+        let limits = Vec::from_iter(texts.map(|text| text.trim().parse().ok().filter(|bytes| *bytes < machine_bytes)));
+        Some(Limits {
+            lowest: *limits.iter().flatten().min()?,
+            has_own: limits[0].is_some(),
+        })
+    })
 }
 
 /// The `memory_max` of a node that may use so much: half, since the kernel's page cache counts against a limit too.
@@ -75,12 +93,12 @@ mod tests {
             std::fs::create_dir_all(path.parent().expect("a folder")).expect("made");
             std::fs::write(path, text).expect("written");
         }
-        assert_eq!(limit_in(root.path(), "0::/a/b/c\n"), Some(900));
-        assert_eq!(
-            limit_in(root.path(), "3:cpu:/a\n4:memory:/docker/123\n0::/\n"),
-            Some(700)
-        );
-        assert_eq!(limit_in(root.path(), "0::/other\n"), None);
+        let found = |membership| limits_in(root.path(), membership, 5_000).map(|found| (found.lowest, found.has_own));
+        assert_eq!(found("0::/a/b/c\n"), Some((900, true)));
+        assert_eq!(found("0::/a/b\n"), Some((900, false)));
+        assert_eq!(found("3:cpu:/a\n4:memory:/docker/123\n0::/\n"), Some((700, true)));
+        assert_eq!(found("0::/other\n"), None);
+        assert_eq!(limits_in(root.path(), "0::/a\n", 800), None);
     }
 
     #[test]

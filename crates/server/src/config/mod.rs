@@ -25,7 +25,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use torc_core::access::Secret;
 use torc_core::base::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
 use torc_core::cluster::Cluster;
 use torc_core::model::seal::Seals;
@@ -221,16 +220,14 @@ impl Config {
         Seals::new(&self.secret, &self.secret_other)
     }
 
-    /// The same in a cluster that may have drawn a secret of its own. That one counts unless `secret` is set, and is
-    /// still accepted then, unless `secret_other` is set too.
+    /// The same in a cluster that may have drawn a secret of its own, which counts unless `secret` is set.
     #[must_use]
     pub fn seals_in(&self, cluster: &Cluster) -> Seals {
-        let drawn = cluster.access().and_then(|access| access.secret());
-        let drawn = String::from_utf8_lossy(drawn.map_or(&[], Secret::expose));
-        match (&*self.secret, &*self.secret_other) {
-            ("", other) => Seals::new(&drawn, other),
-            (own, "") => Seals::new(own, &drawn),
-            (own, other) => Seals::new(own, other),
+        match cluster.access().and_then(|access| access.secret()) {
+            Some(drawn) if self.secret.is_empty() => {
+                Seals::new(&String::from_utf8_lossy(drawn.expose()), &self.secret_other)
+            }
+            Some(_) | None => self.seals(),
         }
     }
 
@@ -299,9 +296,9 @@ impl Config {
             .collect();
         layers.environment(&variables);
         flags(&mut layers);
-        let limit = memory::cgroup_limit_bytes().filter(|_| !layers.origins.contains_key("memory_max"));
+        let sized = memory::default_max().filter(|_| !layers.origins.contains_key("memory_max"));
         let mut config = Self::from_layers(layers)?;
-        config.memory_max = limit.map_or(config.memory_max, memory::share_of);
+        config.memory_max = sized.unwrap_or(config.memory_max);
         Ok(config)
     }
 

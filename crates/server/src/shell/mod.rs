@@ -125,6 +125,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     let mut ports = Ports::bind(&config)?;
     let completions = Arc::new(Completions::default());
     let mut opened = open(&config, &completions, rebuild)?;
+    security::hide_store(&config);
     ports.clients.open_admin_socket(&config)?;
     systemd::started();
     if let Some((id, cluster)) = metadata::known(&opened.boot) {

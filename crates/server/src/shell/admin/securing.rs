@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use torc_core::access;
+use torc_core::access::{self, Rights};
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::LinkSecurity;
@@ -79,15 +79,19 @@ pub(super) fn is_due_alone(shell: &Shell) -> bool {
 
 /// A node that is alone needs no operator's word: there is nobody else whom its secrets could reach.
 pub(super) async fn secure_alone(shell: Rc<Shell>) {
-    while is_due_alone(&shell) && !shell.common.is_draining() {
-        if let Err(problem) = secure(&shell, SecureRequest::default()).await {
+    let mut rings = shell.common.rings();
+    while shell.common.config.is_tls_only() && !shell.common.ring().cluster().is_secured() {
+        if !is_due_alone(&shell) || shell.common.is_draining() {
+            // The others may leave. The sender lives as long as the node.
+            drop(rings.changed().await);
+        } else if let Err(problem) = secure(&shell, SecureRequest::default()).await {
             tracing::debug!(why = problem.message, "the node is not secured yet");
             tokio::time::sleep(TRY_EVERY).await;
         }
     }
 }
 
-pub(super) fn of_node(shell: &Shell) -> NodeSecurity {
+pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
     let (config, security) = (&shell.common.config, &shell.common.security);
     let (trust, certificate) = (security.peer_trust(), security.client_certificate());
     let date = |seconds: u64| rfc3339(Wall(seconds * 1_000));
@@ -100,6 +104,10 @@ pub(super) fn of_node(shell: &Shell) -> NodeSecurity {
         peer_certificate_expires: trust.expiry().map(date),
         client_certificate_expires: certificate.as_ref().and_then(|shown| shown.expires).map(date),
         own_certificate: certificate.as_ref().is_some_and(ClientCertificate::is_own),
-        lacking: security.lacking.list(),
+        // It says where keys can be overheard.
+        lacking: match rights {
+            Rights::Granted(_) => security.lacking.list(),
+            Rights::Stranger | Rights::Open | Rights::Anonymous => Vec::new(),
+        },
     }
 }

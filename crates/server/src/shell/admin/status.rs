@@ -52,7 +52,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
             .await
             .unwrap_or_else(HttpReply::from),
-        NodeRequest::Security(request) => Box::pin(users::answer(shell, *request))
+        NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
             .await
             .unwrap_or_else(HttpReply::from),
         NodeRequest::Relay { node, path } => Box::pin(relay::ask(shell, &node, path, rights))
@@ -200,7 +200,7 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
     if shell.common.is_draining() {
         return Err("the node is stopping".into());
     }
-    if shell.common.security.is_secured() && securing::is_due_alone(shell) {
+    if securing::is_due_alone(shell) {
         return Err("the node is making its certificate authority".into());
     }
     let with_reason = |why| match shell.why_turned_away() {

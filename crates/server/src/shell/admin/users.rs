@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
-use torc_core::access::{self, Access, Change, Key, KeyId, Secret};
+use torc_core::access::{self, Access, Change, Key, KeyId, Rights, Secret};
 use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
 use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest};
 
@@ -20,7 +20,7 @@ const TRIES_MAX: usize = 16;
 /// So this node's own changes go one at a time.
 static CHANGER: Semaphore = Semaphore::const_new(1);
 
-pub async fn answer(shell: &Shell, request: SecurityRequest) -> Result<HttpReply, Problem> {
+pub async fn answer(shell: &Shell, request: SecurityRequest, rights: &Rights) -> Result<HttpReply, Problem> {
     match request {
         SecurityRequest::ListUsers => {
             let access = access(shell)?;
@@ -56,7 +56,7 @@ pub async fn answer(shell: &Shell, request: SecurityRequest) -> Result<HttpReply
         }
         SecurityRequest::PlanSecure => securing::plan(shell).map(|plan| HttpReply::document(&plan)),
         SecurityRequest::Secure(request) => securing::secure(shell, request).await,
-        SecurityRequest::ShowNode => Ok(HttpReply::document(&securing::of_node(shell))),
+        SecurityRequest::ShowNode => Ok(HttpReply::document(&securing::of_node(shell, rights))),
     }
 }
 

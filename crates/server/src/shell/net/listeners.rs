@@ -40,7 +40,11 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
         shell.common.enter(Stage::Closed);
         let mut rings = shell.common.rings();
         let stays = rings.wait_for(|ring| ring.cluster().member(shell.common.id).is_some_and(Member::may_hold));
-        drop(timeout(CLOSED_TIME_MAX, stays).await);
+        tokio::select! {
+            // Callers at the admin socket are sent away too, and don't wait in silence.
+            () = accept(&shards, &listeners) => {}
+            _ = timeout(CLOSED_TIME_MAX, stays) => {}
+        }
         while let Err(error) = listeners.open_ports(&shell.common.config) {
             tracing::error!("{error:#}");
             sleep(BIND_AGAIN_AFTER).await;

@@ -53,13 +53,17 @@ impl Caller {
         }
     }
 
-    /// Acts on a change of the users. False if the connection must be closed.
-    pub fn follow(&self, keyring: &Keyring) -> bool {
-        let old = self.identity();
-        let new = keyring
-            .renew(&old)
-            .map(|new| self.identity.replace(Rc::new(new.clone())));
-        new.is_some()
+    /// Acts on a change of the users.
+    ///
+    /// # Errors
+    /// Who it was: the connection must be closed.
+    pub fn follow(&self, keyring: &Keyring) -> Result<(), Rc<Identity>> {
+        let new = keyring.renew(&self.identity()).cloned();
+        let stays = new.is_some();
+        let old = self
+            .identity
+            .replace(Rc::new(new.unwrap_or(Identity::keyless(Rights::Stranger))));
+        if stays { Ok(()) } else { Err(old) }
     }
 }
 

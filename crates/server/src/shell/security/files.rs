@@ -1,6 +1,8 @@
 //! Reading the files that secure a node: tokens, passwords, certificates and keys. Each stands by itself, so that one
 //! broken file holds up no change of another.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -121,6 +123,17 @@ impl Files {
             warnings.push("`allow` has anonymous: whoever reaches a client port can read and delete all data".into());
         }
         warnings
+    }
+}
+
+/// Closes a secured node's store to other accounts: its log of the cluster group holds the key of the clients' CA.
+pub fn hide_store(config: &Config) {
+    let store = config.dir.join("store");
+    if config.is_secured()
+        && let Err(error) = std::fs::set_permissions(&store, Permissions::from_mode(0o700))
+    {
+        let store = store.display();
+        tracing::warn!(%error, "others may be able to read the cluster's secrets; run `chmod 700 {store}`");
     }
 }
 

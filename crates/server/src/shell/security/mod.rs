@@ -23,7 +23,7 @@ use crate::shell::security::lacking::Lacking;
 use crate::shell::security::strangers::Strangers;
 
 pub use certificate::{ClientCertificate, now_seconds};
-pub use files::{Files, PeerTrust};
+pub use files::{Files, PeerTrust, hide_store};
 
 /// How often the files are read again.
 const READ_EVERY: Duration = Duration::from_secs(10);

@@ -1,9 +1,11 @@
 //! What a revoked key or grant does to connections that are open.
 
+use std::io::{Read, Write};
+
 use serde_json::{Value, json};
 
 use super::{WAIT, small};
-use crate::harness::{Cluster, Reply, Resp, TOKEN, eventually};
+use crate::harness::{Cluster, Reply, Resp, TOKEN, eventually, wire};
 
 /// Reads until the node hangs up, and gives how many replies came.
 fn replies_until_closed(client: &mut Resp) -> usize {
@@ -105,4 +107,27 @@ fn the_password_file_is_read_again_and_a_password_that_is_gone_ends_its_connecti
     node.give_file("password_file", new);
     assert_eq!(replies_until_closed(&mut client), 0);
     assert_eq!(node.resp_as(new).call("GET k"), Reply::bulk("v"));
+}
+
+/// Otherwise an administrator whose key is about to be revoked could keep a request for a new one in reserve.
+#[test]
+fn a_request_whose_body_ends_after_the_revocation_is_refused() {
+    let cluster = Cluster::secured(&small(1));
+    let (node, key) = (&cluster[0], cluster.create_user("ana", &["admin"]));
+    let mut late = wire::tcp(&node.http_address()).expect("it listens");
+    let headers = format!("authorization: Bearer {key}\r\ntransfer-encoding: chunked\r\nexpect: 100-continue");
+    write!(
+        late,
+        "POST /v1/users/root/keys HTTP/1.1\r\nconnection: close\r\n{headers}\r\n\r\n"
+    )
+    .expect("sent");
+    let mut goes_on = [0; 25];
+    late.read_exact(&mut goes_on).expect("an answer");
+    assert_eq!(&goes_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+    node.at_socket("DELETE", "/v1/users/ana", &Value::Null).expect(200);
+    let mut answer = String::new();
+    late.write_all(b"0\r\n\r\n")
+        .and_then(|()| late.read_to_string(&mut answer))
+        .expect("an answer");
+    assert!(answer.starts_with("HTTP/1.1 401"), "{answer}");
 }

@@ -148,7 +148,7 @@ fn a_request_is_relayed_to_the_node_that_it_names_with_the_rights_of_its_client(
             .expect("an answer");
     }
     let hot = |status: Value| {
-        assert_eq!(status["node"], "n2");
+        assert_eq!(status["name"], "n2");
         let rows = status["hot_keys"].as_array().expect("a list").iter();
         let mut buckets = Vec::from_iter(rows.map(|row| row["bucket"].as_str().expect("a name").to_owned()));
         buckets.sort();

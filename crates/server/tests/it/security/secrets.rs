@@ -53,6 +53,10 @@ fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
         ] {
             shown += &node.at_socket("POST", "/v1/users", &body).expect(400).text();
         }
+        shown += &node
+            .ask("DELETE", &format!("/v1/users/shop/keys/{key}"), &[], b"")
+            .expect(404)
+            .text();
         for path in [
             "/metrics",
             "/v1/status",
@@ -152,7 +156,7 @@ fn the_audit_log_tells_who_did_what_whatever_the_log_level_is() {
 }
 
 #[test]
-fn a_token_file_that_everybody_can_read_gets_a_warning() {
+fn a_token_file_that_everybody_can_read_gets_a_warning_and_store_and_socket_are_closed_to_others() {
     use std::os::unix::fs::PermissionsExt;
     let mut cluster = Cluster::configure(&small(1));
     cluster[0].give_token(TOKEN);
@@ -160,14 +164,9 @@ fn a_token_file_that_everybody_can_read_gets_a_warning() {
     std::fs::set_permissions(path, PermissionsExt::from_mode(0o644)).expect("our own file");
     cluster.start_all();
     await_log(&cluster[0], "chmod o-r");
+    let paths = [cluster[0].admin_socket(), cluster[0].dir.join("store")];
     assert_eq!(
-        cluster[0]
-            .admin_socket()
-            .metadata()
-            .expect("there")
-            .permissions()
-            .mode()
-            & 0o777,
-        0o600
+        paths.map(|path| path.metadata().expect("there").permissions().mode() & 0o777),
+        [0o600, 0o700]
     );
 }

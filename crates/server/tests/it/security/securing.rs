@@ -5,7 +5,7 @@ use std::os::unix::net::UnixDatagram;
 use serde_json::{Value, json};
 
 use super::{WAIT, small};
-use crate::harness::{Cluster, Load, Node, Reply, TOKEN, eventually, wire};
+use crate::harness::{Cluster, Load, Node, Reply, TOKEN, done, eventually, torc, wire};
 
 fn restart(node: &mut Node, allow: &[&str]) {
     node.stop();
@@ -143,4 +143,24 @@ fn a_node_that_waits_to_join_tells_systemd_and_its_socket_for_whom_and_strangers
     cluster[0].stop();
     while !next().starts_with("STOPPING=1") {}
     assert!(!cluster[0].admin_socket().exists());
+}
+
+#[test]
+fn a_node_that_is_left_alone_half_way_secures_itself() {
+    let mut cluster = Cluster::start(&small(2));
+    for allow in [&["plain_peers", "anonymous"][..], &["anonymous"]] {
+        cluster.nodes.iter_mut().for_each(|node| restart(node, allow));
+    }
+    assert_eq!(cluster[0].json("/v1/security")["cluster_secured"], false);
+    for bucket in ["default", "redis", "strong"] {
+        cluster[0]
+            .ask("PUT", &format!("/v1/buckets/{bucket}"), &[], br#"{"n":1}"#)
+            .expect(200);
+        done(&torc(&cluster, &["cluster", "wait"]));
+    }
+    done(&torc(&cluster, &["cluster", "leave", "n2", "--yes"]));
+    eventually("it is secured", WAIT, || {
+        cluster[0].json("/v1/security")["cluster_secured"] == true
+    });
+    cluster[0].await_ready();
 }

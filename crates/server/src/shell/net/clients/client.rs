@@ -243,6 +243,10 @@ impl Client {
         self.wake();
     }
 
+    pub fn is_cut(&self) -> bool {
+        self.is_cut.get()
+    }
+
     /// Serves the connection until it ends or is cut.
     pub async fn unless_cut(&self, mut work: Pin<&mut impl Future>) {
         std::future::poll_fn(|context| match self.is_cut.get() {

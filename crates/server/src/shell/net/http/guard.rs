@@ -2,7 +2,7 @@
 
 use http::Method;
 use http::request::Parts;
-use torc_core::access::{Credential, Grant, Identity, Rights};
+use torc_core::access::{Credential, Grant, Identity, KeyId, Rights};
 use torc_frontends::http::{self as frontend, Admitted, Code, Credentials, Problem};
 
 use crate::config::Allow;
@@ -18,9 +18,16 @@ pub struct Passed {
     pub is_last: bool,
 }
 
-/// The request as the audit log names it. Its query is left out: somebody may have put a key there.
+/// The request as the audit log names it. Somebody may have put a key into its query, or in place of a key's id.
 pub fn action(head: &Parts) -> String {
-    format!("{} {}", head.method, head.uri.path())
+    let path = head.uri.path();
+    match path
+        .split_once("/keys/")
+        .filter(|(user, id)| user.starts_with("/v1/users/") && KeyId::parse(id).is_none())
+    {
+        Some((user, _)) => format!("{} {user}/keys/…", head.method),
+        None => format!("{} {path}", head.method),
+    }
 }
 
 /// # Errors

@@ -188,7 +188,7 @@ async fn reply(
     let (ring, security) = (shard.ring(), &shard.common.security);
     let (catalog, seals) = (ring.catalog(), &shard.common.seals);
     // A body can take a minute to arrive, and the key may have been revoked meanwhile.
-    let is_revoked = security.is_secured() && !body.is_empty() && security.keyring().renew(who).is_none();
+    let is_revoked = security.is_secured() && security.keyring().renew(who).is_none();
     let rights = if is_revoked { &Rights::Stranger } else { &who.rights };
     match frontend::route(
         &head.method,

@@ -148,6 +148,10 @@ struct Talk {
 impl Talk {
     /// Runs one turn, and updates the connection's state.
     fn turn(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        self.shard.follow_keys();
+        if self.client.is_cut() {
+            return Poll::Ready(Err(std::io::Error::other("its key or one of its grants is revoked")));
+        }
         if self.client.ending() == Ending::Late {
             if self.client.state() == State::Reading {
                 let words = "answers were not read for too long (limits.transfer_seconds_max)";

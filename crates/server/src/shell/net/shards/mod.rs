@@ -108,7 +108,16 @@ impl Shards {
             Stream::Tcp(_) | Stream::Tls(_) => clients.admit(),
         };
         match (admitted, stream) {
-            (None, stream) => drop(tokio::task::spawn_local(turn_away(stream, protocol))),
+            (None, stream) => {
+                // The answer is plain text, of which a client that speaks TLS makes "wrong version number".
+                if self.first.common.security.is_secured() && clients.counts().1.is_power_of_two() {
+                    tracing::warn!(
+                        refused = clients.counts().1,
+                        "clients are refused: see limits.connections_max"
+                    );
+                }
+                tokio::task::spawn_local(turn_away(stream, protocol));
+            }
             (Some(client), Stream::Tcp(socket)) if client.shard > 0 => {
                 if let Err(error) = self.hand_over(socket, address, client, protocol) {
                     tracing::warn!(%error, %address, "a client's connection could not be handed to its shard");
@@ -184,7 +193,7 @@ async fn run(
 fn look_after(shard: &Rc<Shard>) {
     tokio::task::spawn_local(Rc::clone(shard).watch());
     tokio::task::spawn_local(Rc::clone(shard).stop());
-    tokio::task::spawn_local(Rc::clone(shard).follow_keys());
+    tokio::task::spawn_local(Rc::clone(shard).keep_following_keys());
 }
 
 /// Serves a connection until it ends.

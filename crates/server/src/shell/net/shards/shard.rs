@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use http::Method;
 use tokio::sync::watch;
-use torc_core::access::Rights;
+use torc_core::access::{Keyring, Rights};
 use torc_core::base::id::BucketId;
 use torc_core::base::random::Random;
 use torc_core::base::time::Now;
@@ -52,6 +52,7 @@ pub struct Shard {
     way: Way,
     /// The last ring that it saw, and the subscription to the next.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
+    keyrings: RefCell<watch::Receiver<Arc<Keyring>>>,
     random: RefCell<Random>,
     /// The connections that it serves, by number.
     clients: RefCell<BTreeMap<u64, Rc<Client>>>,
@@ -62,6 +63,7 @@ impl Shard {
         let rings = common.rings();
         Self {
             ring: RefCell::new((common.ring(), rings)),
+            keyrings: RefCell::new(common.security.keyrings()),
             common,
             pipelines: Turns::default(),
             deliveries: Turns::default(),
@@ -232,21 +234,28 @@ impl Shard {
         }
     }
 
-    /// Gives connections the grants that their users gain, and closes those whose key or grant is revoked, for ever.
-    pub async fn follow_keys(self: Rc<Self>) {
-        let mut keyrings = self.common.security.keyrings();
-        while keyrings.changed().await.is_ok() {
-            let keyring = Arc::clone(&keyrings.borrow_and_update());
-            for client in self
-                .clients
-                .borrow()
-                .values()
-                .filter(|client| !client.caller.follow(&keyring))
-            {
+    /// Gives connections the grants that their users have gained, and closes those whose key or grant is revoked. Each
+    /// turn of a Redis connection begins so: once a node has confirmed a change, no command runs under the old grants.
+    pub fn follow_keys(&self) {
+        let mut keyrings = self.keyrings.borrow_mut();
+        if !keyrings.has_changed().unwrap_or(false) {
+            return;
+        }
+        let keyring = Arc::clone(&keyrings.borrow_and_update());
+        for client in self.clients.borrow().values() {
+            if let Err(revoked) = client.caller.follow(&keyring) {
                 let why = "its key or one of its grants is revoked";
-                audit::write(&client.caller.identity(), client.address(), "close the connection", why);
+                audit::write(&revoked, client.address(), "close the connection", why);
                 client.cut();
             }
+        }
+    }
+
+    /// The same for connections that wait or listen, for ever.
+    pub async fn keep_following_keys(self: Rc<Self>) {
+        let mut changes = self.common.security.keyrings();
+        while changes.changed().await.is_ok() {
+            self.follow_keys();
         }
     }
 

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,8 +27,9 @@ use crate::tls::peers::Realm;
 
 /// A handshake that takes longer is given up.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-/// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, so
-/// idle sockets keep nobody out. If all have said it, the new one is closed.
+/// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, of
+/// the address that has most of those. So neither idle sockets nor one machine's flood keep a member out. If all have
+/// said it, the new one is closed.
 pub const STRANGERS_MAX: usize = 64;
 /// How long accepting pauses after the system ran out of descriptors.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
@@ -56,7 +57,7 @@ pub struct Strangers {
     /// Each holds a clone.
     counted: Rc<()>,
     /// Those that have not said hello, the oldest first. One that is dropped here loses its place.
-    silent: RefCell<VecDeque<oneshot::Sender<Infallible>>>,
+    silent: RefCell<VecDeque<(IpAddr, oneshot::Sender<Infallible>)>>,
 }
 
 impl Call {
@@ -151,12 +152,15 @@ impl Strangers {
     /// Gives a caller a slot, if one is free or can be freed.
     pub fn admit(&self, address: SocketAddr) -> Option<Stranger> {
         let mut silent = self.silent.borrow_mut();
-        silent.retain(|stay| !stay.is_closed());
+        silent.retain(|(_, stay)| !stay.is_closed());
         if self.is_full() {
-            silent.pop_front()?;
+            let count_of = |at: &usize| silent.iter().filter(|other| other.0 == silent[*at].0).count();
+            // Of several maxima the last one counts.
+            let oldest = (0..silent.len()).rev().max_by_key(count_of)?;
+            silent.remove(oldest);
         }
         let (stay, replaced) = oneshot::channel();
-        silent.push_back(stay);
+        silent.push_back((address.ip(), stay));
         Some(Stranger {
             address,
             replaced,
@@ -245,4 +249,22 @@ impl Warnings {
 async fn in_time<T>(step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     let ended = timeout(HANDSHAKE_TIME_MAX, step).await.ok();
     ended.with_context(|| format!("no answer in {} s", HANDSHAKE_TIME_MAX.as_secs()))?
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    /// With TLS a member is silent for a round trip, in which another machine can connect a thousand times.
+    #[test]
+    fn a_flood_from_one_machine_does_not_replace_a_member_in_its_handshake() {
+        let strangers = Strangers::default();
+        let admit = |host| strangers.admit(([10, 0, 0, host], 1).into()).expect("a place");
+        let mut member = admit(1);
+        let mut flood = Vec::from_iter((0..1_000).map(|_| admit(2)));
+        assert_eq!(member.replaced.try_recv(), Err(TryRecvError::Empty));
+        assert_eq!(flood[0].replaced.try_recv(), Err(TryRecvError::Closed));
+    }
 }

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
@@ -42,8 +42,6 @@ pub struct Membership {
     own: Hello,
     /// Those of the configuration, which the handshake compares. A joining node can't know those of the cluster.
     seals: Seals,
-    /// Held while a link waits to be made anew with another certificate.
-    renewing: Mutex<()>,
     /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on
     /// the change.
     moved: RefCell<BTreeMap<NodeId, String>>,
@@ -67,7 +65,6 @@ impl Membership {
             shell: Rc::clone(shell),
             own: config.hello(seed()),
             seals: config.seals(),
-            renewing: Mutex::default(),
             moved: RefCell::default(),
             linked: RefCell::default(),
             ahead: Cell::default(),

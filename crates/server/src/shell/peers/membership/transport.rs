@@ -17,7 +17,6 @@ use torc_core::protocol::wire::encode_reply_frame;
 
 use crate::shell::peers::membership::Membership;
 use crate::shell::security::PeerTrust;
-use crate::shell::seed;
 use crate::shell::stream::Stream;
 use crate::tls::peers::Realm;
 use crate::tls::token::PEER_NAME;
@@ -27,8 +26,8 @@ use crate::tls::{begins_handshake, tls_error, why_link_failed};
 const PEEK_EVERY: Duration = Duration::from_millis(10);
 /// How long a plain caller that is refused may go on sending.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
-/// Between the renewals of two links: longer than it takes to make one, and different at each node.
-const RENEWAL_PAUSE_MS: std::ops::Range<u64> = 200..600;
+/// Links are renewed at the beginning of slots of this length: far longer than it takes to make one.
+const RENEWAL_SLOT_MS: u64 = 400;
 
 /// On what this node makes and takes connections at the moment.
 #[derive(Clone)]
@@ -127,14 +126,14 @@ impl Membership {
     /// Ends a link once this node no longer trusts what it rests on, or has a new certificate to show.
     pub(super) async fn renew_when_due(&self, peer: NodeId, proof: Option<Proof>) -> Infallible {
         if let Some(proof) = proof {
-            let why = self.until_outdated(&proof).await;
+            let why = self.until_outdated(peer, &proof).await;
             tracing::info!(peer = peer.0, why, "a link is made anew");
             self.shell.engine.borrow_mut().links.renew(peer);
         }
         std::future::pending().await
     }
 
-    async fn until_outdated(&self, proof: &Proof) -> &'static str {
+    async fn until_outdated(&self, peer: NodeId, proof: &Proof) -> &'static str {
         let mut trusts = self.shell.common.security.peer_trusts();
         loop {
             let realm = trusts.borrow_and_update().named(&proof.realm.name).cloned();
@@ -143,17 +142,43 @@ impl Membership {
             let Some(realm) = realm.filter(is_trusted) else {
                 return "its token or certificate is no longer trusted";
             };
-            // One link at a time, so that quorums go on.
-            let turn = async {
-                let _alone = self.renewing.lock().await;
-                let spread = seed() % (RENEWAL_PAUSE_MS.end - RENEWAL_PAUSE_MS.start);
-                sleep(Duration::from_millis(RENEWAL_PAUSE_MS.start + spread)).await;
-            };
+            let (common, ring) = (&self.shell.common, self.shell.common.ring());
+            let ranks = [common.id, peer].map(|node| ring.members().iter().filter(|member| member.id < node).count());
+            let turn = sleep(until_slot(ranks, ring.members().len(), common.clock.now().wall.0));
             tokio::select! {
                 () = turn, if realm.own.cert != proof.realm.own.cert => return "this node has a new certificate",
                 // The sender lives as long as the node.
                 _ = trusts.changed() => {}
             }
+        }
+    }
+}
+
+/// How long it is until the link between the members of these ranks may be renewed. Each link of a node has a slot of
+/// its own, so no node loses two at once and quorums go on, even if all get a new token in the same moment. Clocks that
+/// differ by more than a slot cost at most some requests that fail.
+fn until_slot(ranks: [usize; 2], members: usize, now_ms: u64) -> Duration {
+    let cycle_ms = members.max(1) as u64 * RENEWAL_SLOT_MS;
+    let begins_ms = (ranks[0] + ranks[1]) as u64 * RENEWAL_SLOT_MS % cycle_ms;
+    Duration::from_millis((begins_ms + cycle_ms - now_ms % cycle_ms) % cycle_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn no_two_links_of_a_node_are_renewed_in_the_same_slot() {
+        for (members, own) in (2..8).flat_map(|members| (0..members).map(move |own| (members, own))) {
+            let others = (0..members).filter(|other| *other != own);
+            let slots = others.map(|other| (until_slot([own, other], members, 1_234).as_millis() + 1_234) as u64);
+            let slots = BTreeSet::from_iter(slots);
+            assert!(
+                slots.len() == members - 1 && slots.iter().all(|at| at % RENEWAL_SLOT_MS == 0),
+                "{slots:?}"
+            );
         }
     }
 }
