@@ -86,6 +86,11 @@ def evict(pod: str) -> int:
         return refusal.code
 
 
+def verify_certificate(pod: str, name: str, authority: str) -> None:
+    client = ["openssl", "s_client", "-connect", f"{kubelet.container(pod).address}:7002", "-CAfile", authority]
+    run(*client, "-verify_return_error", "-verify_hostname", name, input="")
+
+
 def check_by_hand() -> None:
     helm("torc", config=SETTINGS)
     await_nodes("torc", 3)
@@ -102,8 +107,7 @@ def check_by_hand() -> None:
 
     expect_equal("a user counts in database 0, by TLS", count(), "1")
     for name in ["torc", "torc.default.svc", "torc-1.torc-nodes.default.svc.cluster.local"]:
-        client = ["openssl", "s_client", "-connect", f"{kubelet.container('torc-1').address}:7002", "-CAfile", "ca.pem"]
-        run(*client, "-verify_return_error", "-verify_hostname", name, input="")
+        verify_certificate("torc-1", name, "ca.pem")
     print("   certificates name the Service and the pod")
 
     started, kubelet.down_max = len(kubelet.containers), 0
@@ -149,6 +153,21 @@ def check_autoscaler() -> None:
     claims = [f"data-auto-{number}" for number in range(3)]
     eventually("only the drained node's claim is deleted", lambda: names("persistentvolumeclaims", "auto") == claims)
     expect_equal("the value has survived", torc("auto-2", "get", "default", "cart"), "bread")
+    run("helm", "uninstall", "auto")
+
+
+def check_own_certificates() -> None:
+    issue = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+    run(*issue, "-subj", "/CN=authority", "-keyout", "ca.key", "-out", "ca.crt")
+    leaf = ["-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=DNS:own.example"]
+    run(*issue, *leaf, "-subj", "/CN=own", "-CA", "ca.crt", "-CAkey", "ca.key", "-keyout", "tls.key", "-out", "tls.crt")
+    run("kubectl", "create", "secret", "generic", "own", "--from-file=ca.crt,tls.crt,tls.key")
+    secrets = {"token": "", "tls": "own", "peerTls": "own"}
+    for replicas in [1, 2]:
+        helm("own", replicas=replicas, secrets=secrets, config=SETTINGS | {"tls": {"peer_name": "own.example"}})
+        await_nodes("own", replicas)
+    verify_certificate("own-1", "own.example", "ca.crt")
+    print("   with certificates of its own and no token, one node grows to two")
 
 
 check_renderings()
@@ -161,3 +180,4 @@ for secret, file in [("torc", "token"), ("password", "password")]:
     run("kubectl", "create", "secret", "generic", secret, f"--from-file={file}")
 check_by_hand()
 check_autoscaler()
+check_own_certificates()
