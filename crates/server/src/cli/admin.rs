@@ -1,12 +1,12 @@
 //! `torc admin`: shows and controls a node's background work.
 
-use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use http::Method;
-use serde_json::{Map, Value, json};
+use serde_json::json;
+use torc_frontends::http::api::{PaceBody, PaceView};
 
 use super::failure::{Failure, Intent};
-use super::{Session, print_line};
+use super::{Session, typed};
 use crate::config::ByteSize;
 
 /// A kind of background work.
@@ -64,35 +64,23 @@ pub struct AdminArgs {
 
 /// Changes what the flags name, and prints the settings in force.
 pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
-    let mut body = Map::new();
-    if args.pause || args.resume {
-        body.insert("paused".into(), json!(args.pause));
-    }
-    if args.run {
-        body.insert("run_now".into(), json!(true));
-    }
-    if let Some(rate) = args.rate {
-        body.insert("bytes_per_second".into(), json!(rate.0));
-    }
-    let settings = if body.is_empty() {
+    let change = PaceBody {
+        paused: (args.pause || args.resume).then_some(args.pause),
+        bytes_per_second: args.rate.map(|rate| rate.0),
+        run_now: args.run,
+    };
+    let answer = if change == PaceBody::default() {
         session.json_of(args.work.path())?
     } else {
-        let body = Bytes::from(Value::Object(body).to_string());
-        let answer = session.call(Intent::Write, Method::POST, args.work.path(), &[], body, &[200])?;
-        serde_json::from_slice(&answer.body)
-            .map_err(|error| Failure::local("bad_answer", format!("no JSON was answered: {error}")))?
+        session.send(Intent::Write, Method::POST, args.work.path(), &[], &json!(change))?
     };
-    if session.json {
-        print_line(&settings.to_string());
-    } else {
-        let paused = settings["paused"].as_bool().unwrap_or_default();
-        let rate = ByteSize(settings["bytes_per_second"].as_u64().unwrap_or_default());
-        let is_run_going = settings["run_going"].as_bool().unwrap_or_default();
-        print_line(&format!(
-            "{}, at most {rate}/s{}",
-            if paused { "paused" } else { "running" },
-            if is_run_going { "; a run is under way" } else { "" }
-        ));
-    }
+    let pace: PaceView = typed(&answer)?;
+    let words = format!(
+        "{}, at most {}/s{}",
+        if pace.paused { "paused" } else { "running" },
+        ByteSize(pace.bytes_per_second),
+        if pace.run_going { "; a run is under way" } else { "" }
+    );
+    session.tell(&answer, &words);
     Ok(())
 }

@@ -1,18 +1,16 @@
 //! `torc bucket`: show, create, change and drop buckets.
 
-use std::collections::BTreeMap;
-
 use clap::{Args, Subcommand};
 use comfy_table::{Table, TableStyle};
 use http::Method;
-use serde::Serialize;
 use serde_json::{Value, json};
 use torc_core::base::limits::REPLICAS_MAX;
+use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};
 use super::terminal::{note, one_line};
-use super::{Session, cluster, percent, print_line, values};
+use super::{Session, cluster, percent, print_line, typed, values};
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
@@ -38,7 +36,7 @@ pub enum BucketCommand {
 }
 
 /// A bucket's settings, named as over HTTP. The node validates them.
-#[derive(Debug, Args, Serialize)]
+#[derive(Debug, Args)]
 pub struct Settings {
     /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
     name: String,
@@ -47,7 +45,7 @@ pub struct Settings {
     n: Option<u8>,
     /// Copies by data centre, such as dc1=2,dc2=1 [new buckets: spread]
     #[arg(long, value_name = "DC=N,...|spread", value_parser = placement)]
-    placement: Option<Value>,
+    placement: Option<PlacementView>,
     /// Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum [new buckets:
     /// quorum]
     #[arg(long, value_parser = values::quorum)]
@@ -57,8 +55,7 @@ pub struct Settings {
     w: Option<String>,
     /// Time to live of writes that name none [new buckets: none]
     #[arg(long, value_name = "SECONDS|none", value_parser = ttl)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ttl: Option<Value>,
+    ttl: Option<Ttl>,
     /// Longest value [new buckets: 1048576]
     #[arg(long, value_name = "BYTES")]
     value_bytes_max: Option<u32>,
@@ -78,8 +75,27 @@ pub struct Settings {
     #[arg(long, value_parser = ["disk", "memory"])]
     storage: Option<String>,
     #[command(flatten)]
-    #[serde(skip)]
     consent: Consent,
+}
+
+impl Settings {
+    fn body(&self) -> BucketSettings {
+        BucketSettings {
+            name: Some(self.name.clone()),
+            mode: self.mode.as_deref().map(Into::into),
+            n: self.n,
+            n_wanted: None,
+            r: self.r.as_deref().map(Into::into),
+            w: self.w.as_deref().map(Into::into),
+            conflict: self.conflict.as_deref().map(Into::into),
+            durability: self.durability.as_deref().map(Into::into),
+            storage: self.storage.as_deref().map(Into::into),
+            ttl: self.ttl,
+            value_bytes_max: self.value_bytes_max,
+            siblings_max: self.siblings_max,
+            placement: self.placement.clone(),
+        }
+    }
 }
 
 /// Reads `NAME=NUMBER`.
@@ -89,20 +105,20 @@ pub fn pair(text: &str) -> Result<(String, u32), String> {
     pair.ok_or_else(|| "write a name, `=` and a number".into())
 }
 
-fn placement(text: &str) -> Result<Value, String> {
+fn placement(text: &str) -> Result<PlacementView, String> {
     if text == "spread" {
-        return Ok(text.into());
+        return Ok(PlacementView::Named(text.into()));
     }
-    let by_dc: BTreeMap<String, u32> = text.split(',').map(pair).collect::<Result<_, _>>()?;
-    Ok(json!(by_dc))
+    // The node refuses far less than 255, and names the limit.
+    let copies = |text| pair(text).map(|(dc, n)| (dc, u8::try_from(n).unwrap_or(u8::MAX)));
+    text.split(',')
+        .map(copies)
+        .collect::<Result<_, _>>()
+        .map(PlacementView::ByDc)
 }
 
-fn ttl(text: &str) -> Result<Value, String> {
-    if text == "none" {
-        Ok(Value::Null)
-    } else {
-        values::ttl(text).map(Value::from)
-    }
+fn ttl(text: &str) -> Result<Ttl, String> {
+    (text != "none").then(|| values::ttl(text)).transpose().map(Ttl)
 }
 
 pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure> {
@@ -113,22 +129,16 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 print_line(&answer.to_string());
                 return Ok(());
             }
-            let mut table = Table::new();
-            let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
-            table.load_style(TableStyle::new()).set_header(columns);
-            for bucket in answer["buckets"].as_array().into_iter().flatten() {
-                table.add_row(columns.map(|column| setting(bucket, column)));
-            }
-            print_line(&table.trim_fmt());
+            print_line(&table(&typed(&answer)?));
             Ok(())
         }
         BucketCommand::Show { name } => {
             let bucket = session.json_of(&path(name))?;
-            show(&bucket, session);
+            show(&bucket, session)?;
             if !session.json
                 && let Some(group) = session.group_of(name)?
             {
-                print_line(&format!("{:16} {}", "group", shown(&group["message"])));
+                print_line(&format!("{:16} {}", "group", one_line(&group.message)));
             }
             Ok(())
         }
@@ -140,9 +150,9 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             // The bucket has changed, even if something blocks its moves.
             if moves_data
                 && !session.json
-                && let Err(why) = cluster::plan(&json!({}), session)
+                && let Err(why) = cluster::plan(&ChangeBody::default(), session)
             {
-                let why = shown(&why.error["message"]);
+                let why = why.message();
                 note(&format!(
                     "The bucket is changed, but its partitions can't move yet: {why}"
                 ));
@@ -167,11 +177,17 @@ pub fn path(name: &str) -> String {
     format!("/v1/buckets/{}", percent::encode(name.as_bytes()))
 }
 
+pub fn read(name: &str, session: &mut Session) -> Result<BucketView, Failure> {
+    session.read(&path(name))
+}
+
 fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<(), Failure> {
-    let by_dc = settings.placement.as_ref().and_then(Value::as_object);
-    let sum = by_dc.map(|by_dc| by_dc.values().filter_map(Value::as_u64).sum());
-    let now = session.json_of(&path(&settings.name))?["n"].as_u64().unwrap_or(0);
-    match sum.or(settings.n.map(u64::from)) {
+    let wanted = match &settings.placement {
+        Some(PlacementView::ByDc(by_dc)) => Some(by_dc.values().copied().fold(0, u8::saturating_add)),
+        Some(PlacementView::Named(_)) | None => settings.n,
+    };
+    let now = read(&settings.name, session)?.n;
+    match wanted {
         Some(n) if (1..now).contains(&n) => settings
             .consent
             .ask(&format!("Keep {n} of the {now} copies of each record?"), session.json),
@@ -181,9 +197,13 @@ fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<
 
 fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<(), Failure> {
     let (target, headers) = (path(&settings.name), [(condition, "*")]);
-    let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings))?;
-    show(&bucket, session);
-    let [has, wants] = ["n", "n_wanted"].map(|field| &bucket[field]);
+    let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings.body()))?;
+    show(&bucket, session)?;
+    let BucketView {
+        n: has,
+        n_wanted: wants,
+        ..
+    } = typed(&bucket)?;
     if !session.json && has != wants {
         print_line(&format!(
             "Copies of each record: {has} now, {wants} once there are enough nodes and the partitions have moved."
@@ -192,16 +212,47 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
     Ok(())
 }
 
-fn show(bucket: &Value, session: &Session) {
-    let fields = bucket.as_object().into_iter().flatten();
-    let lines = Vec::from_iter(fields.map(|(field, _)| format!("{field:16} {}", setting(bucket, field))));
-    session.tell(bucket, &lines.join("\n"));
+fn table(all: &BucketsView) -> String {
+    let mut table = Table::new();
+    let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
+    table.load_style(TableStyle::new()).set_header(columns);
+    for bucket in &all.buckets {
+        let (name, mode, n) = (bucket.name.as_str(), bucket.mode.as_str(), bucket.n.to_string());
+        let (durability, storage) = (bucket.durability.as_str(), bucket.storage.as_str());
+        table.add_row(
+            [
+                name,
+                mode,
+                conflict(bucket),
+                &n,
+                &bucket.r,
+                &bucket.w,
+                durability,
+                storage,
+            ]
+            .map(one_line),
+        );
+    }
+    table.trim_fmt()
+}
+
+/// Prints every field, also those that this release does not know.
+fn show(answer: &Value, session: &Session) -> Result<(), Failure> {
+    let mut settings = answer.clone();
+    settings["conflict"] = conflict(&typed(answer)?).into();
+    let fields = settings.as_object().into_iter().flatten();
+    let lines = Vec::from_iter(fields.map(|(field, value)| format!("{field:16} {}", shown(value))));
+    session.tell(answer, &lines.join("\n"));
+    Ok(())
 }
 
 /// A consistent bucket has no conflicts, whatever its field says.
-fn setting(bucket: &Value, field: &str) -> String {
-    let applies = field != "conflict" || bucket["mode"] != "consistent";
-    shown(if applies { &bucket[field] } else { &Value::Null })
+fn conflict(bucket: &BucketView) -> &str {
+    if bucket.mode == BucketMode::Consistent {
+        "-"
+    } else {
+        bucket.conflict.as_str()
+    }
 }
 
 /// A JSON value for a table: texts on one line and without quotes, nothing as `-`.

@@ -12,6 +12,7 @@ use clap::{ArgGroup, Args};
 use http::Method;
 use serde::Deserialize;
 use serde_json::json;
+use torc_frontends::http::api::{BucketMode, BucketView};
 use torc_redis::Piece;
 
 use super::bucket::{path, shown};
@@ -206,7 +207,7 @@ fn copy(
     scribes: &mut Scribes,
     mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let is_consistent = session.json_of(&path(bucket))?["mode"] == "consistent";
+    let is_consistent = session.read::<BucketView>(&path(bucket))?.mode == BucketMode::Consistent;
     let (mut last_key, mut pieces) = (String::new(), Pieces::default());
     each_page(
         bucket,

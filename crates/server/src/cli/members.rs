@@ -1,12 +1,13 @@
 //! Questions to single members. The command's node relays them over its links, so one address or socket is enough. A
 //! member that it can't relay to is asked directly: one of the two is of an older release, or the link is down.
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use torc_frontends::http::api::{ClusterView, NodeLiveness, NodeRow, NodeState};
 
-use super::bucket::shown;
 use super::client::{Answer, CallError, Client};
 use super::failure::{Failure, Intent};
-use super::{Session, json_in, percent};
+use super::{Session, json_in, percent, typed};
 use crate::config::{HTTP_PORT, join_host};
 use crate::http_client::{Credentials, Endpoint};
 
@@ -26,7 +27,7 @@ impl Members {
     }
 
     /// A member's answer to a GET of a path.
-    pub fn ask(&self, node: &Value, path: &str) -> Result<Value, Failure> {
+    pub fn ask(&self, node: &NodeRow, path: &str) -> Result<Value, Failure> {
         let answer = self.relayed(node, path).or_else(|why| {
             // The admin socket's rights end at its node.
             let direct = self.relay.at(http_address(node)).ok_or(CallError::NotSent(why))?;
@@ -40,22 +41,27 @@ impl Members {
         }
     }
 
+    /// The same as one of the API's documents.
+    pub fn read<T: DeserializeOwned>(&self, node: &NodeRow, path: &str) -> Result<T, Failure> {
+        typed(&self.ask(node, path)?)
+    }
+
     /// The same of several members, all at once, so that their timeouts overlap.
-    pub fn ask_each<'a>(
+    pub fn read_each<'a, T: DeserializeOwned + Send>(
         &self,
-        nodes: impl Iterator<Item = &'a Value>,
+        nodes: impl Iterator<Item = &'a NodeRow>,
         path: &str,
-    ) -> Vec<(String, Result<Value, Failure>)> {
+    ) -> Vec<(String, Result<T, Failure>)> {
         std::thread::scope(|scope| {
-            let ask = |node: &'a Value| scope.spawn(move || (shown(&node["name"]), self.ask(node, path)));
+            let ask = |node: &'a NodeRow| scope.spawn(move || (node.name.clone(), self.read(node, path)));
             let asked = Vec::from_iter(nodes.map(ask));
             asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
         })
     }
 
     /// The member's own answer, or why the relay has none.
-    fn relayed(&self, node: &Value, path: &str) -> Result<Answer, String> {
-        let query = percent::query(&[("node", Some(shown(&node["name"])))]);
+    fn relayed(&self, node: &NodeRow, path: &str) -> Result<Answer, String> {
+        let query = percent::query(&[("node", Some(node.name.clone()))]);
         let get = |path: &str| {
             let answer = Client::probe(&self.relay, &self.credentials, &format!("{path}{query}"));
             answer.map_err(|error| error.to_string())
@@ -71,14 +77,19 @@ impl Members {
 }
 
 /// `HOST:PORT` of a listed member's HTTP port.
-pub fn http_address(node: &Value) -> String {
-    let host = node["host"].as_str().unwrap_or_default().trim_matches(['[', ']']);
-    let base_port = node["base_port"].as_u64().and_then(|port| u16::try_from(port).ok());
-    join_host(host, base_port.unwrap_or(0).saturating_add(HTTP_PORT))
+pub fn http_address(node: &NodeRow) -> String {
+    join_host(
+        node.host.trim_matches(['[', ']']),
+        node.base_port.saturating_add(HTTP_PORT),
+    )
 }
 
-/// The members of `/v1/cluster` that were not removed.
-pub fn listed(cluster: &Value) -> impl Iterator<Item = &Value> {
-    let nodes = cluster["nodes"].as_array().into_iter().flatten();
-    nodes.filter(|node| node["state"] != "removed")
+/// The members that were not removed.
+pub fn listed(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
+    cluster.nodes.iter().filter(|node| node.state != NodeState::Removed)
+}
+
+/// The members that gossip has alive.
+pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
+    cluster.nodes.iter().filter(|node| node.liveness == NodeLiveness::Alive)
 }

@@ -53,6 +53,7 @@ use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use torc_core::base::limits::TIMEOUT_MS_MAX;
+use torc_frontends::http::api::{BucketGroupView, ClusterView};
 
 use crate::config::home;
 use crate::http_client::Endpoint;
@@ -213,19 +214,30 @@ impl Session {
         )
     }
 
-    /// `/v1/cluster`, for commands that can do without it: null if the key lacks `monitor`.
-    pub fn cluster_if_granted(&mut self) -> Result<Value, Failure> {
-        match self.json_of("/v1/cluster") {
-            Err(why) if why.error["error"] == "forbidden" => Ok(Value::Null),
-            cluster => cluster,
+    pub fn cluster(&mut self) -> Result<ClusterView, Failure> {
+        self.read("/v1/cluster")
+    }
+
+    /// The cluster, for commands that can do without it: `None` if the key lacks `monitor`.
+    pub fn cluster_if_granted(&mut self) -> Result<Option<ClusterView>, Failure> {
+        match self.cluster() {
+            Err(why) if why.error["error"] == "forbidden" => Ok(None),
+            cluster => cluster.map(Some),
         }
     }
 
     /// The group of a bucket as the node sees it; `None` unless the bucket is consistent and the key has `monitor`.
-    pub fn group_of(&mut self, bucket: &str) -> Result<Option<Value>, Failure> {
-        let cluster = self.cluster_if_granted()?;
-        let mut groups = cluster["groups"].as_array().into_iter().flatten();
-        Ok(groups.find(|group| group["bucket"] == bucket).cloned())
+    pub fn group_of(&mut self, bucket: &str) -> Result<Option<BucketGroupView>, Failure> {
+        let mut groups = self
+            .cluster_if_granted()?
+            .into_iter()
+            .flat_map(|cluster| cluster.groups);
+        Ok(groups.find(|group| group.bucket == bucket))
+    }
+
+    /// A GET of one of the API's documents. Unknown fields are dropped, so `--json` prints what `json_of` returns.
+    pub fn read<T: DeserializeOwned>(&mut self, target: &str) -> Result<T, Failure> {
+        typed(&self.json_of(target)?)
     }
 
     /// A GET whose answer is JSON.

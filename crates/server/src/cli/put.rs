@@ -6,6 +6,7 @@ use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use http::Method;
 use serde_json::json;
+use torc_frontends::http::api::BucketMode;
 
 use super::failure::{Failure, Intent};
 use super::{Answer, Session, Sureness, bucket, percent, print_line, record_path, values};
@@ -126,7 +127,7 @@ impl Before {
         path: &str,
         sort: &(&'static str, Option<String>),
     ) -> Result<Option<String>, Failure> {
-        if session.json_of(&bucket::path(bucket))?["mode"] == "consistent" {
+        if bucket::read(bucket, session)?.mode == BucketMode::Consistent {
             return Ok(None);
         }
         let pairs = [

@@ -9,6 +9,7 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use torc_core::model::bucket::Bucket;
+use torc_frontends::http::api::Databases;
 
 use super::Session;
 use super::bucket::{path, shown};
@@ -24,10 +25,10 @@ const BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Settings {
-    /// As `/v1/buckets` shows them.
+    /// As `/v1/buckets` shows them. They are kept whole, because any release may have written them.
     buckets: Vec<Value>,
     /// Names of buckets, by number; empty if the key lacks `monitor`.
-    databases: BTreeMap<u8, String>,
+    databases: Databases,
     /// What the export has written, by bucket. Releases before 0.3.0 wrote no such list.
     pub files: Option<BTreeMap<String, Sum>>,
     /// Buckets that the cluster did not have, whose files were in the directory before.
@@ -39,8 +40,10 @@ impl Settings {
     /// Those that the cluster has now.
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
         let buckets = session.json_of("/v1/buckets")?["buckets"].take();
-        let databases = session.cluster_if_granted()?["databases"].take();
-        let databases = if databases.is_null() { json!({}) } else { databases };
+        let databases = session
+            .cluster_if_granted()?
+            .map(|cluster| cluster.databases)
+            .unwrap_or_default();
         serde_json::from_value(json!({ "buckets": buckets, "databases": databases }))
             .map_err(|error| Failure::local("bad_answer", format!("the node's buckets or databases: {error}")))
     }

@@ -1,10 +1,9 @@
 //! `torc dev --database NUMBER=BUCKET`: sets Redis databases before the cluster is called ready.
 
-use std::collections::BTreeMap;
-
 use anyhow::bail;
 use http::Method;
 use serde_json::{Value, json};
+use torc_frontends::http::api::Databases;
 
 use super::cluster_file::Entry;
 use crate::cli::{Client, shared_buckets};
@@ -21,11 +20,12 @@ pub fn parse(text: &str) -> Result<Database, &'static str> {
 
 /// Asks a node to set them. It answers when all nodes know.
 pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
-    let body = json!(BTreeMap::from_iter(databases.to_vec())).to_string();
+    let body = json!(Databases::from_iter(databases.to_vec())).to_string();
     match Client::send(&node.endpoint(), Method::POST, "/v1/cluster/databases", body.into()).await {
         Ok(answer) if answer.status == 204 => {
-            if let Ok(answer) = Client::ask(&node.endpoint(), "/v1/cluster").await {
-                let cluster = serde_json::from_slice(&answer.body).unwrap_or_default();
+            if let Ok(answer) = Client::ask(&node.endpoint(), "/v1/cluster").await
+                && let Ok(cluster) = serde_json::from_slice(&answer.body)
+            {
                 for warning in databases
                     .iter()
                     .filter_map(|(number, _)| shared_buckets(&cluster, *number))

@@ -4,9 +4,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
-use serde_json::Value;
+use bytes::Bytes;
 use tokio::time::timeout;
 use torc_core::cluster::voters_wanted;
+use torc_frontends::http::api::{ClusterView, NodeLiveness, NodeRow, NodeState};
 
 use super::cluster_file::Entry;
 use crate::cli::Client;
@@ -38,16 +39,16 @@ async fn look_at(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
     ask(node, "/readyz").await?;
     let members = members(node).await?;
     for other in nodes {
-        let port = |row: &Value| row["base_port"].as_u64().unwrap_or(0) + u64::from(HTTP_PORT);
-        let is_it = |row: &Value| row["name"] == other.name && other.http.ends_with(&format!(":{}", port(row)));
+        let port = |row: &NodeRow| row.base_port.saturating_add(HTTP_PORT);
+        let is_it = |row: &NodeRow| row.name == other.name && other.http.ends_with(&format!(":{}", port(row)));
         if !members.iter().any(is_it) {
             return Err(format!("it does not know where {} is", other.name));
         }
     }
-    let voters = members.iter().filter(|row| row["voter"] == true).count();
-    let wanted = voters_wanted(members.iter().filter(|row| row["capacity"] != 0).count());
+    let voters = members.iter().filter(|row| row.voter).count();
+    let wanted = voters_wanted(members.iter().filter(|row| row.capacity != 0).count());
     // The missing voter may be a dead node, which is no fault of one that is added.
-    if voters < wanted && members.iter().all(|row| row["liveness"] != "dead") {
+    if voters < wanted && members.iter().all(|row| row.liveness != NodeLiveness::Dead) {
         return Err(format!("the cluster group has {voters} of {wanted} voters"));
     }
     Ok(())
@@ -57,17 +58,16 @@ async fn look_at(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
 ///
 /// # Errors
 /// Why it does not say.
-pub async fn members(node: &Entry) -> Result<Vec<Value>, String> {
-    let mut cluster = ask(node, "/v1/cluster").await?;
-    let rows: Vec<Value> = serde_json::from_value(cluster["nodes"].take()).map_err(|error| error.to_string())?;
-    Ok(rows.into_iter().filter(|row| row["state"] != "removed").collect())
+pub async fn members(node: &Entry) -> Result<Vec<NodeRow>, String> {
+    let body = ask(node, "/v1/cluster").await?;
+    let ClusterView { mut nodes, .. } = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
+    nodes.retain(|row| row.state != NodeState::Removed);
+    Ok(nodes)
 }
 
-async fn ask(node: &Entry, target: &str) -> Result<Value, String> {
+async fn ask(node: &Entry, target: &str) -> Result<Bytes, String> {
     match timeout(ANSWER_TIME_MAX, Client::ask(&node.endpoint(), target)).await {
-        Ok(Ok(answer)) if answer.status == 200 => {
-            serde_json::from_slice(&answer.body).map_err(|error| error.to_string())
-        }
+        Ok(Ok(answer)) if answer.status == 200 => Ok(answer.body),
         Ok(Ok(answer)) => Err(String::from_utf8_lossy(&answer.body).trim().to_owned()),
         Ok(Err(why)) => Err(why.to_string()),
         Err(_) => Err("it does not answer".to_owned()),

@@ -214,7 +214,7 @@ impl Supervisor {
             && let Some(living) = self.processes.iter().find(|process| process.is_running())
             && let Ok(members) = ready::members(&living.entry()).await
         {
-            let is_member = |process: &Process| members.iter().any(|row| row["name"] == process.plan.name);
+            let is_member = |process: &Process| members.iter().any(|row| row.name == process.plan.name);
             while let Some(at) = self
                 .processes
                 .iter()

@@ -8,13 +8,16 @@ use comfy_table::{Table, TableStyle};
 use http::Method;
 use indicatif::{HumanBytes, HumanDuration};
 use serde_json::{Value, json};
+use torc_frontends::http::api::{
+    ChangeBody, ClusterState, ClusterView, Databases, GroupState, PlanView, RescueRequest, RescueView,
+};
 
-use super::{items, number, security};
-use crate::cli::bucket::{pair, shown};
+use super::security;
+use crate::cli::bucket::pair;
 use crate::cli::consent::Consent;
 use crate::cli::failure::{Failure, Intent};
-use crate::cli::terminal::note;
-use crate::cli::{Session, print_line};
+use crate::cli::terminal::{note, one_line};
+use crate::cli::{Session, print_line, typed};
 
 const CHANGES: &str = "/v1/cluster/changes";
 const RESCUE: &str = "/v1/cluster/rescue";
@@ -37,79 +40,82 @@ pub struct ChangeArgs {
 }
 
 impl ChangeArgs {
-    pub(super) fn body(&self) -> Value {
-        json!({
-            "leave": self.leave,
-            "remove": self.remove,
-            "capacity": BTreeMap::from_iter(self.capacity.clone()),
-            "expect_nodes": self.expect_nodes.unwrap_or(0),
-        })
+    pub(super) fn body(&self) -> ChangeBody {
+        ChangeBody {
+            leave: self.leave.clone(),
+            remove: self.remove.clone(),
+            capacity: BTreeMap::from_iter(self.capacity.clone()),
+            expect_nodes: self.expect_nodes.unwrap_or(0),
+            ..ChangeBody::default()
+        }
     }
-}
-
-fn plan_of(change_request: &Value, session: &mut Session) -> Result<Value, Failure> {
-    session.send(Intent::Read, Method::POST, "/v1/cluster/plan", &[], change_request)
 }
 
 /// Shows what a change request would move, with all that is left to move anyway.
-pub fn plan(change_request: &Value, session: &mut Session) -> Result<(), Failure> {
-    let plan = plan_of(change_request, session)?;
-    session.tell(&plan, &plan_text(&plan));
-    Ok(())
+pub fn plan(change_request: &ChangeBody, session: &mut Session) -> Result<PlanView, Failure> {
+    let answer = session.send(
+        Intent::Read,
+        Method::POST,
+        "/v1/cluster/plan",
+        &[],
+        &json!(change_request),
+    )?;
+    let plan = typed(&answer)?;
+    session.tell(&answer, &plan_text(&plan));
+    Ok(plan)
 }
 
-pub(super) fn begin(mut change_request: Value, consent: &Consent, session: &mut Session) -> Result<(), Failure> {
+pub(super) fn begin(mut change_request: ChangeBody, consent: &Consent, session: &mut Session) -> Result<(), Failure> {
     if !consent.yes {
-        let plan = plan_of(&change_request, session)?;
-        session.tell(&plan, &plan_text(&plan));
+        let plan = plan(&change_request, session)?;
         consent.ask("Begin?", session.json)?;
         // The confirmation holds for this plan only.
-        change_request["removes"] = plan["removes"].clone();
-        if change_request["epoch"].is_null() {
-            change_request["epoch"] = plan["epoch"].clone();
-        }
+        change_request.removes = Some(plan.removes);
+        change_request.epoch.get_or_insert(plan.epoch);
     }
-    let plan = session.send(Intent::Change, Method::POST, CHANGES, &[], &change_request)?;
+    let answer = session.send(Intent::Change, Method::POST, CHANGES, &[], &json!(change_request))?;
+    let plan: PlanView = typed(&answer)?;
     if consent.yes && !session.json {
         print_line(&plan_text(&plan));
     }
     session.tell(
-        &plan,
+        &answer,
         "The change has begun. `torc cluster status` shows how far it is.",
     );
-    if items(&plan["removes"]).next().is_some() && !session.json && security::is_secured(session) {
+    if !plan.removes.is_empty() && !session.json && security::is_secured(session) {
         print_line(security::AFTER_REMOVAL);
     }
     Ok(())
 }
 
-fn plan_text(plan: &Value) -> String {
-    let mut lines = vec![match number(&plan["copies"]) {
-        0 => format!("Plan at epoch {}: nothing is copied.", plan["epoch"]),
+fn plan_text(plan: &PlanView) -> String {
+    let mut lines = vec![match plan.copies {
+        0 => format!("Plan at epoch {}: nothing is copied.", plan.epoch),
         copies => format!(
             "Plan at epoch {}: {copies} copies of partitions move, about {}. That takes {} if each node copies {}/s.",
-            plan["epoch"],
-            HumanBytes(number(&plan["bytes"])),
-            HumanDuration(Duration::from_secs(number(&plan["seconds"]))),
-            HumanBytes(number(&plan["bytes_per_second"])),
+            plan.epoch,
+            HumanBytes(plan.bytes),
+            HumanDuration(Duration::from_secs(plan.seconds)),
+            HumanBytes(plan.bytes_per_second),
         ),
     }];
     let mut table = Table::new();
     table
         .load_style(TableStyle::new())
         .set_header(["node", "holds", "takes", "gives"]);
-    for node in items(&plan["nodes"]).filter(|node| node["to_take"] != 0 || node["to_give"] != 0) {
-        table.add_row(["name", "holds", "to_take", "to_give"].map(|field| shown(&node[field])));
+    for node in plan.nodes.iter().filter(|node| node.to_take != 0 || node.to_give != 0) {
+        let [holds, takes, gives] = [node.holds, node.to_take, node.to_give].map(|count| count.to_string());
+        table.add_row([one_line(&node.name), holds, takes, gives]);
     }
     if !table.is_empty() {
         lines.push(table.trim_fmt());
     }
-    lines.extend(items(&plan["warnings"]).map(shown));
+    lines.extend(plan.warnings.iter().map(one_line));
     lines.join("\n")
 }
 
 pub(super) fn abort(consent: &Consent, session: &mut Session) -> Result<(), Failure> {
-    if session.json_of("/v1/cluster")?["state"] == "settled" {
+    if session.cluster()?.state == ClusterState::Settled {
         session.tell(&json!({ "aborted": false }), "No change is under way.");
         return Ok(());
     }
@@ -124,25 +130,26 @@ pub(super) fn abort(consent: &Consent, session: &mut Session) -> Result<(), Fail
 }
 
 pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> Result<(), Failure> {
-    let body = json!({ number.to_string(): bucket });
+    let body = json!(Databases::from([(number, bucket.to_owned())]));
     session.send(Intent::Change, Method::POST, "/v1/cluster/databases", &[], &body)?;
     let text = format!("Database {number} is bucket '{bucket}', also for connections that are open.");
     session.tell(&body, &text);
     // The change is made, whether or not the node answers once more.
-    let cluster = session.json_of("/v1/cluster").unwrap_or_default();
-    if let Some(warning) = shared_buckets(&cluster, number) {
+    if let Ok(cluster) = session.cluster()
+        && let Some(warning) = shared_buckets(&cluster, number)
+    {
         note(&format!("warning: {warning}"));
     }
     Ok(())
 }
 
-/// A warning if, according to `/v1/cluster`, a database shares its bucket with others.
-pub fn shared_buckets(cluster: &Value, number: u8) -> Option<String> {
-    let (databases, own) = (cluster["databases"].as_object()?, number.to_string());
-    let bucket = databases.get(&own)?;
-    let others = databases
+/// A warning if a database shares its bucket with others.
+pub fn shared_buckets(cluster: &ClusterView, number: u8) -> Option<String> {
+    let bucket = cluster.databases.get(&number)?;
+    let others = cluster
+        .databases
         .iter()
-        .filter(|(other, name)| **other != own && *name == bucket);
+        .filter(|(other, name)| **other != number && *name == bucket);
     let others: Vec<String> = others.map(|(other, _)| format!("database {other}")).collect();
     (!others.is_empty()).then(|| {
         format!(
@@ -155,35 +162,33 @@ pub fn shared_buckets(cluster: &Value, number: u8) -> Option<String> {
 }
 
 pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Failure> {
-    let plan = session.json_of(RESCUE)?;
+    let plan: RescueView = session.read(RESCUE)?;
     if !session.json {
-        items(&plan["warnings"]).for_each(|warning| print_line(&shown(warning)));
+        plan.warnings.iter().for_each(|warning| print_line(&one_line(warning)));
         if security::is_secured(session) {
             print_line(security::BEFORE_RESCUE);
         }
     }
     consent.ask("This can't be undone. Rescue?", session.json)?;
-    let done = session.send(
-        Intent::Change,
-        Method::POST,
-        RESCUE,
-        &[],
-        &json!({ "remove": plan["remove"], "buckets": plan["buckets"] }),
-    )?;
-    let news = items(&done["warnings"]).filter(|warning| !items(&plan["warnings"]).any(|known| known == *warning));
-    let mut lines = Vec::from_iter(news.map(shown));
+    let agreed = RescueRequest {
+        remove: plan.remove,
+        buckets: plan.buckets,
+    };
+    let answer = session.send(Intent::Change, Method::POST, RESCUE, &[], &json!(agreed))?;
+    let done: RescueView = typed(&answer)?;
+    let news = done.warnings.iter().filter(|warning| !plan.warnings.contains(warning));
+    let mut lines = Vec::from_iter(news.map(one_line));
     lines.push(
         "The rescue has ended; `torc cluster status` shows what serves. Start new nodes with --join in place of \
         the lost ones."
             .into(),
     );
-    session.tell(&done, &lines.join("\n"));
+    session.tell(&answer, &lines.join("\n"));
     // A bucket that was left out may have found a leader by itself.
-    for bucket in items(&plan["buckets"]).filter(|bucket| !items(&done["buckets"]).any(|rescued| rescued == *bucket)) {
-        let bucket = shown(bucket);
+    for bucket in agreed.buckets.iter().filter(|bucket| !done.buckets.contains(bucket)) {
         if session
-            .group_of(&bucket)?
-            .is_some_and(|group| group["state"] == "stopped")
+            .group_of(bucket)?
+            .is_some_and(|group| group.state == GroupState::Stopped)
         {
             let text =
                 format!("bucket '{bucket}' is still stopped; fix what the warning names, and run the rescue again");

@@ -7,7 +7,7 @@ mod status;
 mod wait;
 
 use clap::Subcommand;
-use serde_json::{Value, json};
+use torc_frontends::http::api::ChangeBody;
 
 use super::Session;
 use super::consent::Consent;
@@ -96,17 +96,17 @@ pub enum ClusterCommand {
 }
 
 pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
+    let none = ChangeBody::default();
     match command {
         ClusterCommand::Status => status::run(session),
-        ClusterCommand::Plan(change_request) => change::plan(&change_request.body(), session),
+        ClusterCommand::Plan(change_request) => change::plan(&change_request.body(), session).map(drop),
         ClusterCommand::Apply {
             change_request,
             epoch,
             consent,
         } => {
-            let mut change_request = change_request.body();
-            change_request["epoch"] = json!(epoch);
-            change::begin(change_request, consent, session)
+            let (epoch, body) = (*epoch, change_request.body());
+            change::begin(ChangeBody { epoch, ..body }, consent, session)
         }
         ClusterCommand::Abort(consent) => change::abort(consent, session),
         ClusterCommand::Leave {
@@ -115,7 +115,8 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
             consent,
         } => {
             let watch = wait::Watch::new(session)?;
-            change::begin(json!({ "leave": names }), consent, session)?;
+            let leave = names.clone();
+            change::begin(ChangeBody { leave, ..none }, consent, session)?;
             if *no_wait {
                 Ok(())
             } else {
@@ -123,27 +124,25 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
             }
         }
         ClusterCommand::Replace { old, new, consent } => {
-            change::begin(json!({ "replace": { old: new } }), consent, session)
+            let replace = [(old.clone(), new.clone())].into();
+            change::begin(ChangeBody { replace, ..none }, consent, session)
         }
-        ClusterCommand::Remove { names, consent } => change::begin(json!({ "remove": names }), consent, session),
+        ClusterCommand::Remove { names, consent } => {
+            let remove = names.clone();
+            change::begin(ChangeBody { remove, ..none }, consent, session)
+        }
         ClusterCommand::SetCapacity {
             name,
             capacity,
             consent,
-        } => change::begin(json!({ "capacity": { name: capacity } }), consent, session),
+        } => {
+            let capacity = [(name.clone(), *capacity)].into();
+            change::begin(ChangeBody { capacity, ..none }, consent, session)
+        }
         ClusterCommand::SetDatabase { number, bucket } => change::set_database(*number, bucket, session),
         ClusterCommand::Wait(args) => wait::run(args, session),
         ClusterCommand::MayStop { name, timeout } => wait::may_stop(name, *timeout, session),
         ClusterCommand::Rescue(consent) => change::rescue(consent, session),
         ClusterCommand::Secure(consent) => security::secure(consent, session),
     }
-}
-
-/// The items of a JSON list.
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn number(value: &Value) -> u64 {
-    value.as_u64().unwrap_or(0)
 }

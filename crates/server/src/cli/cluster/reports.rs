@@ -1,13 +1,11 @@
 //! Status reports from each member. The node that describes the cluster knows only its own links, so some reasons why a
 //! change is blocked can be found only here.
 
-use serde_json::Value;
+use torc_frontends::http::api::{ClusterState, ClusterView, MovesView, NodeRow, PaceView, StatusView, StoreView};
 
 use super::status::not_ready;
-use super::{items, number};
-use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
-use crate::cli::members::Members;
+use crate::cli::members::{Members, alive};
 
 /// The reports of the live members.
 pub(super) struct Reports<'a> {
@@ -17,9 +15,8 @@ pub(super) struct Reports<'a> {
 
 struct Report<'a> {
     /// Its row in the cluster's list.
-    node: &'a Value,
-    /// Null if it gave none.
-    status: Value,
+    node: &'a NodeRow,
+    status: Option<StatusView>,
     not_ready: Option<String>,
     is_unreachable: bool,
     /// It has partitions to receive, and its transfers are paused.
@@ -28,23 +25,22 @@ struct Report<'a> {
 
 impl<'a> Reports<'a> {
     /// Asks all members concurrently, so that their timeouts overlap.
-    pub(super) fn gather(cluster: &'a Value, members: &Members) -> Self {
+    pub(super) fn gather(cluster: &'a ClusterView, members: &Members) -> Self {
         let all = std::thread::scope(|scope| {
-            let alive = items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive");
-            let asked = Vec::from_iter(alive.map(|node| scope.spawn(|| Report::of(node, members))));
+            let asked = Vec::from_iter(alive(cluster).map(|node| scope.spawn(|| Report::of(node, members))));
             asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
         });
-        let is_changing = cluster["state"] != "settled";
+        let is_changing = cluster.state != ClusterState::Settled;
         Self { all, is_changing }
     }
 
-    pub(super) fn is_paused(&self, node: &Value) -> bool {
-        self.of(&node["name"]).is_some_and(|report| report.is_paused)
+    pub(super) fn is_paused(&self, node: &NodeRow) -> bool {
+        self.of(&node.name).is_some_and(|report| report.is_paused)
     }
 
     /// It gave this program no answer, though gossip has it alive.
-    pub(super) fn is_unreachable(&self, node: &Value) -> bool {
-        self.of(&node["name"]).is_some_and(|report| report.is_unreachable)
+    pub(super) fn is_unreachable(&self, node: &NodeRow) -> bool {
+        self.of(&node.name).is_some_and(|report| report.is_unreachable)
     }
 
     /// A line for each thing that blocks a change.
@@ -56,19 +52,19 @@ impl<'a> Reports<'a> {
     /// Lines for nodes that need an operator, whether or not anything moves.
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.all.iter().filter_map(|report| report.not_ready.clone()));
-        let names = |is_meant: fn(&Value) -> bool| {
-            let meant = self.all.iter().filter(|report| is_meant(&report.status["store"]));
-            Vec::from_iter(meant.map(|report| shown(&report.node["name"]))).join(", ")
+        let names = |is_meant: fn(&StoreView) -> bool| {
+            let meant = self.all.iter().filter(|report| report.store().is_some_and(is_meant));
+            Vec::from_iter(meant.map(|report| report.node.name.as_str())).join(", ")
         };
         // A store whose sync hangs accepts no values either, and reports that it is full.
-        let full = names(|store| store["full"] == true && store["slow"] != true);
+        let full = names(|store| store.full && !store.slow);
         if !full.is_empty() {
             lines.push(format!(
                 "FULL {full}: no values are stored there; free space or add nodes (`torc status` there says what is \
                  lacking)"
             ));
         }
-        let slow = names(|store| store["slow"] == true && store["out_of_service"] != true);
+        let slow = names(|store| store.slow && !store.out_of_service);
         if !slow.is_empty() {
             lines.push(format!(
                 "SLOW {slow}: syncs take long there, and so do moves; look at the disk"
@@ -76,7 +72,7 @@ impl<'a> Reports<'a> {
         }
         // A cluster of one may be so by mistake.
         if let [only] = &self.all[..] {
-            let warnings = items(&only.status["warnings"]).map(shown);
+            let warnings = only.status.iter().flat_map(|status| status.warnings.iter().cloned());
             lines.extend(warnings.filter(|warning| warning.contains("`join`")));
         }
         lines
@@ -84,8 +80,14 @@ impl<'a> Reports<'a> {
 
     fn blocks_at(&self, report: &Report<'_>) -> Vec<String> {
         let Report { node, status, .. } = report;
-        let name = shown(&node["name"]);
-        let [takes, gives, clears] = ["to_take", "to_give", "to_clear"].map(|field| number(&node[field]) > 0);
+        let name = &node.name;
+        let MovesView {
+            to_take,
+            to_give,
+            to_clear,
+            ..
+        } = node.moves;
+        let [takes, gives, clears] = [to_take, to_give, to_clear].map(|count| count > 0);
         let mut blocks = Vec::new();
         if report.is_paused {
             blocks.push(format!(
@@ -93,17 +95,22 @@ impl<'a> Reports<'a> {
             ));
         }
         if report.has_failed() {
-            let votes = node["voter"] == true && self.is_changing;
+            let votes = node.voter && self.is_changing;
             blocks.extend((takes || gives || clears || votes).then(|| format!(
                 "{name} neither moves partitions nor votes while its store is out of service: restart it, or if its \
                  disk is broken, stop it, then replace it: torc cluster replace {name} (or remove {name})"
             )));
             return blocks;
         }
-        for peer in items(&status["queues"]["peers"]).filter(|peer| peer["reachable"] == false) {
-            let other = shown(&peer["node"]);
-            let its = self.of(&peer["node"]).filter(|its| !its.status.is_null());
-            let kept = items(&status["hints"]["homes"]).find(|replica| clears && replica["home"] == peer["node"]);
+        let Some(status) = status else { return blocks };
+        for peer in status.queues.peers.iter().filter(|peer| !peer.reachable) {
+            let other = &peer.node;
+            let its = self.of(other).filter(|its| its.status.is_some());
+            let kept = status
+                .hints
+                .replicas
+                .iter()
+                .find(|kept| clears && kept.replica == *other);
             // A node whose store has failed greets no new peer, however good the network is.
             if its.is_some_and(|its| !its.has_failed()) && (takes || kept.is_some() || self.is_changing) {
                 blocks.push(format!(
@@ -113,40 +120,44 @@ impl<'a> Reports<'a> {
                 blocks.push(format!(
                     "{name} keeps {} records for {other}, which is away: start {other}, or if it is lost: torc cluster \
                      replace {other} (or remove {other})",
-                    kept["records"]
+                    kept.records
                 ));
             }
         }
         blocks
     }
 
-    fn of(&self, name: &Value) -> Option<&Report<'a>> {
-        self.all.iter().find(|report| report.node["name"] == *name)
+    fn of(&self, name: &str) -> Option<&Report<'a>> {
+        self.all.iter().find(|report| report.node.name == name)
     }
 }
 
 impl<'a> Report<'a> {
-    fn of(node: &'a Value, members: &Members) -> Self {
+    fn of(node: &'a NodeRow, members: &Members) -> Self {
         let why = members.ask(node, "/readyz").err();
         let is_silent = why.as_ref().is_some_and(Failure::is_lost);
         let is_unreachable = is_silent || why.as_ref().is_some_and(|why| why.error["error"] == "unreachable");
-        let told = |target| {
-            if is_unreachable {
-                Value::Null
-            } else {
-                members.ask(node, target).unwrap_or_default()
-            }
+        let is_paused = || {
+            members
+                .read(node, "/v1/admin/transfers")
+                .is_ok_and(|pace: PaceView| pace.paused)
         };
         Self {
             node,
-            status: told("/v1/status"),
+            status: (!is_unreachable)
+                .then(|| members.read(node, "/v1/status").ok())
+                .flatten(),
             is_unreachable,
             not_ready: why.map(|why| not_ready(node, &why)),
-            is_paused: node["to_take"] != 0 && told("/v1/admin/transfers")["paused"] == true,
+            is_paused: !is_unreachable && node.moves.to_take > 0 && is_paused(),
         }
     }
 
+    fn store(&self) -> Option<&StoreView> {
+        self.status.as_ref().map(|status| &status.store)
+    }
+
     fn has_failed(&self) -> bool {
-        self.status["store"]["out_of_service"] == true
+        self.store().is_some_and(|store| store.out_of_service)
     }
 }

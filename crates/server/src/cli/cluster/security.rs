@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 
 use comfy_table::{Table, TableStyle};
 use http::Method;
-use serde_json::{Value, json};
-use torc_frontends::http::api::{NodeSecurity, SecurePlan, SecureRequest};
+use serde_json::json;
+use torc_frontends::http::api::{ClusterView, NodeSecurity, SecurePlan, SecureRequest};
 
-use super::items;
 use crate::cli::consent::Consent;
 use crate::cli::failure::{Failure, Intent};
-use crate::cli::members::Members;
-use crate::cli::{Session, print_line, typed};
+use crate::cli::members::{Members, alive};
+use crate::cli::{Session, print_line};
 
 const SECURE: &str = "/v1/cluster/secure";
 const SECURITY: &str = "/v1/security";
@@ -24,7 +23,7 @@ pub(super) const BEFORE_RESCUE: &str = "A rescue can undo the latest changes of 
 
 /// `torc cluster secure`.
 pub(super) fn secure(consent: &Consent, session: &mut Session) -> Result<(), Failure> {
-    let plan: SecurePlan = typed(&session.json_of(SECURE)?)?;
+    let plan: SecurePlan = session.read(SECURE)?;
     let obstacles = plan.members.iter().filter_map(|member| {
         let obstacle = member.obstacle.as_ref()?;
         Some(format!("{}: {obstacle}", member.name))
@@ -59,18 +58,17 @@ pub(super) fn secure(consent: &Consent, session: &mut Session) -> Result<(), Fai
 
 /// False also if the node does not say, as those of older releases don't.
 pub(super) fn is_secured(session: &mut Session) -> bool {
-    session.json_of(SECURITY).is_ok_and(|node| node["secured"] == true)
+    session.read(SECURITY).is_ok_and(|node: NodeSecurity| node.secured)
 }
 
 /// Lines with the tokens and exceptions of the live members. Members that agree share a line.
-pub(super) fn lines(cluster: &Value, session: &mut Session) -> Vec<String> {
+pub(super) fn lines(cluster: &ClusterView, session: &mut Session) -> Vec<String> {
     if !is_secured(session) {
         return Vec::new();
     }
-    let alive = items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive");
     let mut nodes_by_fact: BTreeMap<(&str, String), Vec<String>> = BTreeMap::new();
-    for (name, told) in Members::of(session).ask_each(alive, SECURITY) {
-        let facts = match told.and_then(|told| typed::<NodeSecurity>(&told)) {
+    for (name, told) in Members::of(session).read_each::<NodeSecurity>(alive(cluster), SECURITY) {
+        let facts = match told {
             Ok(node) if node.secured => vec![("Tokens", tokens(&node.tokens)), ("Exceptions", node.allow.join(", "))],
             Ok(_) => vec![("Tokens", "none; not secured".to_owned())],
             Err(_) => vec![("Tokens", "unknown".to_owned())],

@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::{Value, json};
+use serde_json::json;
+use torc_frontends::http::api::{
+    BucketGroupView, ClusterState, ClusterView, GroupState, HintsForView, NodeLiveness, NodeRow, NodeState, StatusView,
+};
 
 use super::reports::Reports;
 use super::status::{group_line, not_ready, work};
-use super::{items, number};
-use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
 use crate::cli::members::{Members, listed};
 use crate::cli::terminal::{note, one_line};
@@ -39,42 +40,45 @@ pub struct WaitArgs {
 }
 
 /// The cluster as last seen. If the node that is asked leaves or restarts, the other members are asked.
-pub(super) struct Watch(Value);
+pub(super) struct Watch(Option<ClusterView>);
 
 impl Watch {
     pub(super) fn new(session: &mut Session) -> Result<Self, Failure> {
-        session.json_of("/v1/cluster").map(Self)
+        session.cluster().map(Some).map(Self)
     }
 
-    fn look(&mut self, session: &mut Session) -> Result<&Value, Failure> {
+    fn members(&self) -> impl Iterator<Item = &NodeRow> {
+        self.0.iter().flat_map(listed)
+    }
+
+    fn look(&mut self, session: &mut Session) -> Result<&ClusterView, Failure> {
         let members = Members::of(session);
-        let of_others = || listed(&self.0).find_map(|node| members.ask(node, "/v1/cluster").ok());
-        self.0 = session
-            .json_of("/v1/cluster")
-            .or_else(|failure| of_others().ok_or(failure))?;
-        Ok(&self.0)
+        let of_others = || self.members().find_map(|node| members.read(node, "/v1/cluster").ok());
+        let cluster = session.cluster().or_else(|failure| of_others().ok_or(failure))?;
+        Ok(self.0.insert(cluster))
     }
 }
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
-    let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch(Value::Null));
+    let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch(None));
     let is_late = || started.elapsed() >= Duration::from_secs(args.timeout);
     loop {
         let cluster = match watch.look(session) {
             // The node may be starting.
             Err(why) if (why.error["error"] == "unreachable" || why.is_temporary()) && !is_late() => {
-                progress.show(0, || shown(&why.error["message"]));
+                progress.show(0, || why.message().to_owned());
                 std::thread::sleep(POLL);
                 continue;
             }
             seen => seen?,
         };
         let members = Members::of(session);
-        let is_still = cluster["state"] == "settled" || (cluster["state"] == "aborted" && cluster["at_rest"] == true);
+        let is_still =
+            cluster.state == ClusterState::Settled || (cluster.state == ClusterState::Aborted && cluster.at_rest);
         let left = (is_still || args.hints).then(|| left_at_nodes(cluster, &members, args));
         if left.as_ref().is_some_and(|left| left.words.is_empty()) {
             drop(progress);
-            let state = shown(&cluster["state"]);
+            let state = &cluster.state;
             let text = format!("{state}: all nodes are ready, and every hint is delivered");
             session.tell(&json!({ "pending": 0, "state": state }), &text);
             return Ok(());
@@ -102,22 +106,22 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
 pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Session) -> Result<(), Failure> {
     let mut progress = Progress::new();
     // By id: a new node may take a name as soon as it is free.
-    let named = listed(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
-    let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
+    let named = watch.members().filter(|node| names.contains(&node.name));
+    let ids: Vec<String> = named.map(|node| node.id.clone()).collect();
     // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off
     // the list.
-    let mut lost: Vec<Value> = Vec::new();
+    let mut lost: Vec<NodeRow> = Vec::new();
     loop {
         let cluster = match watch.look(session) {
             Ok(cluster) => cluster,
             Err(_) if names.len() == 1 && has_left_itself(session) => break,
             Err(failure) => return Err(failure.with_advice("the change goes on without this command")),
         };
-        let is_member = |node: &&Value| listed(cluster).any(|member| member["id"] == node["id"]);
-        let is_lost = |node: &&Value| ids.contains(&node["id"]) && is_dead_with_records(node);
-        let lost_now = Vec::from_iter(items(&cluster["nodes"]).filter(is_lost).cloned());
+        let is_member = |node: &&NodeRow| listed(cluster).any(|member| member.id == node.id);
+        let is_lost = |node: &&NodeRow| ids.contains(&node.id) && is_dead_with_records(node);
+        let lost_now = Vec::from_iter(cluster.nodes.iter().filter(is_lost).cloned());
         if let Some(node) = lost.iter().chain(&lost_now).find(|node| !is_member(node)) {
-            let name = shown(&node["name"]);
+            let name = &node.name;
             let message = format!(
                 "{name} was lost before it had handed over, and is removed now; keep its directory, which may hold the \
                  only copy of some records"
@@ -125,11 +129,11 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
             return Err(Failure::local("removed", message));
         }
         lost = lost_now;
-        let Some(node) = listed(cluster).find(|node| ids.contains(&node["id"])) else {
+        let Some(node) = listed(cluster).find(|node| ids.contains(&node.id)) else {
             break;
         };
-        if node["state"] != "leaving" {
-            let message = format!("{} stays: somebody has called the change off", shown(&node["name"]));
+        if node.state != NodeState::Leaving {
+            let message = format!("{} stays: somebody has called the change off", node.name);
             return Err(Failure::local("aborted", message));
         }
         progress.show(copies_left(cluster), || what_moves(cluster, &Members::of(session)));
@@ -155,34 +159,34 @@ fn has_left_itself(session: &Session) -> bool {
     Departure::of(dir) == Some(Departure::Left)
 }
 
-fn is_dead_with_records(node: &Value) -> bool {
-    let is_dead = node["liveness"] == "dead" || node["state"] == "removed";
-    is_dead && (node["holds"] != 0 || node["to_clear"] != 0)
+fn is_dead_with_records(node: &NodeRow) -> bool {
+    let is_dead = node.liveness == NodeLiveness::Dead || node.state == NodeState::Removed;
+    is_dead && (node.moves.holds != 0 || node.moves.to_clear != 0)
 }
 
 pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress) = (Instant::now(), Progress::new());
-    let cluster = session.json_of("/v1/cluster")?;
-    let Some(node) = listed(&cluster).find(|node| node["name"] == name) else {
+    let cluster = session.cluster()?;
+    let Some(node) = listed(&cluster).find(|node| node.name == name) else {
         let message = format!("no member is named '{name}'; `torc cluster status` lists them");
         return Err(Failure::local("not_found", message));
     };
     // Another node may answer at its address.
-    if node["liveness"] == "dead" {
+    if node.liveness == NodeLiveness::Dead {
         let message = format!("{name} is down; start it before you stop another node");
         return Err(Failure::local("unreachable", message));
     }
     let answer = loop {
         match Members::of(session).ask(node, "/v1/cluster/may_stop") {
             Err(why) if why.error["error"] == "unreachable" => {
-                let why = shown(&why.error["message"]);
+                let why = why.message();
                 let message =
                     format!("{name} is down, or out of reach from here ({why}); start it before you stop another node");
                 return Err(Failure::local("unreachable", message));
             }
             // Waiting does not cure `change_refused`.
             Err(why) if why.error["error"] != "change_refused" && started.elapsed() < Duration::from_secs(timeout) => {
-                progress.show(0, || shown(&why.error["message"]))
+                progress.show(0, || why.message().to_owned())
             }
             answer => break answer?,
         }
@@ -204,12 +208,14 @@ struct Left {
 }
 
 /// Asks every member.
-fn what_moves(cluster: &Value, members: &Members) -> String {
+fn what_moves(cluster: &ClusterView, members: &Members) -> String {
     let mut words = work(cluster, &Reports::gather(cluster, members));
     // Its partition moves only with a leader.
     words.extend(
-        items(&cluster["groups"])
-            .filter(|group| group["state"] == "stopped")
+        cluster
+            .groups
+            .iter()
+            .filter(|group| group.state == GroupState::Stopped)
             .map(group_line),
     );
     if words.is_empty() {
@@ -218,18 +224,21 @@ fn what_moves(cluster: &Value, members: &Members) -> String {
     words.join("; ")
 }
 
-fn copies_left(cluster: &Value) -> u64 {
-    let copies = items(&cluster["nodes"]).map(|node| number(&node["to_take"]) + number(&node["to_give"]));
+fn copies_left(cluster: &ClusterView) -> u64 {
+    let copies = cluster
+        .nodes
+        .iter()
+        .map(|node| u64::from(node.moves.to_take) + u64::from(node.moves.to_give));
     copies.sum()
 }
 
-fn left_at_nodes(cluster: &Value, members: &Members, args: &WaitArgs) -> Left {
+fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> Left {
     let (mut left, mut unheard) = (Left::default(), None);
     for node in listed(cluster) {
-        let name = shown(&node["name"]);
-        let status = match members
+        let name = &node.name;
+        let status: StatusView = match members
             .ask(node, "/readyz")
-            .and_then(|_| members.ask(node, "/v1/status"))
+            .and_then(|_| members.read(node, "/v1/status"))
         {
             Ok(status) => status,
             Err(why) => {
@@ -238,27 +247,21 @@ fn left_at_nodes(cluster: &Value, members: &Members, args: &WaitArgs) -> Left {
             }
         };
         // The node that says that all is settled may not have heard of the newest change.
-        if !args.hints && status["group"]["ring_epoch"] != cluster["ring_epoch"] {
+        if !args.hints && status.group.ring_epoch != cluster.ring_epoch {
             left.words.push(format!("{name} acts on another ring"));
         }
         // `may-stop` goes by what a node has heard of the others, which lags.
-        if let Some(peer) = items(&status["queues"]["peers"]).find(|peer| peer["says_ready"] == false) {
-            unheard.get_or_insert(format!("{name} has yet to hear that {} is ready", shown(&peer["node"])));
+        if let Some(peer) = status.queues.peers.iter().find(|peer| !peer.says_ready) {
+            unheard.get_or_insert(format!("{name} has yet to hear that {} is ready", peer.node));
         }
-        let is_settled = |group: &&Value| args.hints || group["state"] == "serving" || group["state"] == "unused";
-        for line in items(&status["groups"])
-            .filter(|group| !is_settled(group))
-            .map(group_line)
-        {
+        let is_settled =
+            |group: &BucketGroupView| args.hints || matches!(group.state, GroupState::Serving | GroupState::Unused);
+        for line in status.groups.iter().filter(|group| !is_settled(group)).map(group_line) {
             if !left.words.contains(&line) {
                 left.words.push(line);
             }
         }
-        if !status["hints"].is_object() {
-            left.words.push(format!("{name} does not say what it keeps for others"));
-        }
-        for replica in items(&status["hints"]["homes"]) {
-            let (records, replica) = (number(&replica["records"]), shown(&replica["home"]));
+        for HintsForView { replica, records, .. } in &status.hints.replicas {
             left.count += records;
             left.words.push(format!("{name} keeps {records} records for {replica}"));
         }

@@ -16,6 +16,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use serde_json::json;
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
+use torc_frontends::http::api::{BucketMode, ConflictRule};
 
 use super::address::is_served;
 use super::failure::{Failure, UNKNOWN};
@@ -188,7 +189,7 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
 
 impl Bucket {
     fn find(args: &LoadArgs, session: &mut Session) -> Result<Self, Failure> {
-        let settings = session.json_of(&bucket::path(&args.bucket)).map_err(|failure| {
+        let settings = bucket::read(&args.bucket, session).map_err(|failure| {
             if failure.error["error"] != "no_such_bucket" {
                 return failure;
             }
@@ -199,8 +200,8 @@ impl Bucket {
                 )
             })
         })?;
-        let is_consistent = settings["mode"] == "consistent";
-        let has_siblings = !is_consistent && settings["conflict"] == "siblings";
+        let is_consistent = settings.mode == BucketMode::Consistent;
+        let has_siblings = !is_consistent && settings.conflict == ConflictRule::Siblings;
         if has_siblings && args.hash {
             let text = format!(
                 "bucket '{}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket \
@@ -213,7 +214,7 @@ impl Bucket {
             name: args.bucket.clone(),
             has_siblings,
             is_consistent,
-            value_bytes_max: settings["value_bytes_max"].as_u64().unwrap_or_default() as usize,
+            value_bytes_max: settings.value_bytes_max as usize,
             w: args.w.clone(),
         })
     }

@@ -15,11 +15,11 @@ use crate::cli::{Session, typed};
 pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     let mut answer = session.json_of(USERS)?;
     let Users { users } = typed(&answer)?;
-    let cluster = session.json_of("/v1/cluster")?;
+    let cluster = session.cluster()?;
     let mut lines = vec![table(&users)];
     let (mut lacking, mut unheard) = (Vec::new(), Vec::new());
-    for (name, told) in Members::of(session).ask_each(members::listed(&cluster), "/v1/security") {
-        match told.and_then(|told| typed::<NodeSecurity>(&told)) {
+    for (name, told) in Members::of(session).read_each::<NodeSecurity>(members::listed(&cluster), "/v1/security") {
+        match told {
             Ok(security) => {
                 for clients in &security.lacking {
                     lines.push(line(&name, clients));

@@ -8,7 +8,7 @@ use clap::Args;
 use http::Method;
 use serde_json::Value;
 use torc_core::access::Secret;
-use torc_frontends::http::api::{SecretText, UserChanged};
+use torc_frontends::http::api::{NodeSecurity, SecretText, UserChanged};
 
 use super::{grants_of, warn_of_unaware};
 use crate::cli::failure::{Failure, Intent, UNKNOWN};
@@ -85,9 +85,9 @@ fn read(path: &Path) -> Result<Secret, Failure> {
 }
 
 fn save(path: &Path, key: &Secret, session: &mut Session) -> Result<(), Failure> {
-    let cluster = session.json_of("/v1/cluster")?;
+    let cluster = session.cluster()?;
     let addresses = Vec::from_iter(members::listed(&cluster).map(members::http_address));
-    let has_own_certificate = session.json_of("/v1/security")?["own_certificate"] == true;
+    let has_own_certificate = session.read::<NodeSecurity>("/v1/security")?.own_certificate;
     let ca = (!has_own_certificate).then(|| tls::bundle(session)).transpose()?;
     secrets::create(path, Profile::text(&addresses, ca.as_deref(), key).expose()).map_err(|error| {
         let why = match error.kind() {
