@@ -57,7 +57,7 @@ pub struct PlanRow {
 
 /// What a client agrees to in a rescue.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Rescue")]
+#[schemars(rename = "Rescue", extend("required" = ["remove"]))]
 #[serde(deny_unknown_fields, default)]
 pub struct RescueRequest {
     /// The members that go.

@@ -171,6 +171,7 @@ fn derived_schemas_keep_nulls_words_and_bounds_apart() {
         ),
         ("Change", json!({ "replace": { "n1": null } }), json!({ "epoch": null })),
         ("Databases", json!({ "15": "strong" }), json!({ "first": "strong" })),
+        ("Rescue", json!({ "remove": [] }), json!({ "buckets": [] })),
         ("Faults", json!({ "drop": 1 }), json!({ "drop": 1.5 })),
         (
             "Faults",
