@@ -24,8 +24,8 @@ pub fn write_secret(path: &Path, text: &str) {
 }
 
 impl Cluster {
-    /// Founds a secured cluster. Its nodes' own clients (`ask`, `http`, `resp`) have the key of the user `root`, who has
-    /// the grant `admin`, and speak plain text on loopback.
+    /// Founds a secured cluster. Its nodes' own clients (`ask`, `http`, `resp`) have the key of the user `root`, who
+    /// has the grant `admin`, and speak plain text on loopback.
     pub fn secured(settings: &Settings<'_>) -> Self {
         let mut cluster = Self::configure(settings);
         cluster.nodes.iter().for_each(|node| node.give_token(TOKEN));

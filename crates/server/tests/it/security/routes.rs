@@ -37,8 +37,8 @@ const TABLE: [(&str, &str); 9] = [
     ),
     (
         "a",
-        "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace setScrubPace \
-         setReapingPace setTransfersPace showFaults setFaults",
+        "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace \
+         setScrubPace setReapingPace setTransfersPace showFaults setFaults",
     ),
     (
         "a",

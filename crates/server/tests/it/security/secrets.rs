@@ -142,7 +142,8 @@ fn the_audit_log_tells_who_did_what_whatever_the_log_level_is() {
         "admin|POST /v1/users shop +write:redis|201",
         "shop|GET /v1/records/redis|200",
         "shop|flushdb redis|allowed",
-        "shop|DELETE /v1/buckets/redis|refused (forbidden): this needs the grant 'admin:redis'; `torc user grant` gives it",
+        "shop|DELETE /v1/buckets/redis|refused (forbidden): this needs the grant 'admin:redis'; `torc user \
+         grant` gives it",
     ];
     let lines = lines();
     assert_eq!(Vec::from_iter(lines.iter().map(told)), expected);
