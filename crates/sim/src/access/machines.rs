@@ -1,10 +1,10 @@
 //! What the operator does to machines: it restarts them with other settings, removes them, wipes them and starts them
 //! again. The cluster group keeps its majority, since a rescue may undo any decision.
 
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{CLUSTER_GROUP, NodeId};
 use torc_core::cluster::Command;
 use torc_core::protocol::effect::Input;
-use torc_core::raft::MemberId;
+use torc_core::raft::{Head, MemberId};
 
 use crate::rng::Rng;
 use crate::world::World;
@@ -20,8 +20,6 @@ pub(super) struct Machines {
     rng: Rng,
     /// The member that is being removed.
     doomed: Option<NodeId>,
-    /// Voters whose disks were wiped.
-    wiped: Vec<MemberId>,
 }
 
 impl Machines {
@@ -29,7 +27,6 @@ impl Machines {
         Self {
             rng: Rng::new(seed, STREAM),
             doomed: None,
-            wiped: Vec::new(),
         }
     }
 
@@ -66,7 +63,7 @@ impl Machines {
 
     /// The host goes on running, or is down for a while and comes back with its disk.
     pub(super) fn remove(&mut self, host: usize, world: &mut World) {
-        if world.ring.members().len() > VOTERS_MIN && self.sound_voters(world).is_some() {
+        if world.ring.members().len() > VOTERS_MIN && self.can_lose_one(world) {
             self.doomed = world.running_id(host);
             if self.rng.percent(60) {
                 world.kill(host, Death::Process, self.rng.between(500_000, 15_000_000));
@@ -75,10 +72,7 @@ impl Machines {
     }
 
     pub(super) fn wipe(&mut self, host: usize, world: &mut World) {
-        if let Some(voters) = self.sound_voters(world) {
-            let id = world.running_id(host);
-            self.wiped
-                .extend(voters.into_iter().filter(|voter| Some(voter.node) == id));
+        if self.can_lose_one(world) {
             world.kill(host, Death::Wipe, self.rng.log_between(5_000, 3_000_000));
         }
     }
@@ -99,8 +93,8 @@ impl Machines {
         self.doomed.is_some()
     }
 
-    /// The voters, if all members run and agree on them, and the group can lose one.
-    fn sound_voters(&self, world: &World) -> Option<Vec<MemberId>> {
+    /// True if all members run and agree on the voters, and the group can lose one of those.
+    fn can_lose_one(&self, world: &World) -> bool {
         let mut views = world.ring.members().iter().map(|member| {
             let node = world.hosts[world.index_of(member.id)].node.as_ref()?;
             let voters = node.snapshot().start.voters;
@@ -108,9 +102,20 @@ impl Machines {
             let is_current = node.id() == member.id && node.ring().epoch() == world.ring.epoch();
             (is_settled && is_current).then_some(voters)
         });
-        let voters = views.next()??;
-        let is_there = |voter: &MemberId| !self.wiped.contains(voter) && world.ring.member(voter.node).is_some();
+        let voters = views.next().flatten().unwrap_or_default();
+        let is_there = |voter: &MemberId| world.ring.member(voter.node).is_some() && has_its_log(*voter, world);
         let is_sound = voters.len() >= VOTERS_MIN && voters.iter().all(is_there) && !self.is_removing();
-        (is_sound && views.all(|other| other.as_ref() == Some(&voters))).then_some(voters)
+        is_sound && views.all(|other| other.as_ref() == Some(&voters))
     }
+}
+
+/// A wiped node takes a new member id, and another one whenever a peer shows that it has forgotten something.
+fn has_its_log(voter: MemberId, world: &World) -> bool {
+    let disk = &world.hosts[world.index_of(voter.node)].disk;
+    let head = disk
+        .durable()
+        .logs
+        .get(&CLUSTER_GROUP)
+        .and_then(|log| Head::from_bytes(&log.head));
+    head.is_some_and(|head| head.member_id == voter)
 }
