@@ -65,6 +65,14 @@ impl Account {
         if is_readable { Ok(()) } else { self.own(path) }
     }
 
+    /// Gives a file to its group. The owner stays, so the node can't change the file.
+    ///
+    /// # Errors
+    /// The file system's.
+    pub fn share(self, path: &Path) -> anyhow::Result<()> {
+        chown(path, None, Some(self.gid)).with_context(|| format!("cannot give {} to the group {NAME}", path.display()))
+    }
+
     fn own(self, path: &Path) -> anyhow::Result<()> {
         chown(path, Some(self.uid), Some(self.gid)).with_context(|| format!("cannot give {} to {NAME}", path.display()))
     }
@@ -84,18 +92,28 @@ fn id(database: &str) -> anyhow::Result<Option<u32>> {
 pub fn check_directory(dir: &Path, account: Option<Account>) -> anyhow::Result<()> {
     let Ok(found) = fs::metadata(dir) else { return Ok(()) };
     let shown = dir.display();
-    let mut entries = fs::read_dir(dir).with_context(|| format!("{shown} can't be the data directory"))?;
-    // A fresh file system has that one.
-    let is_empty = entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found"));
     ensure!(
-        is_empty || account.is_some_and(|account| account.uid == found.uid()),
+        !has_files(dir)? || account.is_some_and(|account| account.uid == found.uid()),
         "{shown} has files, and does not belong to the account {NAME}; name an empty --dir, or if they are this node's \
          data, run `useradd --system --user-group {NAME}; chown -R {NAME}: {shown}`"
     );
     Ok(())
 }
 
-/// Makes the data directory, or hands an empty one over.
+/// False also if the data directory is missing.
+///
+/// # Errors
+/// It can't be listed.
+pub fn has_files(dir: &Path) -> anyhow::Result<bool> {
+    if !dir.exists() {
+        return Ok(false);
+    }
+    let mut entries = fs::read_dir(dir).with_context(|| format!("{} can't be the data directory", dir.display()))?;
+    // A fresh file system has that one.
+    Ok(!entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found")))
+}
+
+/// Makes a directory for the node alone, or hands an empty one over.
 ///
 /// # Errors
 /// The file system's.

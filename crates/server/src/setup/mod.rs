@@ -143,8 +143,15 @@ fn apply(
     let account = layout.is_of_this_machine().then(|| Account::make(made)).transpose()?;
     secrets.write(account, made)?;
     account::make_directory(&settings.config.dir, account, made)?;
+    // systemd would make this one, but the node may be started by hand.
+    let (state, socket) = (layout.path(layout::STATE), settings.config.admin_socket());
+    if socket.is_some_and(|socket| socket.parent() == Some(&state)) {
+        account::make_directory(&state, account, made)?;
+    }
     if let Some(text) = &settings.text {
-        layout::create(&layout.config(), text.as_bytes(), 0o644, made)?;
+        // The operator may add `secret`.
+        layout::create(&layout.config(), text.as_bytes(), 0o640, made)?;
+        account.map_or(Ok(()), |account| account.share(&layout.config()))?;
     }
     unit.write(made)
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use torc_core::access::Secret;
 
-use super::account::Account;
+use super::account::{self, Account};
 use super::layout::{self, Layout, PASSWORD, TOKEN};
 use super::settings::Settings;
 use crate::cli::print_line;
@@ -46,14 +46,31 @@ impl SecretFiles {
         if config.token_file == token_file {
             let (held, given) = find(&token_file, settings.token_source.as_deref(), Token::read_all)?;
             let is_there = held.is_some();
+            plan.is_source = is_new_token;
             let tokens = match held.or(given) {
                 Some(tokens) => tokens,
+                // It may be a member, and a new token would cut it off from the others.
+                None if account::has_files(&config.dir)? => {
+                    plan.is_source = false;
+                    let why = format!(
+                        "{} is missing, and no new token is made for a node that has data in {}",
+                        token_file.display(),
+                        config.dir.display()
+                    );
+                    vec![ask(
+                        &why,
+                        "with that of another member, or if none has one, from `torc token new FILE`",
+                    )?]
+                }
                 None if is_new_token || config.join.is_empty() => vec![Token::draw()?],
-                None => vec![ask()?],
+                None => vec![ask(
+                    "this node needs the cluster's token",
+                    "or at the first node --new-token",
+                )?],
             };
             plan.files
                 .push((token_file, (!is_there).then(|| joined(tokens.iter().map(Token::line)))));
-            (plan.token, plan.is_source) = (tokens.into_iter().next(), is_new_token);
+            plan.token = tokens.into_iter().next();
         }
         Ok(plan)
     }
@@ -118,20 +135,17 @@ fn joined(lines: impl Iterator<Item = Secret>) -> Secret {
     Secret::new(Vec::from_iter(lines.iter().map(Secret::expose)).concat())
 }
 
-/// Reads the token from the terminal, without echo.
-fn ask() -> anyhow::Result<Token> {
+/// Reads the token from the terminal, without echo. `hint` completes the advice to give a file instead.
+fn ask(why: &str, hint: &str) -> anyhow::Result<Token> {
     let input = std::io::stdin();
     if !input.is_terminal() {
-        bail!(
-            "this node needs the cluster's token, and there is no terminal to ask at; give --token-file FILE, or at \
-             the first node --new-token"
-        );
+        bail!("{why}, and there is no terminal to ask at; give --token-file FILE, {hint}");
     }
     let usual = tcgetattr(&input)?;
     let mut silent = usual.clone();
     silent.local_modes.remove(LocalModes::ECHO);
     tcsetattr(&input, OptionalActions::Now, &silent)?;
-    eprint!("The cluster's token, from `torc setup --new-token` at the first node (it is not shown): ");
+    eprint!("torc setup asks because {why}.\nThe token, as in {TOKEN} of another node (it is not shown): ");
     let mut line = Vec::new();
     let read = input.lock().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
     let line = Secret::new(line);

@@ -97,8 +97,8 @@ fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
             "a pipe got the token"
         );
         assert_eq!(
-            [mode(root.join("etc/torc/token")), mode(root.join("var/lib/torc"))],
-            [0o600, 0o700]
+            ["etc/torc/token", "etc/torc/torc.toml", "var/lib/torc"].map(|path| mode(root.join(path))),
+            [0o600, 0o640, 0o700]
         );
         let mut node = Node::new(name, port, dir);
         node.config = root.join("etc/torc/torc.toml");
@@ -171,6 +171,29 @@ fn another_data_directory_is_opened_to_the_packaged_unit() {
 }
 
 #[test]
+fn a_node_with_another_data_directory_starts_by_hand_and_gets_no_new_token_once_it_has_data() {
+    let (turn, dir) = (Turn::take(), folder());
+    let (dir, port) = (dir.path(), turn.base_port());
+    let words = format!("setup --root root --name a --base-port {port} --dir /srv/data");
+    done(&torc(dir, &words));
+    let mut node = Node::new("a", port, dir);
+    node.config = dir.join("root/etc/torc/torc.toml");
+    node.start();
+    node.await_ready();
+    done(&torc(dir, "--addr unix:root/var/lib/torc/admin.sock status"));
+    node.stop();
+
+    let token = dir.join("root/etc/torc/token");
+    std::fs::rename(&token, dir.join("kept")).expect("moved");
+    for flag in ["", " --new-token"] {
+        let refused = torc(dir, &format!("{words}{flag}"));
+        assert!(err(&refused).contains("no new token") && !token.exists(), "{refused:?}");
+    }
+    done(&torc(dir, &format!("{words} --token-file kept")));
+    assert_eq!(read(token), read(dir.join("kept")));
+}
+
+#[test]
 fn on_a_terminal_the_first_node_shows_the_token_and_the_next_takes_it_without_echo() {
     let dir = folder();
     let on_terminal = |flags: &str| {
@@ -232,6 +255,7 @@ umask 077
 torc setup --name n1 || { cat /run/log; exit 1; }
 torc setup --name n1
 cat /run/calls /run/passwd
+stat -c "%n %a %u:%g" /etc/torc/torc.toml
 torc user create ana --grant admin --save-profile /run/ana.toml
 torc --profile /run/ana.toml put default cart bread
 echo "root reads $(torc get default cart)"
@@ -269,6 +293,7 @@ fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
     for (words, count) in [
         ("n1 is ready", 2),
         ("torc:x:990", 1),
+        ("torc.toml 640 0:991", 1),
         ("systemctl enable torc", 2),
         ("All files are there", 1),
         ("root reads bread", 1),
