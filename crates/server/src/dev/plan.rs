@@ -114,7 +114,8 @@ impl Plan {
         let lock = lock(dir)?;
         fs::write(dir.join(LOCK), args.base_port.to_string())?;
         let mut numbers = held(dir);
-        let token_file = secure::token_file(dir, args.secure, numbers.is_empty())?;
+        let configs = Vec::from_iter(numbers.iter().map(|&number| dir.join(name(number)).join("torc.toml")));
+        let token_file = secure::token_file(dir, args.secure, &configs)?;
         let flags = serve_flags(args, token_file.is_some())?;
         let mut plan = Self {
             dir: dir.to_owned(),

@@ -12,27 +12,48 @@ use torc_frontends::http::api::{NewUser, SecretText, Users};
 
 use super::cluster_file::Entry;
 use crate::cli::{Client, shell_word};
+use crate::config::home;
 use crate::secrets;
 use crate::tls::token::Token;
 
 const USER: &str = "dev";
 
-/// The file of the cluster's token, if it is secured. A directory stays what it was made.
+/// The file of the cluster's token, if it is secured. If the directory has nodes, their `configs` decide.
 ///
 /// # Errors
 /// It is to be secured, and can't be.
-pub fn token_file(dir: &Path, is_wanted: bool, is_new: bool) -> anyhow::Result<Option<PathBuf>> {
+pub fn token_file(dir: &Path, is_wanted: bool, configs: &[PathBuf]) -> anyhow::Result<Option<PathBuf>> {
     let path = dir.join("token");
-    if is_wanted && !path.exists() {
-        ensure!(
-            is_new,
-            "{} holds a cluster that was made without --secure; name a new --dir",
-            dir.display()
-        );
+    if let Some(named) = configs.iter().find_map(|config| token_file_in(config)) {
+        // The directory may have been moved.
+        let found = [&named, &path].into_iter().find(|file| file.exists()).cloned();
+        let lost = || {
+            format!(
+                "the cluster's token, {}, is missing; put it back, or name a new --dir",
+                named.display()
+            )
+        };
+        return found.with_context(lost).map(Some);
+    }
+    if !is_wanted {
+        return Ok(None);
+    }
+    ensure!(
+        configs.is_empty(),
+        "{} holds a cluster that was made without --secure; name a new --dir",
+        dir.display()
+    );
+    if !path.exists() {
         let made = secrets::create(&path, Token::draw()?.line().expose());
         made.with_context(|| format!("cannot write {}", path.display()))?;
     }
-    Ok(path.exists().then_some(path))
+    Ok(Some(path))
+}
+
+fn token_file_in(config: &Path) -> Option<PathBuf> {
+    let settings: toml::Table = fs::read_to_string(config).ok()?.parse().ok()?;
+    let file = settings.get("token_file")?.as_str()?;
+    (!file.is_empty()).then(|| home::expand(file))
 }
 
 /// What clients need.

@@ -312,6 +312,10 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
     );
     assert_eq!(with_profile(&["get", "default", "cart"]), "bread");
     assert_eq!(std::fs::read_to_string(dir.join("key")).expect("a key"), key);
+
+    assert_eq!(dev.end(Signal::INT), Some(0));
+    std::fs::remove_file(dir.join("token")).expect("removed");
+    assert!(err(&fails(&dir, turn.base_port())).contains("is missing; put it back"));
 }
 
 #[test]
@@ -327,9 +331,15 @@ fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
         err(&command.stdin(Stdio::null()).output().expect("torc starts"))
     };
     assert!(refusal(&["--host", "0.0.0.0"]).contains("add --secure, or --insecure"));
-    assert_eq!(
-        Dev::start(&dir, turn.base_port(), &["--nodes", "1"]).end(Signal::INT),
-        Some(0)
-    );
+    // Neither a new cluster nor an old one is secured by a file that only has the token's name.
+    std::fs::write(dir.join("token"), "5a".repeat(32)).expect("written");
+    for _ in 0..2 {
+        let dev = Dev::start(&dir, turn.base_port(), &["--nodes", "1"]);
+        dev.http(0)
+            .send("GET", "/v1/buckets", &[], b"")
+            .expect("an answer")
+            .expect(200);
+        assert_eq!(dev.end(Signal::INT), Some(0));
+    }
     assert!(refusal(&["--secure"]).contains("was made without --secure"));
 }
