@@ -85,9 +85,14 @@ pub fn find(sockets: Sockets, json: bool) -> Endpoint {
         // The file may be readable for the node's user alone.
         match configured(&variables) {
             Ok(Local {
-                socket: Some(socket), ..
+                address,
+                socket: Some(socket),
             }) if sockets == Sockets::Tried && !is_barred(&socket) => {
-                return Endpoint::Unix(socket);
+                return if runs_without(&socket, &address) {
+                    Endpoint::Plain(address)
+                } else {
+                    Endpoint::Unix(socket)
+                };
             }
             Ok(node) => return Endpoint::Plain(node.address),
             Err(why) => tell(format!("{why}; the usual addresses are tried")),
@@ -114,6 +119,13 @@ pub fn find(sockets: Sockets, json: bool) -> Endpoint {
             Endpoint::Plain(SERVE.into())
         }
     }
+}
+
+/// True of a node that has not restarted since its file got a token. A secured node that is starting has its port
+/// before its socket, but does not answer there until it has both.
+fn runs_without(socket: &Path, address: &str) -> bool {
+    let answers = || Client::probe(&Endpoint::Plain(address.into()), &Credentials::default(), "/healthz").is_ok();
+    !socket.exists() && answers() && !socket.exists()
 }
 
 fn is_barred(socket: &Path) -> bool {

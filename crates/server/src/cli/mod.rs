@@ -95,10 +95,14 @@ pub struct Common {
 }
 
 impl Common {
-    /// Lets `--profile` beat TORC_ADDR. Where that names the admin socket, the profile's user would else act as admin.
+    /// Lets `--profile` beat TORC_ADDR. With any profile, a socket in TORC_ADDR does not count: the profile's user would
+    /// act as admin there.
     pub fn prefer_flags(&mut self, matches: &ArgMatches) {
         let is_flag = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
         self.prefers_profile = is_flag("profile") && !is_flag("addr");
+        if self.profile_path().is_some() && !is_flag("addr") {
+            self.addr.retain(|endpoint| !matches!(endpoint, Endpoint::Unix(_)));
+        }
     }
 
     fn profile_path(&self) -> Option<&PathBuf> {

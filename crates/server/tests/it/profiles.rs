@@ -164,6 +164,53 @@ fn keys_and_grants_are_added_and_revoked_and_no_profile_is_left_without_a_user()
 }
 
 #[test]
+fn a_profile_acts_as_admin_only_if_the_flag_names_the_socket() {
+    let cluster = one_node();
+    let key = cluster.create_user("ana", &["read:default"]);
+    run(&cluster, "user key add ana --save-profile full");
+    write(&cluster, "bare", &format!("key = '{key}'"));
+    let (socket, address) = (
+        format!("unix:{}", cluster[0].admin_socket().display()),
+        cluster[0].http_address(),
+    );
+    let put = |profile: &str, address: &str, flags: &[&str]| {
+        let mut command = Command::new(TORC);
+        command.args(["put", "default", "k", "v"]).args(flags).env_clear();
+        command
+            .env("TORC_PROFILE", cluster.dir.path().join(profile))
+            .env("TORC_ADDR", address);
+        command
+            .env("TORC_CONFIG", &cluster[0].config)
+            .output()
+            .expect("torc starts")
+    };
+    for (profile, address) in [("full", &socket), ("bare", &socket), ("bare", &address)] {
+        let output = put(profile, address, &[]);
+        assert!(err(&output).contains("forbidden"), "{profile} at {address}: {output:?}");
+    }
+    done(&put("full", &address, &["--addr", &socket]));
+}
+
+#[test]
+fn the_configuration_finds_its_node_before_and_after_the_restart_that_gives_it_a_token() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let status = |cluster: &Cluster| {
+        let mut command = Command::new(TORC);
+        command.arg("status").env_clear().env("TORC_CONFIG", &cluster[0].config);
+        done(&command.output().expect("torc starts"))
+    };
+    cluster[0].give_token(&"5a".repeat(32));
+    status(&cluster);
+    cluster[0].stop();
+    cluster[0].start();
+    cluster[0].await_ready();
+    status(&cluster);
+}
+
+#[test]
 fn whatever_keeps_a_command_out_is_named_with_its_cure() {
     let cluster = one_node();
     let (address, key) = (cluster[0].http_address(), cluster.create_user("ana", &["admin"]));
