@@ -42,8 +42,6 @@ pub(crate) enum Needs {
     /// Each of its patterns.
     Patterns,
     Admin,
-    /// A key for GET and HELP, and `admin` for other subcommands.
-    AdminToChange,
 }
 
 impl Needs {
@@ -94,8 +92,7 @@ pub(crate) fn check(
         Needs::Publish => allows(rights, Need::Publish(args.at(1))),
         Needs::Subscribe => each(&|channel| allows(rights, need_of_channel(channel))),
         Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
-        Needs::AdminToChange if args.is(1, "get") || args.is(1, "help") => allows(rights, Need::Key),
-        Needs::Admin | Needs::AdminToChange => allows(rights, Need::Admin),
+        Needs::Admin => allows(rights, Need::Admin),
     }
 }
 
@@ -144,14 +141,12 @@ pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) 
 /// Tells the host of a command that is about to run, if the audit log has a line for it.
 #[cold]
 pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut dyn Host) {
-    let (command, bucket) = match spec.name {
+    let command = match spec.name {
         _ if is_open(host) => return,
-        "config" if args.is(1, "set") => ("config set", ""),
-        "config" if args.is(1, "resetstat") => ("config resetstat", ""),
-        "function" if args.is(1, "flush") => ("function flush", bucket),
-        "script" if args.is(1, "flush") => ("script flush", bucket),
-        "config" | "function" | "script" => return,
-        name => (name, bucket),
+        "function" if args.is(1, "flush") => "function flush",
+        "script" if args.is(1, "flush") => "script flush",
+        "function" | "script" => return,
+        name => name,
     };
     host.audit(command, bucket);
 }

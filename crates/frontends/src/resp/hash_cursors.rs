@@ -3,6 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use torc_core::base::id::BucketId;
 
 /// The width of a cursor. Clients keep cursors in doubles, which hold 53 bits. And to a node of release 0.2, which
 /// walks fields by a 64-bit hash, so small a number is the beginning of the walk for all but one field in a million.
@@ -11,18 +12,25 @@ const CURSOR_BITS: u32 = 44;
 const SLOTS: usize = 4_096;
 
 /// Identifies a hash that is being scanned.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Walked(u64);
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Walked {
+    bucket: BucketId,
+    /// A digest of its key.
+    key: u64,
+}
 
 impl Walked {
     /// The hash under this key.
-    pub(crate) fn of(key: &[u8]) -> Self {
-        Self(digest(0xcbf2_9ce4_8422_2325, key))
+    pub(crate) fn of(bucket: BucketId, key: &[u8]) -> Self {
+        Self {
+            bucket,
+            key: digest(0xcbf2_9ce4_8422_2325, key),
+        }
     }
 
     /// The cursor of a page that begins at this field; never 0.
     pub(crate) fn cursor(self, field: &[u8]) -> u64 {
-        (digest(self.0, field) >> (u64::BITS - CURSOR_BITS)).max(1)
+        (digest(self.key, field) >> (u64::BITS - CURSOR_BITS)).max(1)
     }
 }
 
@@ -36,9 +44,17 @@ fn digest(seed: u64, bytes: &[u8]) -> u64 {
     hash ^ hash >> 29
 }
 
+/// The hash is part of it: where a page begins tells of the name, and a client may not read every bucket.
+#[derive(Clone, Debug)]
+struct Slot {
+    hash: Walked,
+    id: u64,
+    name: Bytes,
+}
+
 /// A cache for all connections of a node. A new name takes the slot of an old one.
 #[derive(Debug)]
-pub struct HashCursors(Mutex<Vec<Option<(u64, Bytes)>>>);
+pub struct HashCursors(Mutex<Vec<Option<Slot>>>);
 
 impl Default for HashCursors {
     fn default() -> Self {
@@ -52,23 +68,27 @@ impl HashCursors {
         // A slice would keep the whole message that the name came in.
         let name = Bytes::copy_from_slice(field);
         let mut slots = self.slots();
-        for id in [hash.0, hash.cursor(field)] {
-            slots[id as usize % SLOTS] = Some((id, name.clone()));
+        for id in [hash.key, hash.cursor(field)] {
+            slots[id as usize % SLOTS] = Some(Slot {
+                hash,
+                id,
+                name: name.clone(),
+            });
         }
     }
 
-    /// The field of a cursor.
-    pub(crate) fn field(&self, cursor: u64) -> Option<Bytes> {
-        let (id, name) = self.slots()[cursor as usize % SLOTS].clone()?;
-        (id == cursor).then_some(name)
+    /// The field of a cursor that was given for this hash.
+    pub(crate) fn field(&self, hash: Walked, cursor: u64) -> Option<Bytes> {
+        let slot = self.slots()[cursor as usize % SLOTS].clone()?;
+        (slot.hash == hash && slot.id == cursor).then_some(slot.name)
     }
 
     /// The field of the last cursor that was given for a hash.
     pub(crate) fn last_field(&self, hash: Walked) -> Option<Bytes> {
-        self.field(hash.0)
+        self.field(hash, hash.key)
     }
 
-    fn slots(&self) -> MutexGuard<'_, Vec<Option<(u64, Bytes)>>> {
+    fn slots(&self) -> MutexGuard<'_, Vec<Option<Slot>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,9 +5,7 @@ use std::sync::LazyLock;
 
 use torc_redis::{Spec, flags};
 
-use crate::resp::access::Needs::{
-    self, Admin, AdminToChange, Key, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write,
-};
+use crate::resp::access::Needs::{self, Admin, Key, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write};
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::{
     about, auth, client, cluster, config, hashes, keys, messages, scans, sentinel, server, strings, torc, transactions,
@@ -49,7 +47,6 @@ const LISTENS: u16 = NO_MULTI | IN_TURN | SUBSCRIBED;
 
 /// The commands of which the audit log has some form.
 const AUDITED: &[&str] = &[
-    "config",
     "flushall",
     "flushdb",
     "function",
@@ -172,7 +169,7 @@ static OWN: &[CommandSpec] = &[
     spec(("wait", Key), 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
     spec(("command", Key), -1, 0, NONE, "server", about::command,
         "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
-    spec(("config", AdminToChange), -2, 0, NONE, "server", config::config,
+    spec(("config", Key), -2, 0, NONE, "server", config::config,
         "GET of what clients ask for; torc.toml is the configuration"),
     spec(("debug", Admin), -2, 0, NONE, "server", server::debug, "Not in Torc"),
     spec(("info", Key), -1, 0, NONE, "server", about::info, "About this node"),

@@ -54,7 +54,7 @@ impl HashScan {
         count: usize,
         known: Option<&HashCursors>,
     ) -> Self {
-        let start = match known.and_then(|known| known.field(cursor)) {
+        let start = match known.and_then(|known| known.field(hash, cursor)) {
             _ if cursor == 0 => Start::At(Bytes::new()),
             Some(name) => Start::At(name),
             // A walk that goes from node to node has got on only a little since it was here.

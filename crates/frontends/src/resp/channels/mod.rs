@@ -40,6 +40,8 @@ pub const SHORT_INBOX_BYTES: usize = 16 << 10;
 pub struct Delivered {
     /// How many subscriptions got it.
     pub subscribers: usize,
+    /// Those, and the ones whose users lack the channel's grant.
+    pub visited: usize,
     /// The most that it has added for a subscriber that is behind.
     pub lead_bytes: usize,
 }
@@ -144,26 +146,33 @@ impl Channels {
         if found.is_empty() {
             return Delivered::default();
         }
-        let subscribers = found.iter().map(|(_, (_, inboxes))| inboxes.len()).sum();
-        let bytes = channel.len() + text.len() + found.len() * MESSAGE_BYTES + subscribers * size_of::<Arc<Message>>();
+        let visited = found.iter().map(|(_, (_, inboxes))| inboxes.len()).sum();
+        let bytes = channel.len() + text.len() + found.len() * MESSAGE_BYTES + visited * size_of::<Arc<Message>>();
         // One copy for all: a slice would keep the whole buffer that the message came in.
         let content = Arc::new(Content::new(channel, text, table.position, bytes, &self.unread));
-        table.position += bytes as u64;
-        let mut lead_bytes = 0;
+        let (mut subscribers, mut lead_bytes) = (0, 0);
         for (kind, (name, inboxes)) in found {
             let message = Arc::new(Message {
                 kind,
                 name: name.clone(),
                 content: Arc::clone(&content),
             });
-            let longest = inboxes.values().map(|inbox| inbox.put(&message)).max();
+            let longest = inboxes
+                .values()
+                .filter_map(|inbox| inbox.put(&message))
+                .inspect(|_| subscribers += 1)
+                .max();
             if longest > Some(SHORT_INBOX_BYTES) {
                 lead_bytes += message.weight();
             }
         }
-        self.make_room(table);
+        if subscribers > 0 {
+            table.position += bytes as u64;
+            self.make_room(table);
+        }
         Delivered {
             subscribers,
+            visited,
             lead_bytes,
         }
     }

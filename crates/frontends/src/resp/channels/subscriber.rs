@@ -58,15 +58,21 @@ impl Message {
     pub(crate) fn weight(&self) -> usize {
         MESSAGE_BYTES + self.name.len() + self.content.channel.len() + self.content.text.len()
     }
+
+    fn is_for(&self, rights: &Rights) -> bool {
+        allows(rights, Need::Subscribe(&self.content.channel)).is_ok()
+    }
 }
 
 /// Where publishers of any thread leave messages for one connection. They stay shared until the client is about to read
 /// them.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Inbox(Mutex<Mail>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Mail {
+    /// The subscriptions of Sentinel's clients may cover more than these allow.
+    rights: Rights,
     messages: VecDeque<Arc<Message>>,
     bytes: usize,
     has_lost: bool,
@@ -105,9 +111,22 @@ impl Mail {
 }
 
 impl Inbox {
-    /// Leaves a message, and says how many bytes wait now.
-    pub(crate) fn put(&self, message: &Arc<Message>) -> usize {
+    fn new(rights: Rights) -> Self {
+        Self(Mutex::new(Mail {
+            rights,
+            messages: VecDeque::new(),
+            bytes: 0,
+            has_lost: false,
+            waker: None,
+        }))
+    }
+
+    /// Leaves a message, and says how many bytes wait now; `None` if the connection may not have it.
+    pub(crate) fn put(&self, message: &Arc<Message>) -> Option<usize> {
         let mut waiting = self.waiting();
+        if !message.is_for(&waiting.rights) {
+            return None;
+        }
         if waiting.bytes > UNREAD_BYTES_MAX {
             waiting.lose();
         } else if !waiting.has_lost {
@@ -115,7 +134,7 @@ impl Inbox {
             waiting.messages.push_back(Arc::clone(message));
             waiting.wake();
         }
-        waiting.bytes
+        Some(waiting.bytes)
     }
 
     /// Loses all messages if the first lies before this position.
@@ -143,8 +162,6 @@ pub(crate) struct Subscriber {
     inbox: Arc<Inbox>,
     /// By kind.
     names: [BTreeSet<Bytes>; 3],
-    /// The subscriptions of Sentinel's clients may cover more than these allow.
-    pub rights: Rights,
     bytes: usize,
 }
 
@@ -154,9 +171,8 @@ impl Subscriber {
         Self {
             id,
             channels,
-            inbox: Arc::default(),
+            inbox: Arc::new(Inbox::new(rights)),
             names: Default::default(),
-            rights,
             bytes: 0,
         }
     }
@@ -166,9 +182,19 @@ impl Subscriber {
         &self.names[kind as usize]
     }
 
-    /// The connection has other rights. False if they don't cover its subscriptions.
-    pub(crate) fn pass_to(&mut self, rights: &Rights) -> bool {
-        self.rights = rights.clone();
+    /// Its user may have got more grants.
+    pub(crate) fn set_rights(&self, rights: Rights) {
+        self.inbox.waiting().rights = rights;
+    }
+
+    /// The connection has another user. False if those rights don't cover its subscriptions.
+    pub(crate) fn pass_to(&self, rights: &Rights) -> bool {
+        {
+            let waiting = &mut *self.inbox.waiting();
+            waiting.rights = rights.clone();
+            waiting.messages.retain(|message| message.is_for(rights));
+            waiting.bytes = waiting.messages.iter().map(|message| message.weight()).sum();
+        }
         let channels = self.names(Kind::Channel).iter().chain(self.names(Kind::Shard));
         let patterns = self.names(Kind::Pattern).iter();
         let patterns = patterns.map(|pattern| access::need_of_pattern(pattern, &self.channels.roster));
@@ -230,9 +256,6 @@ impl Subscriber {
         for message in messages {
             let Message { kind, name, content } = &*message;
             let Content { channel, text, .. } = &**content;
-            if allows(&self.rights, Need::Subscribe(channel)).is_err() {
-                continue;
-            }
             let words: &[&[u8]] = match kind {
                 Kind::Channel => &[b"message", channel, text],
                 Kind::Pattern => &[b"pmessage", name, channel, text],

@@ -43,7 +43,7 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
     let fits = call.host.authenticate(user, key);
     let (session, identity) = (&mut *call.session, call.host.identity());
     // A client could not tell that some of its subscriptions have ended.
-    let has_lost = (session.subscriber.as_mut()).is_some_and(|subscriber| !subscriber.pass_to(&identity.rights));
+    let has_lost = (session.subscriber.as_ref()).is_some_and(|subscriber| !subscriber.pass_to(&identity.rights));
     if has_lost {
         session.subscriber = None;
     }

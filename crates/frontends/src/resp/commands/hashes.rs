@@ -128,9 +128,10 @@ pub(crate) fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`
 pub(crate) fn hscan(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let page = Page::read(call, 2, false)?;
-    let (hash, known) = (Walked::of(call.args.at(1)), call.host.hash_cursors());
+    let scope = call.scope()?;
+    let (hash, known) = (Walked::of(scope.bucket, call.args.at(1)), call.host.hash_cursors());
     let scan = HashScan::new(hash, page.cursor, page.pattern, page.count as usize, known);
-    let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(1), Fields::Scanned(scan));
+    let (command, answer) = AllFields::start(scope, call.args.bytes(1), Fields::Scanned(scan));
     // As with SCAN, a connection matches one page at a time.
     Ok(Plan::Barrier(command, answer))
 }

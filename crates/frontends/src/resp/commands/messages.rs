@@ -60,8 +60,8 @@ fn with_subscriber<T>(call: &mut Call<'_>, change: impl FnOnce(&mut Call<'_>, &m
     };
     let rights = call.host.identity().rights.clone();
     let mut subscriber = match call.session.subscriber.take() {
-        Some(mut known) => {
-            known.rights = rights;
+        Some(known) => {
+            known.set_rights(rights);
             known
         }
         None => Subscriber::new(call.session.id, Arc::clone(&call.session.channels), rights),
@@ -110,7 +110,7 @@ pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
         ));
     }
     let delivered = call.session.channels.deliver(&channel, call.args.at(2));
-    call.session.steps += call.session.channels.delivery_steps(delivered.subscribers);
+    call.session.steps += call.session.channels.delivery_steps(delivered.visited);
     call.session.lead_bytes += delivered.lead_bytes;
     let roster = &call.session.channels.roster;
     let mut elsewhere = roster.subscribers(kind, name);

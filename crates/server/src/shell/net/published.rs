@@ -167,7 +167,7 @@ impl Published {
         }
         self.matched.update(|before| before + matched as u64);
         self.steps
-            .update(|before| before + matched + DELIVERY_STEPS * (1 + delivered.subscribers));
+            .update(|before| before + matched + DELIVERY_STEPS * (1 + delivered.visited));
     }
 }
 

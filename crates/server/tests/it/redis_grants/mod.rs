@@ -309,9 +309,13 @@ fn every_user_follows_sentinel_and_hears_nothing_else_that_way() {
          PSUBSCRIBE * => psubscribe",
     );
     let mut publisher = cluster.client(0, &cluster.user("channels:*"), 0);
-    for channel in ["theirs", "failover-end", "switch-master", "mine"] {
-        publisher.call(&format!("PUBLISH {channel} m"));
-    }
+    tell(
+        &mut publisher,
+        "PUBLISH theirs m => 0
+         PUBLISH failover-end m => 0
+         PUBLISH switch-master m => 0
+         PUBLISH mine m => 1",
+    );
     assert_eq!(listener.reply().expect("a message").text(), "pmessage * mine m");
 }
 
@@ -362,5 +366,38 @@ fn lists_show_only_what_is_granted() {
             .lines()
             .all(|line| line.contains(&format!(" user={user}")))
     );
-    tell(&mut monitor, "CONFIG GET port => port\nCONFIG RESETSTAT => NOPERM");
+}
+
+#[test]
+fn config_changes_nothing_and_so_needs_no_grant() {
+    let cluster = Secured::start(1);
+    tell(
+        &mut cluster.client(0, &cluster.user(""), 0),
+        "CONFIG SET hash-max-listpack-entries 3 => OK
+         CONFIG GET hash-max-listpack-entries => hash-max-listpack-entries 512
+         CONFIG SET maxclients 1 => ERR CONFIG SET failed
+         CONFIG RESETSTAT => OK",
+    );
+}
+
+#[test]
+fn a_cursor_tells_nothing_of_a_hash_in_another_bucket() {
+    let cluster = Secured::start(1);
+    cluster.make_bucket("other", r#"{"conflict": "lww"}"#);
+    let [mut owner, mut client] =
+        ["write:other", "write:redis"].map(|grant| cluster.client(0, &cluster.user(grant), 0));
+    // Long values, so that a page has only as many fields as are asked for.
+    let long = "v".repeat(100);
+    tell(
+        &mut owner,
+        &format!("TORC.USE other => OK\nHSET h l {long} m {long} n {long} => 3"),
+    );
+    let page = owner.call("HSCAN h 0 COUNT 1").text();
+    let cursor = page.split(' ').next().expect("a cursor");
+    assert_ne!(cursor, "0");
+    // A page that began at the other hash's field would show only z.
+    tell(
+        &mut client,
+        &format!("HSET h a 1 z 2 => 2\nHSCAN h {cursor} => 0 a 1 z 2"),
+    );
 }

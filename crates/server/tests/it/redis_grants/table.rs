@@ -4,8 +4,8 @@
 use super::{Secured, is_forbidden};
 use crate::harness::{Reply, Resp};
 
-const OF_THE_CONNECTION: &str = "acl asking auth client cluster command discard echo exec hello info multi ping pubsub \
-    punsubscribe quit readonly readwrite reset role select sentinel sunsubscribe time torc.quorum torc.ready \
+const OF_THE_CONNECTION: &str = "acl asking auth client cluster command config discard echo exec hello info multi ping \
+    pubsub punsubscribe quit readonly readwrite reset role select sentinel sunsubscribe time torc.quorum torc.ready \
     unsubscribe unwatch wait";
 const FOR_STRANGERS: &str = "auth hello quit";
 const READS: &str = "bitcount bitfield_ro bitpos dbsize eval_ro evalsha_ro exists expiretime fcall_ro get getbit \
@@ -26,7 +26,7 @@ const WRITES: &str = "append bitfield bitop blmove blmpop blpop brpop brpoplpush
     zrangestore zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore";
 const IMPORTS: &str = "torc.import";
 const ON_CHANNELS: &str = "psubscribe publish spublish ssubscribe subscribe";
-const OF_THE_NODE: &str = "config debug";
+const OF_THE_NODE: &str = "debug";
 const ALL: &[&str] = &[
     OF_THE_CONNECTION,
     READS,
