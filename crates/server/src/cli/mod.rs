@@ -95,8 +95,8 @@ pub struct Common {
 }
 
 impl Common {
-    /// Lets `--profile` beat TORC_ADDR. With any profile, a socket in TORC_ADDR does not count: the profile's user would
-    /// act as admin there.
+    /// Lets `--profile` beat TORC_ADDR. With any profile, a socket in TORC_ADDR does not count: the profile's user
+    /// would act as admin there.
     pub fn prefer_flags(&mut self, matches: &ArgMatches) {
         let is_flag = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
         self.prefers_profile = is_flag("profile") && !is_flag("addr");
