@@ -1,4 +1,5 @@
-//! The linters of the Python and JavaScript programs. `ruff.toml` and `eslint.config.js` say which those are.
+//! The linters of the Python, JavaScript and shell programs. `ruff.toml`, `eslint.config.js` and `SHELL_SCRIPTS` say
+//! which those are.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,10 +10,22 @@ use crate::packages::{Program, ensure, from_npm, from_pypi};
 
 const RUFF: &str = "ruff==0.17.8";
 const ESLINT: &str = "eslint@9.39.1\n@eslint/js@9.39.1";
+const SHELL_SCRIPTS: [&str; 5] = [
+    "deploy/debian/postinst",
+    "deploy/debian/postrm",
+    "deploy/debian/prerm",
+    "xtask/src/hosts/boot.sh",
+    "xtask/src/hosts/systemctl.sh",
+];
 
 pub fn lint(root: &Path) -> anyhow::Result<String> {
     let (folder, sources) = (root.join("target/linters"), root.join("xtask/frameworks"));
-    let needed = [("python3", "python3"), ("node", "nodejs"), ("npm", "npm")];
+    let needed = [
+        ("python3", "python3"),
+        ("node", "nodejs"),
+        ("npm", "npm"),
+        ("shellcheck", "shellcheck"),
+    ];
     ensure(&needed.map(|(command, package)| Program { command, package }))?;
     from_pypi(&folder.join("python"), RUFF)?;
     from_npm(&folder.join("node"), ESLINT)?;
@@ -26,5 +39,6 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
         .arg(checks))?;
     let modules = folder.join("node/node_modules");
     run(Command::new(modules.join(".bin/eslint")).env("NODE_PATH", &modules))?;
+    run(Command::new("shellcheck").args(SHELL_SCRIPTS.map(|script| root.join(script))))?;
     Ok(String::new())
 }

@@ -106,7 +106,9 @@ fn settings(dir: &Path, lines: &mut Lines) {
         .arg(path)
         .output();
     let told = err(&check.expect("torc starts"));
-    assert_eq!(told.matches(" is 0.5").count(), file.matches("0.5").count(), "{told}");
+    // The value of a secret is not repeated.
+    let named = told.matches(" is 0.5").count() + told.matches("): a text that is not empty").count();
+    assert_eq!(named, file.matches("0.5").count(), "{told}");
 }
 
 fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
