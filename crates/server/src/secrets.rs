@@ -98,7 +98,23 @@ pub fn read_keys(path: &Path) -> anyhow::Result<Vec<Secret>> {
         check_key(key.expose()).with_context(|| format!("line {number} is no password"))?;
         Ok(key)
     };
-    read_lines(path)?.into_iter().map(check).collect()
+    let lines = read_lines(path)?;
+    // Its first line would be a password that everybody knows.
+    let is_pem = lines.iter().any(|(_, line)| line.expose().starts_with(b"-----BEGIN "));
+    ensure!(
+        !is_pem,
+        "it is a certificate or a private key in PEM, not a list of passwords"
+    );
+    lines.into_iter().map(check).collect()
+}
+
+/// A path as errors show it. People give a key where the name of its file is asked for.
+pub fn shown(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+    match name.len() >= 32 && name.iter().all(u8::is_ascii_hexdigit) && !path.exists() {
+        true => "with what looks like a key in place of a file's name".into(),
+        false => path.display().to_string(),
+    }
 }
 
 /// Makes a file that only its owner can read.
@@ -151,6 +167,9 @@ mod tests {
             "{error}"
         );
         assert!(!error.contains("hunter2"));
+        let pem = b"-----BEGIN CERTIFICATE-----\nMIIBszCCAVmgAwIBAgIU\n-----END CERTIFICATE-----\n";
+        assert!(keys_in(pem).expect_err("no passwords").contains("PEM"));
+        assert!(!shown(&Path::new("keys").join("c3".repeat(32))).contains("c3c3"));
         assert!(keys_in(b"# 0123456789abcdef\n").expect_err("none").contains("empty"));
         assert!(
             keys_in(b"0123456789abcde\xff")

@@ -9,7 +9,8 @@ use super::failure::Failure;
 use crate::http_client::{ConnectError, Credentials, Endpoint};
 use crate::tls::tls_error;
 
-const GIVE_CA: &str = "save what `torc tls ca` prints on a node, and name it as `ca_file` in a profile (--profile)";
+const GIVE_CA: &str = "save what `torc tls ca` prints on a node, or the CA of its `tls.cert_file`, and name it as \
+                       `ca_file` in a profile (--profile)";
 
 /// Why a node could not be connected to.
 pub fn of_connection(failure: &ConnectError, endpoint: &Endpoint, credentials: &Credentials) -> CallError {
@@ -45,14 +46,15 @@ fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> Stri
     match error {
         Error::InvalidCertificate(UnknownIssuer | BadSignature) if credentials.has_roots() => format!(
             "the certificate of {endpoint} does not come from the profile's CA: this is another cluster or no HTTP \
-             port, or the CA was rotated; `torc tls ca` on a node prints the one in use"
+             port, or the CA was rotated; `torc tls ca` on a node prints the one in use, unless the node has a \
+             `tls.cert_file`"
         ),
         Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
             format!("the certificate of {endpoint} comes from no CA that this system knows; {GIVE_CA}")
         }
         Error::InvalidCertificate(why @ (NotValidForName | NotValidForNameContext { .. })) => format!(
             "the certificate of {endpoint} does not name that host ({why}); use one of its names, or add the host to \
-             `tls.names` of the node"
+             `tls.names` of the node, or to its `tls.cert_file`"
         ),
         Error::InvalidCertificate(why) => {
             format!("the certificate of {endpoint} is refused ({why}); look at both clocks, and at `tls.cert_file`")
@@ -70,17 +72,16 @@ pub fn with_advice(refusal: Failure, endpoint: &Endpoint, credentials: &Credenti
     let has_key = credentials.key().is_some();
     let words = match refusal.error["error"].as_str() {
         _ if endpoint.address().is_none() => return refusal,
-        Some("forbidden") if has_key => {
-            return refusal.with_advice("an admin adds a grant with `torc user grant USER GRANT`");
-        }
+        Some("forbidden") if has_key => return refusal,
         Some("forbidden") => return refusal.with_advice("on a node's machine, use --addr unix:DIR/admin.sock"),
         Some("unauthenticated") if has_key => {
             "does not know the profile's key: it is revoked, or of another cluster; an admin makes a new one with \
              `torc user key add USER --save-profile FILE`"
         }
         Some("unauthenticated") => {
-            "is secured, and needs a key: give --profile FILE or TORC_PROFILE. On the node's machine, sudo or --addr \
-             unix:DIR/admin.sock needs none, and `torc user create USER --save-profile FILE` writes such a file"
+            "is secured, and needs a key: give --profile FILE or TORC_PROFILE, with `key` or `key_file` in it. On the \
+             node's machine, sudo or --addr unix:DIR/admin.sock needs none, and `torc user create USER --save-profile \
+             FILE` writes such a file"
         }
         Some("tls_required") => {
             "is secured, and takes only TLS from other machines: give --profile FILE, which `torc user create USER \

@@ -113,7 +113,12 @@ impl Common {
         let Some(path) = self.profile_path() else {
             return Ok(Profile::default());
         };
-        let unusable = |error| Failure::local("bad_profile", format!("the profile {}: {error:#}", path.display()));
+        let unusable = |error| {
+            Failure::local(
+                "bad_profile",
+                format!("the profile {}: {error:#}", crate::secrets::shown(path)),
+            )
+        };
         let profile = Profile::read(path).map_err(unusable)?;
         let warning = profile.key_file.as_deref().and_then(crate::secrets::exposure_warning);
         if let Some(warning) = warning.filter(|_| !self.json) {

@@ -39,7 +39,7 @@ impl Profile {
             Some(_) => Err(anyhow!("`{name}` must be a text in quotes")),
         };
         let beside = |file: &str| path.parent().unwrap_or(path).join(home::expand(file));
-        let named = |name: &str, file: &Path| format!("`{name}` ({})", file.display());
+        let named = |name: &str, file: &Path| format!("`{name}` ({})", secrets::shown(file));
         let roots = match (text("ca")?, text("ca_file")?.map(beside)) {
             (Some(_), Some(_)) => bail!("it has both `ca` and `ca_file`; keep one"),
             (Some(text), None) => Some(pem::roots(text.as_bytes()).context("`ca`")?),
@@ -51,7 +51,7 @@ impl Profile {
         let (key, key_file) = match (text("key")?.map(str::trim), text("key_file")?.map(beside)) {
             (Some(_), Some(_)) => bail!("it has both `key` and `key_file`; keep one"),
             (Some(key), None) => {
-                secrets::check_key(key.as_bytes()).context("`key` is no key")?;
+                secrets::check_key(key.as_bytes()).context("`key` is no key (a file is named by `key_file`)")?;
                 (Some(Secret::new(key)), Some(path.to_owned()))
             }
             (None, Some(file)) => {
@@ -90,7 +90,7 @@ fn table(text: &Secret) -> anyhow::Result<Table> {
     let table: Table = text.parse().map_err(|error: toml::de::Error| {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));
         let line = before.filter(|byte| *byte == b'\n').count() + 1;
-        anyhow!("line {line} is not TOML; write each field once, as in key = \"…\", with plain quotes")
+        anyhow!("line {line} is not TOML; write each field once, as in key = \"…\", with plain quotes and spaces")
     })?;
     ensure!(!table.is_empty(), "it is empty");
     if let Some(unknown) = table.keys().find(|name| !FIELDS.contains(&name.as_str())) {

@@ -17,7 +17,8 @@ pub fn why_link_failed(error: &Error, realm: &Realm) -> String {
     let same_token = "give all nodes the same `token_file`; each logs its tokens' fingerprints when it reads them";
     match error {
         Error::InvalidCertificate(UnknownIssuer | BadSignature) if is_of_tokens => {
-            format!("its certificate comes from another token than this node's; {same_token}")
+            let port = "or that is no peer port (base port + 1)";
+            format!("its certificate comes from another token than this node's, {port}; {same_token}")
         }
         Error::AlertReceived(UnknownCA | BadCertificate | DecryptError) if is_of_tokens => {
             format!("it does not trust this node's token; {same_token}")

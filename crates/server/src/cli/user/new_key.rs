@@ -77,7 +77,7 @@ pub(super) fn add(
 }
 
 fn read(path: &Path) -> Result<Secret, Failure> {
-    let unusable = |why: String| Failure::local("unreadable", format!("--key-file {}: {why}", path.display()));
+    let unusable = |why: String| Failure::local("unreadable", format!("--key-file {}: {why}", secrets::shown(path)));
     let keys = secrets::read_keys(path).map_err(|error| unusable(format!("{error:#}")))?;
     let [key] =
         <[Secret; 1]>::try_from(keys).map_err(|keys| unusable(format!("it has {} keys; keep one", keys.len())))?;

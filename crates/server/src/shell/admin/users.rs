@@ -79,6 +79,10 @@ async fn with_new_key(
     let is_drawn = password.is_none();
     let secret = password.map_or_else(secrets::draw, Ok).map_err(no_randomness)?;
     secrets::check_key(secret.expose()).map_err(|why| Problem::bad_request(format!("the key is refused: {why}")))?;
+    if shell.common.security.peer_trust().has_token(&secret) {
+        let text = "the key is refused: it is the cluster's token, with which its user could join the cluster";
+        return Err(Problem::bad_request(text));
+    }
     let key = Key {
         id: KeyId(seed()),
         hash: secrets::hash(secret.expose()),

@@ -5,9 +5,9 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use rustls::pki_types::ServerName;
-use torc_core::access::KeyHash;
+use torc_core::access::{KeyHash, Secret};
 
 use crate::config::{Allow, Config, given};
 use crate::secrets;
@@ -48,6 +48,11 @@ impl PeerTrust {
     /// When the certificate of `tls.peer_cert_file` expires, in seconds since 1970.
     pub fn expiry(&self) -> Option<u64> {
         self.of_files.as_ref()?.own.cert.first().and_then(tls::expiry)
+    }
+
+    /// True if this is one of the tokens. Whoever has that as a key could join the cluster.
+    pub fn has_token(&self, key: &Secret) -> bool {
+        Token::parse(key.expose()).is_ok_and(|token| self.fingerprints.contains(&token.fingerprint()))
     }
 
     pub(super) fn is_like(&self, other: &Self) -> bool {
@@ -93,8 +98,8 @@ impl Files {
     /// Reads all of them. It may block.
     pub fn read(config: &Config, before: &PeerTrust) -> Self {
         let mut peers = before.clone();
-        let (passwords, certificate) = (read_passwords(config), read_certificate(config));
         let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];
+        let (passwords, certificate) = (read_passwords(config, &peers), read_certificate(config));
         let errors = of_peers.iter().map(|read| read.as_ref().err());
         let errors = errors.chain([passwords.as_ref().err(), certificate.as_ref().err()]);
         Self {
@@ -116,6 +121,13 @@ impl Files {
             &tls.peer_key_file,
         ];
         let mut warnings = Vec::from_iter(files.iter().filter_map(|path| secrets::exposure_warning(given(path)?)));
+        let own = read_certificate(config).ok().flatten();
+        if own
+            .and_then(|own| own.expires)
+            .is_some_and(|at| at < certificate::now_seconds())
+        {
+            warnings.push("the certificate in `tls.cert_file` has expired, and clients refuse it; renew it".into());
+        }
         if config.allows(Allow::PlainPeers) {
             warnings.push("`allow` has plain_peers: whoever reaches the peer port can join the cluster".into());
         }
@@ -137,11 +149,17 @@ pub fn hide_store(config: &Config) {
     }
 }
 
-fn read_passwords(config: &Config) -> anyhow::Result<Vec<KeyHash>> {
+fn read_passwords(config: &Config, peers: &PeerTrust) -> anyhow::Result<Vec<KeyHash>> {
     let Some(path) = given(&config.password_file) else {
         return Ok(Vec::new());
     };
     let keys = secrets::read_keys(path).with_context(|| format!("`password_file` ({})", path.display()))?;
+    ensure!(
+        !keys.iter().any(|key| peers.has_token(key)),
+        "`password_file` ({}) has the cluster's token, with which any client could join the cluster; make a password \
+         of its own",
+        path.display()
+    );
     Ok(keys.iter().map(|key| secrets::hash(key.expose())).collect())
 }
 

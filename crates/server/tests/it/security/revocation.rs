@@ -114,11 +114,12 @@ fn the_password_file_is_read_again_and_a_password_that_is_gone_ends_its_connecti
 fn a_request_whose_body_ends_after_the_revocation_is_refused() {
     let cluster = Cluster::secured(&small(1));
     let (node, key) = (&cluster[0], cluster.create_user("ana", &["admin"]));
+    cluster.create_user("bo", &["admin"]);
     let mut late = wire::tcp(&node.http_address()).expect("it listens");
     let headers = format!("authorization: Bearer {key}\r\ntransfer-encoding: chunked\r\nexpect: 100-continue");
     write!(
         late,
-        "POST /v1/users/root/keys HTTP/1.1\r\nconnection: close\r\n{headers}\r\n\r\n"
+        "POST /v1/users/bo/keys HTTP/1.1\r\nconnection: close\r\n{headers}\r\n\r\n"
     )
     .expect("sent");
     let mut goes_on = [0; 25];

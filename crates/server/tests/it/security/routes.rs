@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::small;
-use crate::harness::{Cluster, Http, Node, Settings};
+use crate::harness::{Cluster, Http, Node, Settings, TOKEN};
 
 /// The clients, each by a letter. `-` has no key, and `?` a wrong one.
 const USERS: [(char, &[&str]); 8] = [
@@ -180,6 +180,14 @@ fn a_key_comes_as_bearer_or_as_basic_and_a_wrong_one_never_counts_as_none() {
     let short = json!({ "name": "bo", "key": "hunter2" });
     let told = cluster[0].at_socket("POST", "/v1/users", &short).expect(400).text();
     assert!(told.contains("fewer than 16") && !told.contains("hunter2"), "{told}");
+    let token = json!({ "name": "bo", "key": TOKEN });
+    assert!(
+        cluster[0]
+            .at_socket("POST", "/v1/users", &token)
+            .expect(400)
+            .text()
+            .contains("the cluster's token")
+    );
     cluster[0].stop();
     cluster[0].start_with(&["--allow", "anonymous"]);
     cluster[0].await_ready();

@@ -92,7 +92,12 @@ fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
 fn a_secret_in_the_wrong_place_of_a_configuration_is_not_repeated() {
     let dir = tempfile::tempdir().expect("made");
     std::fs::write(dir.path().join("token"), format!("{TOKEN} {TOKEN}")).expect("written");
+    std::fs::write(dir.path().join("sound"), TOKEN).expect("written");
     for (text, words) in [
+        (
+            "token_file = \"sound\"\npassword_file = \"sound\"",
+            "has the cluster's token",
+        ),
         ("token_file = \"@\"", "looks like the content of a file"),
         ("token = \"@\"", "unknown field"),
         ("secret = @", "can't be read as TOML"),
