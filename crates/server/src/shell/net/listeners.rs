@@ -32,7 +32,7 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
     }
     loop {
         tokio::select! {
-            () = accept(&shards, &listeners) => {}
+            () = accept(&shell, &shards, &listeners) => {}
             () = becomes_dismissible(&shell) => {}
         }
         listeners.close_ports();
@@ -42,7 +42,7 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
         let stays = rings.wait_for(|ring| ring.cluster().member(shell.common.id).is_some_and(Member::may_hold));
         tokio::select! {
             // Callers at the admin socket are sent away too, and don't wait in silence.
-            () = accept(&shards, &listeners) => {}
+            () = accept(&shell, &shards, &listeners) => {}
             _ = timeout(CLOSED_TIME_MAX, stays) => {}
         }
         while let Err(error) = listeners.open_ports(&shell.common.config) {
@@ -54,9 +54,14 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
     }
 }
 
-async fn accept(shards: &Shards, listeners: &Listeners) {
+async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
+    let (clients, security) = (&shell.common.clients, &shell.common.security);
     loop {
         shards.take(listeners.accept().await);
+        // Strangers that are replaced close in tasks of their own. A burst would fill the users' half before they do.
+        if security.is_secured() && clients.open() >= clients.max() / 2 {
+            tokio::task::yield_now().await;
+        }
     }
 }
 

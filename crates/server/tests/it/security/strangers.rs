@@ -4,6 +4,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
+
 use super::{WAIT, small};
 use crate::harness::{Cluster, Reply, Settings, eventually, resident_kib, wire};
 
@@ -40,7 +42,6 @@ fn idle_slow_and_oversized_strangers_are_closed_and_users_are_served_meanwhile()
     let mut strangers = Vec::new();
     for (at, (address, bytes)) in kinds.iter().cycle().take(700).enumerate() {
         let mut stranger = TcpStream::connect(address).expect("it listens");
-        stranger.set_read_timeout(Some(WAIT)).expect("set");
         // The node may hang up before all is sent.
         drop(stranger.write_all(bytes));
         strangers.push(stranger);
@@ -49,9 +50,16 @@ fn idle_slow_and_oversized_strangers_are_closed_and_users_are_served_meanwhile()
             assert!(node.get("/metrics").metric("torc_unauthenticated_connections") <= 100.0);
         }
     }
+    // All of these wait to be accepted at once, and a user behind them.
+    node.signal(Signal::STOP);
+    strangers.extend((0..150).map(|_| TcpStream::connect(&redis).expect("it listens")));
+    let mut behind = node.stranger();
+    node.signal(Signal::CONT);
+    assert_eq!(behind.call(&format!("AUTH {key}")), Reply::ok());
     let grown = resident_kib(node.pid()).saturating_sub(before);
     assert!(grown < 40 << 10, "{grown} KiB for 160 MB that were sent");
     for stranger in &mut strangers {
+        stranger.set_read_timeout(Some(WAIT)).expect("set");
         let ended = stranger.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
         assert_ne!(ended, Err(std::io::ErrorKind::WouldBlock), "it is still open");
     }
