@@ -57,6 +57,7 @@ pub use crate::cluster::progress::{CopyCounts, Duty};
 pub use crate::cluster::rescue::NoRescue;
 pub use crate::cluster::securing::{LinkSecurity, Unready};
 pub use crate::cluster::snapshot::Snapshot;
+pub(crate) use crate::cluster::snapshot::drawn_member_id;
 pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
 

@@ -40,8 +40,7 @@ impl Snapshot {
     /// The same for any other disk. It gets a member id that has promised nothing; `seed` is drawn at random.
     #[must_use]
     pub fn log_of(&self, node: NodeId, seed: u64) -> LogChange {
-        // Even, so it is never a founder's. 0 stands for a member id that is not known.
-        beginning(member_id(node, (seed << 1).max(2)), self)
+        beginning(drawn_member_id(node, seed), self)
     }
 
     #[must_use]
@@ -62,6 +61,11 @@ impl Snapshot {
         let is_in_log = cluster.epoch <= start.at.index && start.at.index.max(start.at.term) < INDEX_MAX;
         (is_in_log && cluster.is_sound()).then_some(Self { start, cluster })
     }
+}
+
+/// Its number is even, so it is never a founder's. 0 stands for a member id that is not known.
+pub(crate) fn drawn_member_id(node: NodeId, seed: u64) -> MemberId {
+    member_id(node, (seed << 1).max(2))
 }
 
 fn member_id(node: NodeId, number: u64) -> MemberId {

@@ -10,7 +10,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::Time;
 use crate::cluster::rescue::era_of;
-use crate::cluster::{Cluster, Command, NoRescue, Snapshot};
+use crate::cluster::{Cluster, Command, NoRescue, Snapshot, drawn_member_id};
 use crate::gossip::liveness::Liveness;
 use crate::metadata::batching::Gathering;
 use crate::metadata::log::MetadataLog;
@@ -332,11 +332,16 @@ impl Group {
         self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
     }
 
-    /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new member id.
-    pub fn forget(&mut self, site: &mut Site) {
-        if self.next.is_none() {
-            let log = self.snapshot().log_of(site.id, self.random.next_u64());
-            self.replace(log, site);
+    /// A peer remembers boots that this disk does not know, so it may have forgotten a vote. It takes a new member id,
+    /// drawn from the first of `later_boots`: the seeds of its own boots since. An id that one of those has drawn has
+    /// forgotten nothing and is kept, or each peer with an old memory would cost the group a voter again.
+    pub fn forget(&mut self, later_boots: &[u64], site: &mut Site) {
+        let has_drawn = |seed: &u64| drawn_member_id(site.id, *seed) == self.metadata_log.member_id();
+        let is_sound = later_boots.iter().any(has_drawn) && !active(Mutant::OldMemoryTakesMemberId);
+        if self.next.is_none() && !is_sound {
+            let unused = later_boots.first().copied().filter(|seed| !has_drawn(seed));
+            let seed = unused.unwrap_or_else(|| self.random.next_u64());
+            self.replace(self.snapshot().log_of(site.id, seed), site);
         }
     }
 

@@ -109,7 +109,8 @@ impl Node {
                 }
                 if self.boots.on_reply(from, &reply, &mut self.site) == DiskFinding::Regressed {
                     self.rebuild_everything();
-                    self.group.forget(&mut self.site);
+                    let later_boots: Vec<u64> = self.boots.seeds_after(reply.highest_before).collect();
+                    self.group.forget(&later_boots, &mut self.site);
                     self.site.incarnation = self.boots.incarnation();
                     self.consistent.forget(reply.highest_before, &mut self.site);
                     self.begin_settling();

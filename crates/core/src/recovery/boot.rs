@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::{BucketId, NodeId, PartitionId, Place, Token};
 use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
 use crate::base::time::Time;
 use crate::model::storage::{BootState, CleanMarker, Generation, Meta, PeerMemory, ReplicaState, StoreOp};
 use crate::protocol::effect::Notice;
@@ -91,6 +92,13 @@ impl Boots {
     #[must_use]
     pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
+    }
+
+    /// A seed for each boot of this disk after number `seen`, from this boot backwards. No other boot has the same.
+    pub(crate) fn seeds_after(&self, seen: u64) -> impl Iterator<Item = u64> {
+        let numbers = (seen.saturating_add(1)..=self.incarnation).rev();
+        let boots = numbers.zip(self.lineage.iter().rev());
+        boots.map(|(number, nonce)| Random::new(*nonce).next_u64() ^ number)
     }
 
     /// True while peers may still confirm that the actor epoch from before the clean stop can resume.

@@ -109,7 +109,7 @@ impl Machines {
     }
 }
 
-/// A wiped node takes a new member id, and another one whenever a peer shows that it has forgotten something.
+/// A wiped node takes a new member id, and another one when the first peer shows that it has forgotten something.
 fn has_its_log(voter: MemberId, world: &World) -> bool {
     let disk = &world.hosts[world.index_of(voter.node)].disk;
     let head = disk

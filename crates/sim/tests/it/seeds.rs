@@ -289,6 +289,13 @@ fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
     is_clean(SEEDS_FROM + 11_007);
 }
 
+/// The same in the cluster group: the wiped node gave up its new member id while another voter was being removed.
+#[test]
+fn a_peer_with_an_old_memory_takes_no_voter_from_the_cluster_group() {
+    is_clean(torc_sim::access::SEEDS_FROM + 566);
+    is_clean(torc_sim::access::SEEDS_FROM + 655);
+}
+
 /// Other runs never fill a node's backlog.
 #[test]
 fn writes_that_are_refused_or_kept_waiting_break_no_promise() {
