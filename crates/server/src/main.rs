@@ -68,8 +68,28 @@ fn version() -> &'static str {
     format!("{release} (commit {commit}, format {format}, protocol {protocol})").leak()
 }
 
+/// A usage error quotes the argument, and people paste URLs such as `rediss://:KEY@host`.
+fn without_passwords(mut error: clap::Error) -> clap::Error {
+    use clap::error::{ContextKind, ContextValue};
+    for kind in [
+        ContextKind::InvalidValue,
+        ContextKind::InvalidArg,
+        ContextKind::InvalidSubcommand,
+    ] {
+        if let Some(ContextValue::String(text)) = error.get(kind)
+            && let Some((scheme, rest)) = text.split_once("://")
+            && let Some((_, host)) = rest.rsplit_once('@')
+        {
+            error.insert(kind, ContextValue::String(format!("{scheme}://...@{host}")));
+        }
+    }
+    error
+}
+
 fn main() -> ExitCode {
-    let matches = Torc::command().get_matches();
+    let matches = Torc::command()
+        .try_get_matches()
+        .unwrap_or_else(|error| without_passwords(error).exit());
     let Torc { mut common, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     common.prefer_flags(&matches);
     let result = match task {

@@ -120,6 +120,15 @@ fn a_secret_in_the_wrong_place_of_a_configuration_is_not_repeated() {
 }
 
 #[test]
+fn a_usage_error_does_not_repeat_the_password_of_a_url() {
+    let url = "rediss://:hunter2@127.0.0.1:1";
+    for words in [&["status", "--addr", url][..], &["status", url], &[url]] {
+        let told = err(&Command::new(TORC).args(words).output().expect("torc starts"));
+        assert!(told.contains("@127.0.0.1:1") && !told.contains("hunter2"), "{told}");
+    }
+}
+
+#[test]
 fn the_audit_log_tells_who_did_what_whatever_the_log_level_is() {
     let top = "partitions = 16\nlog_level = \"error\"\nlog = \"file\"";
     let cluster = Cluster::secured(&Settings { top, ..small(1) });
