@@ -75,7 +75,7 @@ impl Database {
 
     /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
     pub fn begin_sweep(&mut self, moment: Moment) {
-        self.start(None, moment, Box::pin(sweep(self.tx.clone())));
+        self.start(None, moment, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
     }
 
     /// Runs the job until it needs something, or is done.
@@ -175,9 +175,9 @@ impl fmt::Debug for Database {
     }
 }
 
-async fn sweep(tx: Rc<Tx>) -> Result<Option<Ending>> {
+async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
-    let is_more = sweep::sweep(&tx).await;
+    let is_more = sweep::sweep(&tx).await | languages.sweep(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }
 

@@ -2,6 +2,7 @@
 //! of them.
 
 use std::fmt;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use crate::answers::CallId;
@@ -30,6 +31,12 @@ pub trait Language: 'static {
 
     /// Appends the reply that stands for what an error or an abort has taken back.
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
+
+    /// Does a bounded piece of its background work, after each piece of the expiry sweep; true if more is due at once.
+    /// It should read nothing while nothing is due, and keeps its progress in [`Tx::memo`].
+    fn sweep(self: Rc<Self>, _tx: Rc<Tx>) -> impl Future<Output = bool> {
+        std::future::ready(false)
+    }
 }
 
 /// The languages of a node.
@@ -53,6 +60,20 @@ impl Languages {
         }
     }
 
+    /// The languages of a group, whose records only one of them understands.
+    pub fn only(&self, id: LanguageId) -> Self {
+        Self(self.0.iter().filter(|known| known.0 == id).cloned().collect())
+    }
+
+    pub(crate) async fn sweep(&self, tx: &Rc<Tx>) -> bool {
+        let mut is_more = false;
+        for (_, language) in &self.0 {
+            tx.settle();
+            is_more |= language.clone().sweep(tx.clone()).await;
+        }
+        is_more
+    }
+
     pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
         self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
     }
@@ -72,6 +93,7 @@ pub(crate) trait DynLanguage {
     fn check(&self, job: Job) -> Option<Job>;
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
+    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
 }
 
 impl<L: Language> DynLanguage for L {
@@ -85,5 +107,9 @@ impl<L: Language> DynLanguage for L {
 
     fn refuse(&self, error: Error, replies: &mut Vec<u8>) {
         Language::refuse(self, error, replies);
+    }
+
+    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>> {
+        Box::pin(Language::sweep(self, tx))
     }
 }

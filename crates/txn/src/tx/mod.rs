@@ -13,6 +13,7 @@ mod writes;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::poll_fn;
+use std::rc::Rc;
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -54,6 +55,17 @@ impl Tx {
     #[inline]
     pub fn moment(&self) -> Moment {
         self.state().moment
+    }
+
+    /// What a language remembers for the leader's term. No error or abort takes a change of it back.
+    pub fn memo<T: Default + 'static>(&self) -> Rc<T> {
+        let memos = &mut self.state().memos;
+        let known = memos.iter().find_map(|memo| memo.clone().downcast().ok());
+        known.unwrap_or_else(|| {
+            let memo = Rc::<T>::default();
+            memos.push(memo.clone());
+            memo
+        })
     }
 
     /// The next number from the job's seed.

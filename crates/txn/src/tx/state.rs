@@ -1,6 +1,8 @@
 //! A database's in-memory state: what lasts for a leader's term, and a draft for each job.
 
+use std::any::Any;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use bytes::Bytes;
 
@@ -23,6 +25,7 @@ pub(crate) struct State {
     pub deletions: Deletions,
     pub sweep: Progress,
     pub expiring: Option<Expiring>,
+    pub memos: Vec<Rc<dyn Any>>,
     pub moment: Moment,
     pub draft: Draft,
 }
