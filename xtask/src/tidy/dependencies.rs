@@ -6,17 +6,25 @@ use crate::tidy::{Source, Violation};
 const ALLOWED: &[(&str, &[&str])] = &[
     ("torc-txn", &[]),
     ("torc-redis", &["torc-txn"]),
+    ("torc-dynamodb", &["torc-txn"]),
     ("torc-scripts", &["torc-redis"]),
     ("torc-core", &["torc-txn"]),
     ("torc-store", &["torc-core"]),
-    ("torc-frontends", &["torc-txn", "torc-redis", "torc-core"]),
+    (
+        "torc-frontends",
+        &["torc-txn", "torc-redis", "torc-dynamodb", "torc-core"],
+    ),
     ("torc-bench", &["torc-frontends"]),
-    ("torc-sim", &["torc-txn", "torc-redis", "torc-core", "torc-frontends"]),
+    (
+        "torc-sim",
+        &["torc-txn", "torc-redis", "torc-dynamodb", "torc-core", "torc-frontends"],
+    ),
     (
         "torc",
         &[
             "torc-txn",
             "torc-redis",
+            "torc-dynamodb",
             "torc-core",
             "torc-scripts",
             "torc-store",
@@ -26,7 +34,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "torc-fuzz",
-        &["torc-txn", "torc-redis", "torc-core", "torc-frontends", "torc-sim"],
+        &[
+            "torc-txn",
+            "torc-redis",
+            "torc-dynamodb",
+            "torc-core",
+            "torc-frontends",
+            "torc-sim",
+        ],
     ),
     ("xtask", &["torc-redis", "torc-core", "torc-sim"]),
     ("torc-migrate", &["torc-core", "torc-store"]),
@@ -100,7 +115,9 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
             );
             violations.push(Violation::error(source, line, RULE, what, fix));
         }
-        if matches!(name, "torc-core" | "torc-txn" | "torc-redis") && NEVER_IN_CORE.contains(&dependency) {
+        if matches!(name, "torc-core" | "torc-txn" | "torc-redis" | "torc-dynamodb")
+            && NEVER_IN_CORE.contains(&dependency)
+        {
             let what = format!("the core depends on `{dependency}`");
             let fix = "time, randomness and the world reach the core as inputs; move this to the shell";
             violations.push(Violation::error(source, line, RULE, what, fix));

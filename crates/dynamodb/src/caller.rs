@@ -1,0 +1,69 @@
+//! What the port knows of a request beside its body, and what a request needs of its caller's grants.
+
+use std::hash::Hasher;
+
+use serde::{Deserialize, Serialize};
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Caller<'a> {
+    /// From the signature, whether or not that was verified.
+    pub access_key: &'a str,
+    pub region: &'a str,
+    /// The request's `Host`.
+    pub host: &'a str,
+    pub attempt: Option<Attempt>,
+    /// Backups, encryption and resource policies are stored and shown, though they have no effect.
+    pub is_lenient: bool,
+    /// The tables that listings show; `None` for all.
+    pub visible: Option<&'a [TableNames]>,
+}
+
+/// One of the tries of an SDK at one request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    /// The same for all of them.
+    pub id: [u8; 16],
+    /// From 1 on.
+    pub number: u32,
+}
+
+impl Attempt {
+    pub fn new(access_key: &str, invocation_id: &[u8], operation: &str, body: &[u8], number: u32) -> Self {
+        let id = fingerprint(&[access_key.as_bytes(), invocation_id, operation.as_bytes(), body]);
+        Self { id, number }
+    }
+}
+
+/// A hash that all nodes and releases agree on.
+pub(crate) fn fingerprint(parts: &[&[u8]]) -> [u8; 16] {
+    let mut hasher = SipHasher13::new();
+    for part in parts {
+        hasher.write(&(part.len() as u64).to_le_bytes());
+        hasher.write(part);
+    }
+    hasher.finish128().as_bytes()
+}
+
+/// One table, or all whose names begin with the text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableNames {
+    pub text: String,
+    pub is_prefix: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    /// Any grant on the table will do.
+    Describe,
+    Read,
+    Write,
+    Manage,
+}
+
+/// What a request does with a table, which need not exist.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Need {
+    pub access: Access,
+    pub table: String,
+}

@@ -1,0 +1,34 @@
+//! DynamoDB's API as a language of jobs. It has no IO, no clock and no randomness of its own.
+//!
+//! ```text
+//! the client's thread:  JSON ──▶ model ──▶ compile ──▶ job            reply ──▶ JSON
+//! the leader:                                           └──▶ run on records ──┘
+//! ```
+//!
+//! All tables lie in one consistent bucket, the *pool*. `docs/internals/dynamodb.md` shows its records.
+
+#![warn(unreachable_pub)]
+
+mod caller;
+mod capacity;
+mod error;
+mod job;
+mod json;
+mod language;
+pub mod limits;
+mod memory;
+mod messages;
+mod names;
+mod operations;
+mod pool;
+mod reply;
+mod schema;
+mod value;
+
+pub use caller::{Access, Attempt, Caller, Need, TableNames};
+pub use error::{Error, ErrorKind, Result};
+pub use job::Call;
+pub use language::DynamoDb;
+pub use memory::InMemory;
+pub use operations::{Operation, Plan};
+pub use reply::Response;

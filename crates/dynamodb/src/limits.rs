@@ -1,0 +1,11 @@
+//! DynamoDB's limits, as AWS documents them. Programs rely on their errors.
+
+/// A request's body, once it is unpacked.
+pub const REQUEST_BYTES_MAX: usize = 16 << 20;
+/// An item's names and values.
+pub(crate) const ITEM_BYTES_MAX: usize = 400 << 10;
+/// Levels of values in an item, of which its attributes are the first.
+pub(crate) const NESTING_MAX: usize = 32;
+pub(crate) const PARTITION_KEY_BYTES_MAX: usize = 2_048;
+pub(crate) const SORT_KEY_BYTES_MAX: usize = 1_024;
+pub(crate) const TABLE_NAME_BYTES_MAX: usize = 255;

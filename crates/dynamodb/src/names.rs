@@ -1,0 +1,66 @@
+//! The names of the pool's records, as drawn in `docs/internals/dynamodb.md`. Numbers are big-endian.
+//!
+//! The first eight bytes are the number of a table or global index (2), a space (1) and a place (5). The place is the
+//! beginning of the hash of a partition key, and its top 14 bits are the *slot*. All that a write of an item touches,
+//! but for global indexes and counts, has the item's slot. So a group can take over a range of slots as they are.
+
+use std::hash::Hasher;
+
+use serde::{Deserialize, Serialize};
+use siphasher::sip128::{Hasher128, SipHasher13};
+use torc_txn::Name;
+
+use crate::value::Value;
+
+/// Names the records of a table or a global index. It is used again once they are all deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Number(pub u16);
+
+/// What belongs to no table. Number 0 is the database's own.
+pub(crate) const POOL: Number = Number(1);
+
+/// Of a table: its items. Of a global index: its entries. A local index has its position, 0 to 4, for a space.
+pub(crate) const ITEMS: u8 = b'I';
+/// Of a table: the counts of its items and bytes, and of those of its indexes.
+const COUNTS: u8 = b'C';
+/// Of the pool: each table's schema, by its name.
+pub(crate) const SCHEMAS: u8 = b'T';
+
+/// The hash of a partition key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Hash(pub [u8; 16]);
+
+impl Hash {
+    pub(crate) fn of<'a>(salt: u64, values: impl IntoIterator<Item = &'a Value>) -> Self {
+        let mut bytes = Vec::with_capacity(64);
+        values.into_iter().for_each(|value| value.push_as_key(&mut bytes));
+        let mut hasher = SipHasher13::new_with_keys(salt, 0);
+        hasher.write(&bytes);
+        Self(hasher.finish128().as_bytes())
+    }
+
+    pub(crate) fn place(self) -> Place {
+        Place(*self.0.first_chunk().expect("a hash is longer"))
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place(pub [u8; 5]);
+
+/// What all names of a space begin with.
+pub(crate) fn space(number: Number, space: u8) -> [u8; 3] {
+    let [high, low] = number.0.to_be_bytes();
+    [high, low, space]
+}
+
+pub(crate) fn at(number: Number, of: u8, place: Place, rest: &[u8]) -> Name {
+    [&space(number, of)[..], &place.0, rest].concat().into()
+}
+
+pub(crate) fn schema(table: &str) -> Name {
+    at(POOL, SCHEMAS, Place::default(), table.as_bytes())
+}
+
+pub(crate) fn counts(table: Number) -> Name {
+    at(table, COUNTS, Place::default(), &[])
+}

@@ -1,0 +1,59 @@
+//! The table of operations, and the way from a request's body to its plan.
+
+use crate::caller::Caller;
+use crate::error::{Error, ErrorKind, Result};
+use crate::job::{Call, Request};
+use crate::json::Json;
+use crate::reply::{Reply, Response};
+
+/// What a request compiles to.
+pub(crate) enum Compiled {
+    /// It needs no table.
+    Reply(Reply),
+    Request(Request),
+}
+
+/// Checks what the model does not, in AWS's order. The JSON has the model's types and keeps its constraints.
+pub(crate) type Compile = fn(&Json<'_>, &Caller<'_>) -> Result<Compiled>;
+
+/// Each part of the crate lists its operations by name.
+const PARTS: &[&[(&str, Compile)]] = &[];
+
+#[derive(Clone, Copy, Debug)]
+pub struct Operation {
+    pub name: &'static str,
+    compile: Compile,
+}
+
+#[derive(Clone, Debug)]
+pub enum Plan {
+    Answer(Response),
+    Call(Call),
+}
+
+impl Operation {
+    /// All that are served.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (PARTS.iter().copied().flatten()).map(|&(name, compile)| Self { name, compile })
+    }
+
+    /// The operation that an `X-Amz-Target` names. The error for a refused one says what to use instead.
+    pub fn of_target(target: &str) -> Result<Self> {
+        let name = target.strip_prefix("DynamoDB_20120810.");
+        let found = Self::all().find(|operation| Some(operation.name) == name);
+        found.ok_or_else(|| Error::new(ErrorKind::UnknownOperation, ""))
+    }
+
+    pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<Plan> {
+        let json = serde_json::from_slice(body).map_err(|_| Error::new(ErrorKind::Serialization, ""))?;
+        Ok(match (self.compile)(&json, caller)? {
+            Compiled::Reply(reply) => Plan::Answer(Response::of_result(&Ok(reply))),
+            Compiled::Request(request) => Plan::Call(Call::new(request, caller.attempt)),
+        })
+    }
+
+    /// The response to its call.
+    pub fn respond(self, replies: &torc_txn::Replies) -> Response {
+        Response::of(replies)
+    }
+}

@@ -1,0 +1,173 @@
+//! Replies. The leader writes their JSON but for the items, which it passes on as they are stored: the client's thread
+//! turns those into JSON. So no operation needs a type for its reply, and a stored reply can be sent again as it is.
+//!
+//! ```text
+//! a job's replies:  HTTP status (LEB128) | a JSON object, with `01 | length | stored item` for each item
+//! ```
+
+use bytes::Bytes;
+use serde::Serialize;
+use torc_txn::Replies;
+use torc_txn::codec::{Reader, put_bytes, put_number};
+
+use crate::error::{Error, Result};
+use crate::messages::jobs::unreadable_reply;
+use crate::value::{Item, StoredItem, write_item};
+
+/// JSON has no raw control characters.
+const ITEM_FOLLOWS: u8 = 1;
+
+/// The members of a JSON object. Their names are the API's, which need no escapes, or tables'.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Reply(Vec<u8>);
+
+/// What a member of a reply can be.
+pub(crate) trait Member {
+    fn write(&self, out: &mut Vec<u8>);
+}
+
+/// Makes a member of anything that serde can write.
+pub(crate) struct Plain<T>(pub T);
+
+impl Reply {
+    pub(crate) fn new() -> Self {
+        Self::default()
+    }
+
+    pub(crate) fn with(mut self, name: &str, value: impl Member) -> Self {
+        self.0.extend((!self.0.is_empty()).then_some(b','));
+        name.write(&mut self.0);
+        self.0.push(b':');
+        value.write(&mut self.0);
+        self
+    }
+
+    /// Leaves the member out if there is no value.
+    pub(crate) fn with_some(self, name: &str, value: Option<impl Member>) -> Self {
+        match value {
+            Some(value) => self.with(name, value),
+            None => self,
+        }
+    }
+
+    /// With the members of the other too.
+    pub(crate) fn and(mut self, other: &Self) -> Self {
+        self.0
+            .extend((!self.0.is_empty() && !other.0.is_empty()).then_some(b','));
+        self.0.extend_from_slice(&other.0);
+        self
+    }
+}
+
+impl Member for Reply {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(b'{');
+        out.extend_from_slice(&self.0);
+        out.push(b'}');
+    }
+}
+
+impl Member for StoredItem {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(ITEM_FOLLOWS);
+        put_bytes(out, &self.0);
+    }
+}
+
+impl Member for Item {
+    fn write(&self, out: &mut Vec<u8>) {
+        StoredItem::new(self).write(out);
+    }
+}
+
+impl<T: Member> Member for Vec<T> {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(b'[');
+        for (index, element) in self.iter().enumerate() {
+            out.extend((index > 0).then_some(b','));
+            element.write(out);
+        }
+        out.push(b']');
+    }
+}
+
+impl<T: Member + ?Sized> Member for &T {
+    fn write(&self, out: &mut Vec<u8>) {
+        T::write(self, out);
+    }
+}
+
+impl<T: Serialize> Member for Plain<T> {
+    fn write(&self, out: &mut Vec<u8>) {
+        serde_json::to_writer(out, &self.0).expect("the keys of its maps are text");
+    }
+}
+
+macro_rules! plain_members {
+    ($($plain:ty),*) => {$(
+        impl Member for $plain {
+            fn write(&self, out: &mut Vec<u8>) {
+                Plain(self).write(out);
+            }
+        }
+    )*};
+}
+
+plain_members!(str, String, bool, u64, usize, f64, serde_json::Value);
+
+/// How an operation has ended, as it travels and is stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Outcome(pub Bytes);
+
+impl From<&Result<Reply>> for Outcome {
+    fn from(result: &Result<Reply>) -> Self {
+        let mut out = Vec::with_capacity(4 + result.as_ref().map_or(0, |reply| reply.0.len()));
+        put_number(
+            &mut out,
+            result.as_ref().map_or_else(|error| error.kind.status(), |_| 200).into(),
+        );
+        match result {
+            Ok(reply) => reply.write(&mut out),
+            Err(error) => error.body().write(&mut out),
+        }
+        Self(out.into())
+    }
+}
+
+/// What the client gets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Response {
+    pub status: u16,
+    pub body: Vec<u8>,
+}
+
+impl Response {
+    /// Of what a job has replied.
+    pub fn of(replies: &Replies) -> Self {
+        Self::read(&replies.0).unwrap_or_else(|| unreadable_reply().into())
+    }
+
+    pub(crate) fn of_result(result: &Result<Reply>) -> Self {
+        Self::of(&Replies(Outcome::from(result).0))
+    }
+
+    fn read(outcome: &Bytes) -> Option<Self> {
+        let mut from = Reader::new(outcome);
+        let status = from.number().filter(|status| (200..600).contains(status))? as u16;
+        let (mut rest, mut body) = (from.rest(), Vec::with_capacity(2 * outcome.len()));
+        while let Some(at) = rest.iter().position(|byte| *byte == ITEM_FOLLOWS) {
+            let mut from = Reader::new(&rest);
+            body.extend_from_slice(&from.take(at + 1)?[..at]);
+            write_item(&StoredItem(from.bytes()?), &mut body)?;
+            rest = from.rest();
+        }
+        body.extend_from_slice(&rest);
+        Some(Self { status, body })
+    }
+}
+
+impl From<Error> for Response {
+    fn from(error: Error) -> Self {
+        Self::of_result(&Err(error))
+    }
+}

@@ -1,0 +1,143 @@
+//! Attribute values and items. Two values are equal if DynamoDB takes them for equal: 1.0 is 1, and sets have no order.
+
+mod from_json;
+mod number;
+mod stored;
+mod to_json;
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use from_json::item_from_json;
+pub(crate) use number::Number;
+pub(crate) use stored::StoredItem;
+pub(crate) use to_json::write_item;
+
+/// Attributes by name. A key is an item too.
+pub(crate) type Item = BTreeMap<String, Value>;
+
+/// The variants have the names of the API. A set is never empty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Value {
+    S(String),
+    N(Number),
+    B(Vec<u8>),
+    Bool(bool),
+    Null,
+    L(Vec<Value>),
+    M(Item),
+    Ss(BTreeSet<String>),
+    Ns(BTreeSet<Number>),
+    Bs(BTreeSet<Vec<u8>>),
+}
+
+/// The types that a key can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Scalar {
+    S,
+    N,
+    B,
+}
+
+impl Scalar {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::S => "S",
+            Self::N => "N",
+            Self::B => "B",
+        }
+    }
+}
+
+impl Value {
+    pub(crate) fn type_name(&self) -> &'static str {
+        match self {
+            Self::S(_) => "S",
+            Self::N(_) => "N",
+            Self::B(_) => "B",
+            Self::Bool(_) => "BOOL",
+            Self::Null => "NULL",
+            Self::L(_) => "L",
+            Self::M(_) => "M",
+            Self::Ss(_) => "SS",
+            Self::Ns(_) => "NS",
+            Self::Bs(_) => "BS",
+        }
+    }
+
+    pub(crate) fn scalar(&self) -> Option<Scalar> {
+        match self {
+            Self::S(_) => Some(Scalar::S),
+            Self::N(_) => Some(Scalar::N),
+            Self::B(_) => Some(Scalar::B),
+            _ => None,
+        }
+    }
+
+    /// The order of two scalars of one type. Strings compare as their bytes.
+    pub(crate) fn compare(&self, other: &Self) -> Option<Ordering> {
+        match (self, other) {
+            (Self::S(one), Self::S(other)) => Some(one.cmp(other)),
+            (Self::N(one), Self::N(other)) => Some(one.cmp(other)),
+            (Self::B(one), Self::B(other)) => Some(one.cmp(other)),
+            _ => None,
+        }
+    }
+
+    /// Its bytes, as limits and capacity count them.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::S(text) => text.len(),
+            Self::N(number) => number.size(),
+            Self::B(bytes) => bytes.len(),
+            Self::Bool(_) | Self::Null => 1,
+            Self::L(elements) => 3 + elements.len() + elements.iter().map(Self::size).sum::<usize>(),
+            Self::M(members) => 3 + members.len() + item_size(members),
+            Self::Ss(members) => members.iter().map(String::len).sum(),
+            Self::Ns(members) => members.iter().map(Number::size).sum(),
+            Self::Bs(members) => members.iter().map(Vec::len).sum(),
+        }
+    }
+
+    /// 1 for a value that holds no other.
+    pub(crate) fn levels(&self) -> usize {
+        1 + match self {
+            Self::L(elements) => elements.iter().map(Self::levels).max().unwrap_or(0),
+            Self::M(members) => members.values().map(Self::levels).max().unwrap_or(0),
+            _ => 0,
+        }
+    }
+
+    /// Appends a scalar so that bytes compare as values do, and none is a prefix of another. In a string or a binary,
+    /// 00 becomes 00 FF, and 00 01 ends it.
+    pub(crate) fn push_as_key(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::N(number) => number.push_as_key(out),
+            _ => {
+                self.push_as_key_prefix(out);
+                out.extend([0, 1]);
+            }
+        }
+    }
+
+    /// Appends what all keys begin with that begin with this string or binary.
+    pub(crate) fn push_as_key_prefix(&self, out: &mut Vec<u8>) {
+        let bytes = match self {
+            Self::S(text) => text.as_bytes(),
+            Self::B(bytes) => bytes,
+            _ => &[],
+        };
+        for &byte in bytes {
+            out.push(byte);
+            if byte == 0 {
+                out.push(0xff);
+            }
+        }
+    }
+}
+
+pub(crate) fn item_size(item: &Item) -> usize {
+    item.iter().map(|(name, value)| name.len() + value.size()).sum()
+}

@@ -1,0 +1,180 @@
+//! The form of items in records, jobs and replies. Counts and lengths are LEB128.
+//!
+//! ```text
+//! item:    its size as DynamoDB counts | members
+//! members: count | name, value | …                       in the order of names
+//! value:   the letter of its type | a string, binary or number; members; or a count and elements
+//! number:  (exponent + 256) * 2, + 1 if negative | low 64 bits of the digits | high 64 bits
+//! ```
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use bytes::Bytes;
+use serde::de::{Error, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use torc_txn::codec::{Reader, put_bytes, put_number};
+
+use crate::error::Result;
+use crate::limits::NESTING_MAX;
+use crate::messages::jobs::damaged;
+use crate::value::{Item, Number, Value, item_size};
+
+pub(super) const S: u8 = b'S';
+pub(super) const N: u8 = b'N';
+pub(super) const B: u8 = b'B';
+pub(super) const TRUE: u8 = b'T';
+pub(super) const FALSE: u8 = b'F';
+pub(super) const NULL: u8 = b'0';
+pub(super) const L: u8 = b'L';
+pub(super) const M: u8 = b'M';
+pub(super) const SS: u8 = b's';
+pub(super) const NS: u8 = b'n';
+pub(super) const BS: u8 = b'b';
+const EXPONENT_BIAS: i64 = 256;
+
+/// An item's bytes. Most reads pass them on as they are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StoredItem(pub Bytes);
+
+impl StoredItem {
+    pub(crate) fn new(item: &Item) -> Self {
+        let size = item_size(item);
+        let mut out = Vec::with_capacity(size + 8 * item.len() + 8);
+        put_number(&mut out, size as u64);
+        put_members(&mut out, item);
+        Self(out.into())
+    }
+
+    pub(crate) fn size(&self) -> usize {
+        Reader::new(&self.0).number().map_or(0, |size| size as u32 as usize)
+    }
+
+    pub(crate) fn decode(&self) -> Result<Item> {
+        let mut from = Reader::new(&self.0);
+        let item = from.number().and_then(|_| members(&mut from, 1));
+        item.filter(|_| from.is_empty()).ok_or_else(damaged)
+    }
+}
+
+fn put_members(out: &mut Vec<u8>, members: &Item) {
+    put_number(out, members.len() as u64);
+    for (name, value) in members {
+        put_bytes(out, name.as_bytes());
+        put_value(out, value);
+    }
+}
+
+fn put_value(out: &mut Vec<u8>, value: &Value) {
+    out.push(match value {
+        Value::S(_) => S,
+        Value::N(_) => N,
+        Value::B(_) => B,
+        Value::Bool(true) => TRUE,
+        Value::Bool(false) => FALSE,
+        Value::Null => NULL,
+        Value::L(_) => L,
+        Value::M(_) => M,
+        Value::Ss(_) => SS,
+        Value::Ns(_) => NS,
+        Value::Bs(_) => BS,
+    });
+    match value {
+        Value::S(text) => put_bytes(out, text.as_bytes()),
+        Value::N(number) => put_decimal(out, number),
+        Value::B(bytes) => put_bytes(out, bytes),
+        Value::Bool(_) | Value::Null => {}
+        Value::L(elements) => put_all(out, elements.iter(), put_value),
+        Value::M(members) => put_members(out, members),
+        Value::Ss(set) => put_all(out, set.iter().map(String::as_bytes), put_bytes),
+        Value::Ns(set) => put_all(out, set.iter(), put_decimal),
+        Value::Bs(set) => put_all(out, set.iter().map(Vec::as_slice), put_bytes),
+    }
+}
+
+fn put_all<T>(out: &mut Vec<u8>, elements: impl ExactSizeIterator<Item = T>, put: fn(&mut Vec<u8>, T)) {
+    put_number(out, elements.len() as u64);
+    elements.for_each(|element| put(out, element));
+}
+
+fn put_decimal(out: &mut Vec<u8>, number: &Number) {
+    let exponent = (i64::from(number.exponent) + EXPONENT_BIAS) as u64;
+    put_number(out, exponent * 2 + u64::from(number.is_negative));
+    put_number(out, number.digits as u64);
+    put_number(out, (number.digits >> 64) as u64);
+}
+
+fn members(from: &mut Reader<'_>, level: usize) -> Option<Item> {
+    (0..from.number()?)
+        .map(|_| Some((text(from)?.into(), value(from, level)?)))
+        .collect()
+}
+
+fn value(from: &mut Reader<'_>, level: usize) -> Option<Value> {
+    Some(match from.byte().filter(|_| level <= NESTING_MAX)? {
+        S => Value::S(text(from)?.into()),
+        N => Value::N(decimal(from)?),
+        B => Value::B(from.slice()?.into()),
+        TRUE => Value::Bool(true),
+        FALSE => Value::Bool(false),
+        NULL => Value::Null,
+        L => Value::L(
+            (0..from.number()?)
+                .map(|_| value(from, level + 1))
+                .collect::<Option<_>>()?,
+        ),
+        M => Value::M(members(from, level + 1)?),
+        SS => Value::Ss(set(from, |from| text(from).map(String::from))?),
+        NS => Value::Ns(set(from, decimal)?),
+        BS => Value::Bs(set(from, |from| from.slice().map(Vec::from))?),
+        _ => return None,
+    })
+}
+
+fn set<T: Ord>(from: &mut Reader<'_>, read: fn(&mut Reader<'_>) -> Option<T>) -> Option<BTreeSet<T>> {
+    (0..from.number().filter(|count| *count > 0)?)
+        .map(|_| read(from))
+        .collect()
+}
+
+pub(super) fn text<'a>(from: &mut Reader<'a>) -> Option<&'a str> {
+    str::from_utf8(from.slice()?).ok()
+}
+
+pub(super) fn decimal(from: &mut Reader<'_>) -> Option<Number> {
+    let front = u16::try_from(from.number()?).ok()?;
+    let digits = u128::from(from.number()?) | u128::from(from.number()?) << 64;
+    Number::new(front % 2 == 1, digits, i64::from(front / 2) - EXPONENT_BIAS).ok()
+}
+
+/// In a job a value has this form too, whose depth is bounded as it is read.
+impl Serialize for Value {
+    fn serialize<To: Serializer>(&self, to: To) -> std::result::Result<To::Ok, To::Error> {
+        let mut out = Vec::new();
+        put_value(&mut out, self);
+        to.serialize_bytes(&out)
+    }
+}
+
+impl<'a> Deserialize<'a> for Value {
+    fn deserialize<From: Deserializer<'a>>(from: From) -> std::result::Result<Self, From::Error> {
+        from.deserialize_bytes(ValueBytes)
+    }
+}
+
+struct ValueBytes;
+
+impl Visitor<'_> for ValueBytes {
+    type Value = Value;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an attribute value")
+    }
+
+    fn visit_bytes<E: Error>(self, bytes: &[u8]) -> std::result::Result<Value, E> {
+        let bytes = Bytes::copy_from_slice(bytes);
+        let mut from = Reader::new(&bytes);
+        let value = value(&mut from, 1).filter(|_| from.is_empty());
+        value.ok_or_else(|| E::custom("a malformed attribute value"))
+    }
+}

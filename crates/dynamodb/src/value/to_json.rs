@@ -1,0 +1,77 @@
+//! Writing a stored item as JSON, without building its values. Each function answers `None` if the bytes are malformed.
+
+use std::io::Write;
+
+use base64::display::Base64Display;
+use base64::prelude::BASE64_STANDARD;
+use torc_txn::codec::Reader;
+
+use crate::limits::NESTING_MAX;
+use crate::value::stored::{self, StoredItem};
+
+pub(crate) fn write_item(item: &StoredItem, out: &mut Vec<u8>) -> Option<()> {
+    let mut from = Reader::new(&item.0);
+    from.number()?;
+    members(&mut from, out, 1)
+}
+
+fn members(from: &mut Reader<'_>, out: &mut Vec<u8>, level: usize) -> Option<()> {
+    all(from, out, *b"{}", |from, out| {
+        text(from, out)?;
+        out.push(b':');
+        value(from, out, level)
+    })
+}
+
+fn value(from: &mut Reader<'_>, out: &mut Vec<u8>, level: usize) -> Option<()> {
+    match from.byte().filter(|_| level <= NESTING_MAX)? {
+        stored::S => text(from, begin(out, r#"{"S":"#))?,
+        stored::N => number(from, begin(out, r#"{"N":"#))?,
+        stored::B => binary(from, begin(out, r#"{"B":"#))?,
+        stored::TRUE => out.extend(br#"{"BOOL":true"#),
+        stored::FALSE => out.extend(br#"{"BOOL":false"#),
+        stored::NULL => out.extend(br#"{"NULL":true"#),
+        stored::L => all(from, begin(out, r#"{"L":"#), *b"[]", |from, out| {
+            value(from, out, level + 1)
+        })?,
+        stored::M => members(from, begin(out, r#"{"M":"#), level + 1)?,
+        stored::SS => all(from, begin(out, r#"{"SS":"#), *b"[]", text)?,
+        stored::NS => all(from, begin(out, r#"{"NS":"#), *b"[]", number)?,
+        stored::BS => all(from, begin(out, r#"{"BS":"#), *b"[]", binary)?,
+        _ => return None,
+    }
+    out.push(b'}');
+    Some(())
+}
+
+fn begin<'a>(out: &'a mut Vec<u8>, text: &str) -> &'a mut Vec<u8> {
+    out.extend_from_slice(text.as_bytes());
+    out
+}
+
+fn all(
+    from: &mut Reader<'_>,
+    out: &mut Vec<u8>,
+    [open, close]: [u8; 2],
+    each: impl Fn(&mut Reader<'_>, &mut Vec<u8>) -> Option<()>,
+) -> Option<()> {
+    out.push(open);
+    for index in 0..from.number()? {
+        out.extend((index > 0).then_some(b','));
+        each(from, out)?;
+    }
+    out.push(close);
+    Some(())
+}
+
+fn text(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
+    serde_json::to_writer(out, stored::text(from)?).ok()
+}
+
+fn number(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
+    write!(out, "\"{}\"", stored::decimal(from)?).ok()
+}
+
+fn binary(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
+    write!(out, "\"{}\"", Base64Display::new(from.slice()?, &BASE64_STANDARD)).ok()
+}
