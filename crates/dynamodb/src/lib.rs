@@ -9,6 +9,7 @@
 
 #![warn(unreachable_pub)]
 
+mod arn;
 mod caller;
 mod capacity;
 mod error;

@@ -1,6 +1,7 @@
 //! The texts of all errors. Programs and test suites match on them, so they are AWS's own wherever AWS has the error.
 
 pub(crate) mod jobs;
+pub(crate) mod model;
 pub(crate) mod values;
 
 use crate::error::Error;
