@@ -8,21 +8,26 @@
 //! All tables lie in one consistent bucket, the *pool*. `docs/internals/dynamodb.md` shows its records.
 
 #![warn(unreachable_pub)]
+// Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
+#![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
 mod arn;
 mod caller;
 mod capacity;
 mod error;
+mod items;
 mod job;
 mod json;
 mod language;
 pub mod limits;
 mod memory;
 mod messages;
+pub mod mutants;
 mod names;
 mod operations;
 mod pool;
 mod reply;
+mod retries;
 mod schema;
 mod value;
 

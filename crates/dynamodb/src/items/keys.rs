@@ -1,0 +1,117 @@
+//! The checks of keys against a schema. They also keep the names of records within the store's limit.
+
+use torc_txn::Name;
+
+use crate::error::{Error, Result};
+use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use crate::messages::items as messages;
+use crate::names::{Hash, Place};
+use crate::pool::Pool;
+use crate::schema::{Index, KeyAttribute, Keys, Table};
+use crate::value::{Item, Value};
+
+/// Why a value can't be a key.
+#[derive(Clone, Copy)]
+enum Fault<'a> {
+    Type(&'a Value),
+    Empty,
+    /// With the attributes before it in its half of the key.
+    Length {
+        bytes: usize,
+        bytes_max: usize,
+    },
+}
+
+/// Where the values of an index's keys come from. AWS has other texts for each.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    Item,
+    /// The values that an update sets as they are.
+    Constants,
+    /// The result of an update.
+    Update,
+}
+
+/// The name of the item that a `Key` names.
+pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
+    let is_given = |own: &KeyAttribute| key.get(&own.name).and_then(Value::scalar) == Some(own.scalar);
+    if key.len() != table.keys.all().count() || !table.keys.all().all(is_given) {
+        return Err(messages::key_mismatch());
+    }
+    name_of_item(table, key)
+}
+
+/// The name of an item that is to be put.
+pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
+    for key in table.keys.all() {
+        let value = item.get(&key.name).ok_or_else(|| messages::missing_key(key))?;
+        if value.scalar() != Some(key.scalar) {
+            return Err(messages::key_type(key, value));
+        }
+    }
+    match fault(&table.keys, |name| item.get(name)) {
+        None => table.item_name(item).ok_or_else(messages::key_mismatch),
+        Some((key, Fault::Empty)) => Err(messages::empty_key(key)),
+        Some((key, _)) if table.keys.partition.contains(key) => Err(messages::partition_key_too_long()),
+        Some(_) => Err(messages::sort_key_too_long()),
+    }
+}
+
+/// The place of an item or a key, for [`Task::place`](crate::job::Task::place).
+pub(crate) async fn place(pool: &Pool, table: &str, item: &Item) -> Place {
+    let Ok(table) = pool.table(table).await else {
+        return Place::default();
+    };
+    let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
+    Hash::of(table.salt, values).place()
+}
+
+/// True if none of the item's values is unfit for a key of this index.
+pub(super) fn fits(index: &Index, item: &Item) -> bool {
+    fault(&index.keys, |name| item.get(name)).is_none()
+}
+
+/// Checks the values that there are for the keys of these indexes. The error names the first index by the alphabet.
+pub(super) fn check_indexes<'a>(
+    indexes: impl IntoIterator<Item = &'a Index>,
+    source: Source,
+    value: impl Fn(&str) -> Option<&'a Value>,
+) -> Result<()> {
+    let faults = (indexes.into_iter()).filter_map(|index| Some((index, fault(&index.keys, &value)?)));
+    match faults.min_by_key(|(index, _)| &index.name) {
+        Some((index, (key, fault))) => Err(index_error(index, key, fault, source)),
+        None => Ok(()),
+    }
+}
+
+fn index_error(index: &Index, key: &KeyAttribute, fault: Fault<'_>, source: Source) -> Error {
+    match (fault, source) {
+        (Fault::Empty, Source::Item) => messages::empty_index_key(index, key),
+        (Fault::Empty, _) => messages::index_key_emptied(key),
+        (Fault::Type(_), Source::Update) => messages::index_key_updated_to_type(),
+        (Fault::Type(value), _) => messages::index_key_type(index, key, value),
+        (Fault::Length { .. }, Source::Update) => messages::index_key_updated_too_long(),
+        (Fault::Length { bytes, bytes_max }, _) => messages::index_key_too_long(index, key, bytes, bytes_max),
+    }
+}
+
+/// The first fault. A missing attribute is none.
+fn fault<'a>(keys: &'a Keys, value: impl Fn(&str) -> Option<&'a Value>) -> Option<(&'a KeyAttribute, Fault<'a>)> {
+    for (half, bytes_max) in [
+        (&keys.partition, PARTITION_KEY_BYTES_MAX),
+        (&keys.sort, SORT_KEY_BYTES_MAX),
+    ] {
+        let mut bytes = 0;
+        for (key, value) in half.iter().filter_map(|key| Some((key, value(&key.name)?))) {
+            bytes += value.size();
+            if value.scalar() != Some(key.scalar) {
+                return Some((key, Fault::Type(value)));
+            } else if value.size() == 0 {
+                return Some((key, Fault::Empty));
+            } else if bytes > bytes_max {
+                return Some((key, Fault::Length { bytes, bytes_max }));
+            }
+        }
+    }
+    None
+}

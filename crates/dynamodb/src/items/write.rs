@@ -1,0 +1,198 @@
+//! Replacing an item with all that follows from it: its index entries, its expiry record and the table's counts.
+
+use torc_txn::Name;
+use torc_txn::limits::ITEM_BYTES;
+
+use crate::capacity::{Consumed, write_units};
+use crate::error::{Error, Result};
+use crate::items::keys::{self, Source};
+use crate::limits::{ITEM_BYTES_MAX, NESTING_MAX};
+use crate::messages::{items as messages, values};
+use crate::mutants::{Mutant, active};
+use crate::pool::Pool;
+use crate::schema::{Index, Projected, Scope, Table};
+use crate::value::{Item, StoredItem};
+
+type Entry = (Name, StoredItem);
+
+/// An item before or after a write.
+#[derive(Clone, Copy)]
+pub(super) struct Image<'a> {
+    pub stored: &'a StoredItem,
+    /// Those of an old item may be left out, unless [`needs_old_attributes`].
+    pub attributes: &'a Item,
+}
+
+/// A write that has passed its checks.
+pub(super) struct Change<'a> {
+    table: &'a Table,
+    name: &'a Name,
+    old: Option<Image<'a>>,
+    new: Option<Image<'a>>,
+    /// The old and the new entry in each index where they differ.
+    entries: Vec<(&'a Index, Option<Entry>, Option<Entry>)>,
+}
+
+/// Replaces the item of this name; `None` stands for no item. An error has written nothing.
+pub(crate) async fn replace(
+    pool: &Pool,
+    table: &Table,
+    name: &Name,
+    old: Option<&Item>,
+    new: Option<&Item>,
+    consumed: &mut Consumed,
+) -> Result<()> {
+    let (old_stored, new_stored) = (old.map(StoredItem::new), new.map(StoredItem::new));
+    let (old, new) = (Image::of(&old_stored, old), Image::of(&new_stored, new));
+    if new.is_some() {
+        pool.check_space()?;
+    }
+    Change::new(table, name, old, new, Source::Item)?
+        .apply(pool, consumed)
+        .await;
+    Ok(())
+}
+
+/// The item's entry in an index. It has none if it lacks one of the keys, or is older than the index and has a value
+/// that can't be such a key.
+pub(crate) fn entry(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Entry> {
+    let name = entry_name(table, index, item, item_name)?;
+    let held = item.iter().filter(|(name, _)| table.projects(index, name));
+    let held = held.map(|(name, value)| (name.clone(), value.clone())).collect();
+    Some((name, StoredItem::new(&held)))
+}
+
+fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
+    keys::fits(index, item).then(|| table.entry_name(index, item, item_name))?
+}
+
+pub(super) fn needs_old_attributes(table: &Table) -> bool {
+    !table.indexes.is_empty() || table.ttl.is_some()
+}
+
+impl<'a> Image<'a> {
+    pub(super) fn of(stored: &'a Option<StoredItem>, attributes: Option<&'a Item>) -> Option<Self> {
+        let (stored, attributes) = (stored.as_ref()?, attributes?);
+        Some(Self { stored, attributes })
+    }
+
+    fn entry(self, table: &Table, index: &Index, name: &Name) -> Option<Entry> {
+        match index.projected {
+            Projected::All => Some((entry_name(table, index, self.attributes, name)?, self.stored.clone())),
+            _ => entry(table, index, self.attributes, name),
+        }
+    }
+}
+
+impl<'a> Change<'a> {
+    pub(super) fn new(
+        table: &'a Table,
+        name: &'a Name,
+        old: Option<Image<'a>>,
+        new: Option<Image<'a>>,
+        source: Source,
+    ) -> Result<Self> {
+        if let Some(new) = new {
+            check(table, old, new, source)?;
+        }
+        // At AWS an item shares its limit with its entries in local indexes.
+        let (mut entries, mut bytes) = (Vec::new(), new.map_or(0, |new| new.stored.size()));
+        for index in &table.indexes {
+            let [old, new] = [old, new].map(|image| image?.entry(table, index, name));
+            if let (Scope::Local(_), Some((_, entry))) = (index.scope, &new) {
+                bytes += entry.size();
+            }
+            if old != new {
+                entries.push((index, old, new));
+            }
+        }
+        if bytes > ITEM_BYTES_MAX {
+            return Err(too_large(source));
+        }
+        Ok(Self {
+            table,
+            name,
+            old,
+            new,
+            entries,
+        })
+    }
+
+    /// What the item and its entries add to the job's writes, at most.
+    pub(super) fn bytes(&self) -> usize {
+        let record =
+            |name: &Name, value: Option<&StoredItem>| ITEM_BYTES + name.len() + value.map_or(0, |value| value.0.len());
+        let entries = self.entries.iter().map(|(_, old, new)| {
+            old.as_ref().map_or(0, |(name, _)| record(name, None))
+                + new.as_ref().map_or(0, |(name, entry)| record(name, Some(entry)))
+        });
+        record(self.name, self.new.map(|new| new.stored)) + entries.sum::<usize>()
+    }
+
+    pub(super) async fn apply(self, pool: &Pool, consumed: &mut Consumed) {
+        let (table, [old, new]) = (self.table, [self.old, self.new].map(|image| Some(image?.stored)));
+        let (old_size, new_size) = (old.map(StoredItem::size), new.map(StoredItem::size));
+        consumed.add(None, write_units(old_size.max(new_size).unwrap_or(0)));
+        if old == new {
+            return;
+        }
+        match new {
+            Some(new) => pool.tx.put(self.name.clone(), new.0.clone()),
+            None => pool.tx.delete(self.name.clone()),
+        }
+        let mut sizes = Vec::from_iter((old_size != new_size).then_some((None, old_size, new_size)));
+        for (index, old, new) in self.entries {
+            let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|(_, entry)| entry.size()));
+            // The backfill may not have reached this item, and has not counted it then.
+            if let Some((name, _)) = old.as_ref().filter(|_| index.is_backfilling) {
+                old_size = pool.tx.get(name).await.and(old_size);
+            }
+            sizes.extend((old_size != new_size).then_some((Some(index.scope), old_size, new_size)));
+            consumed.add(Some(index), replace_entry(pool, old, new));
+        }
+        if !sizes.is_empty() {
+            let mut counts = pool.counts(table).await;
+            (sizes.into_iter()).for_each(|(scope, old, new)| counts.replace(scope, old, new));
+            pool.put_counts(table, &counts);
+        }
+        let bytes = old_size.unwrap_or(0) + new_size.unwrap_or(0);
+        pool.tx.work((1 + table.indexes.len()) * (1 + bytes / 1024)).await;
+    }
+}
+
+fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, source: Source) -> Result<()> {
+    if new.attributes.values().any(|value| value.levels() > NESTING_MAX) {
+        return Err(values::nested_too_deeply());
+    }
+    // An item that a backfill has skipped can still be updated elsewhere.
+    let is_touched = |index: &&Index| match old.filter(|_| source == Source::Update) {
+        Some(old) => (index.keys.all()).any(|key| old.attributes.get(&key.name) != new.attributes.get(&key.name)),
+        None => true,
+    };
+    keys::check_indexes(table.indexes.iter().filter(is_touched), source, |name| {
+        new.attributes.get(name)
+    })
+}
+
+fn too_large(source: Source) -> Error {
+    match source {
+        Source::Item => messages::item_too_large(),
+        Source::Constants | Source::Update => messages::updated_item_too_large(),
+    }
+}
+
+/// Answers its capacity units: an entry that moves is a deletion and a write.
+fn replace_entry(pool: &Pool, old: Option<Entry>, new: Option<Entry>) -> f64 {
+    let [old_units, new_units] = [&old, &new].map(|entry| entry.as_ref().map_or(0.0, |own| write_units(own.1.size())));
+    let left = old.filter(|old| new.as_ref().is_none_or(|new| new.0 != old.0));
+    if let Some((name, entry)) = new {
+        pool.tx.put(name, entry.0);
+    }
+    let Some((name, _)) = left else {
+        return old_units.max(new_units);
+    };
+    if !active(Mutant::OldEntryKept) {
+        pool.tx.delete(name);
+    }
+    old_units + new_units
+}

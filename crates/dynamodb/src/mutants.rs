@@ -1,0 +1,39 @@
+//! Planted bugs for the simulator to catch, as in the core. Without the feature `mutants` they are not compiled.
+
+/// One planted bug.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mutant {
+    /// A first attempt runs without a look for the reply to a later one.
+    FirstAttemptUnchecked,
+    /// A retry that fails its condition stores no reply.
+    FailedRetryUnstored,
+    /// A transaction runs again under the same `ClientRequestToken`.
+    TokenIgnored,
+    /// An index keeps the entry under an item's old keys.
+    OldEntryKept,
+}
+
+impl Mutant {
+    pub const ALL: &[Self] = &[
+        Self::FirstAttemptUnchecked,
+        Self::FailedRetryUnstored,
+        Self::TokenIgnored,
+        Self::OldEntryKept,
+    ];
+}
+
+#[cfg(feature = "mutants")]
+thread_local! {
+    /// The bug that is turned on for this thread.
+    pub static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(feature = "mutants")]
+pub(crate) fn active(mutant: Mutant) -> bool {
+    ACTIVE.get() == Some(mutant)
+}
+
+#[cfg(not(feature = "mutants"))]
+pub(crate) const fn active(_: Mutant) -> bool {
+    false
+}
