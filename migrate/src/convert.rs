@@ -14,7 +14,9 @@ use torc_core::cluster::ring::Ring;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{CleanMarker, HintMemory, Meta, Range, ReplicaState, StoreOp, StoreReply, Write};
+use torc_core::model::storage::{
+    CleanMarker, Direction, HintMemory, Meta, Range, ReplicaState, StoreOp, StoreReply, Write,
+};
 
 use crate::cluster::Derived;
 use crate::new_store::NewStore;
@@ -236,6 +238,7 @@ fn read_back(store: &mut NewStore, bucket: BucketId, found: &mut Sum, told_at: &
                 start,
                 end: None,
             },
+            direction: Direction::Forwards,
             class: StorageClass::Disk,
             records_max: PAGE_RECORDS,
             bytes_max: BATCH_BYTES,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use torc_core::base::id::Token;
-use torc_core::model::storage::{BootState, CleanMarker, DiskSpace, StoreHealth, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, CleanMarker, Direction, DiskSpace, StoreHealth, StoreOp, StoreReply};
 use torc_store::{Completions, Opened, Store, StoreOptions};
 
 use crate::old::Identity;
@@ -134,6 +134,7 @@ mod tests {
         let start = RecordKey::range_start(bucket, 0);
         let scan = StoreOp::Scan {
             range: Range { bucket, start, end },
+            direction: Direction::Forwards,
             class: StorageClass::Disk,
             records_max: 1,
             bytes_max: 1,

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use torc_core::model::storage::{BootState, StoreError};
+use torc_core::model::storage::{BootState, Direction, StoreError};
 
 use crate::error::OpenError;
 use crate::meta::{self, Facts};
@@ -37,7 +37,7 @@ pub(crate) fn boot(
 
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
     let mut facts = Facts::default();
-    for item in Scan::new(meta::range(), usize::MAX, shared).items {
+    for item in Scan::new(meta::range(), Direction::Forwards, usize::MAX, shared).items {
         if let (name, Some(value)) = item? {
             facts.read(&name, &value).ok_or(StoreError::Damaged)?;
         }

@@ -2,15 +2,16 @@
 //! their reads and writes are answered at once.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Range, ScanPage};
+use torc_core::model::storage::{Direction, Range, ScanPage};
 
 use crate::cache::{copy_record, weight_of};
-use crate::scan::{is_before_end, within_bucket};
+use crate::scan::within_bucket;
 
 /// All of them, in key order.
 #[derive(Debug, Default)]
@@ -39,14 +40,19 @@ impl MemoryRecords {
         self.bytes -= replaced.map_or(0, |record| weight_of(key, Some(&record)));
     }
 
-    pub(crate) fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> ScanPage {
+    pub(crate) fn scan(&self, range: Range, direction: Direction, records_max: u32, bytes_max: usize) -> ScanPage {
         let mut page = ScanPage::default();
         let mut bytes = 0;
         let range = within_bucket(range);
-        let records = self.records.range(range.start.clone()..);
-        for (name, record) in records.take_while(|(name, _)| is_before_end(name, &range)) {
+        let end = range
+            .end
+            .map_or(Unbounded, |end| Excluded(end.max(range.start.clone())));
+        for (name, record) in direction.over(self.records.range((Included(range.start), end))) {
             if !page.records.is_empty() && (page.records.len() >= records_max as usize || bytes >= bytes_max) {
-                page.next = Some(name.clone());
+                page.next = match direction {
+                    Direction::Forwards => Some(name.clone()),
+                    Direction::Backwards => page.records.last().map(|(key, _)| key.to_bytes()),
+                };
                 break;
             }
             bytes += record.weight();

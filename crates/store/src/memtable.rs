@@ -2,6 +2,7 @@
 //! form.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
@@ -82,6 +83,14 @@ impl Memtable {
         let places = self.places.range(ranked(name)..);
         places.map(|((_, name), place)| (name, *place))
     }
+
+    /// The names below `end`, the highest first.
+    pub(crate) fn below<'a>(&'a self, end: Option<&[u8]>) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
+        let places = self
+            .places
+            .range((Unbounded, end.map_or(Unbounded, |end| Excluded(ranked(end)))));
+        places.rev().map(|((_, name), place)| (name, *place))
+    }
 }
 
 #[cfg(test)]
@@ -110,6 +119,8 @@ mod tests {
             prop_assert_eq!(names.bytes, model.len() * ENTRY_BYTES);
             prop_assert_eq!(names.removals, model.values().filter(|place| place.is_removal()).count());
             prop_assert_eq!(names.get(&from), model.get(&from).copied());
+            let below = names.below(Some(&from)).map(|(name, _)| &name[..]);
+            prop_assert!(below.eq(model.keys().rev().filter(|name| **name < from).map(|name| &name[..])));
             let found: Vec<_> = names.from(&from).map(|(name, place)| (name.to_vec(), place)).collect();
             let expected: Vec<_> = model.range(from..).map(|(name, place)| (name.clone(), *place)).collect();
             prop_assert_eq!(found, expected);

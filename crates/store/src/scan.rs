@@ -1,4 +1,4 @@
-//! Range scans: a page of records in order, from the tables overlaid with what is still only in the WAL.
+//! Range scans: a page of records in either direction, from the tables overlaid with what is still only in the WAL.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use itertools::Itertools;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
-use torc_core::model::storage::{Range, ScanPage, StoreError};
+use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
 
 use crate::memtable::Name;
 use crate::shared::{Shared, lock};
@@ -24,6 +24,7 @@ pub(crate) type Read = Result<(Bytes, Option<Bytes>), StoreError>;
 /// A range as it was when the scan was made. Any thread may read it later.
 pub(crate) struct Scan {
     pub items: Box<dyn Iterator<Item = Read> + Send>,
+    direction: Direction,
     records_max: usize,
     /// The range was cut here, because the log holds more names than the page needs.
     rest: Option<Bytes>,
@@ -31,36 +32,49 @@ pub(crate) struct Scan {
 
 impl Scan {
     /// Reads nothing from the disk yet.
-    pub(crate) fn new(range: Range, records_max: usize, shared: &Shared) -> Self {
+    pub(crate) fn new(range: Range, direction: Direction, records_max: usize, shared: &Shared) -> Self {
         let (range, unflushed) = (within_bucket(range), lock(&shared.unflushed));
         let newest = unflushed.newest_number();
-        let names = unflushed.from(&range.start);
-        let mut names = names.take_while(|(name, _)| is_before_end(name, &range));
+        let mut names = unflushed.within(&range, direction);
         // One record more than the page holds shows where the next page begins.
         let mut records = 0..records_max;
         let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
         let in_log = in_log.take_while_inclusive(|(_, found)| found.place.is_removal() || records.next().is_some());
         let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
-        let rest = names.next().map(|(name, _)| Bytes::copy_from_slice(name));
+        let rest = names.next().map(|(name, _)| match (direction, in_log.last()) {
+            (Direction::Backwards, Some((last, _))) => Bytes::copy_from_slice(last),
+            _ => Bytes::copy_from_slice(name),
+        });
         // The tables may wait for the disk. The writer must not wait with them.
         drop(names);
         drop(unflushed);
         let newer = Arc::clone(&in_log);
-        let is_current = move |name: &[u8]| newer.binary_search_by(|entry| entry.0[..].cmp(name)).is_err();
-        let end = rest.as_deref().or(range.end.as_deref());
-        let in_tables = shared.tables.entries(&range.start, end, is_current);
+        let is_current = move |name: &[u8]| {
+            newer
+                .binary_search_by(|entry| direction.order(&entry.0[..], name))
+                .is_err()
+        };
+        let (start, end) = match direction {
+            Direction::Forwards => (&range.start, rest.as_deref().or(range.end.as_deref())),
+            Direction::Backwards => (rest.as_ref().unwrap_or(&range.start), range.end.as_deref()),
+        };
+        let in_tables = shared.tables.entries(start, end, direction, is_current);
         if lock(&shared.unflushed).newest_number() != newest {
             // The tables may hold a later commit than the names.
-            return Self::new(range.clone(), records_max, shared);
+            return Self::new(range.clone(), direction, records_max, shared);
         }
         let in_log = (0..in_log.len()).map(move |at| {
             let (name, found) = &in_log[at];
             Ok((Bytes::copy_from_slice(name), found.read()?))
         });
         // An error comes first, so no page has a hole.
-        let items = in_log.merge_by(in_tables, |a, b| a.as_ref().ok() < b.as_ref().ok());
+        let items = in_log.merge_by(in_tables, move |a: &Read, b: &Read| match (a, b) {
+            (Ok(a), Ok(b)) => direction.order(&a.0, &b.0).is_lt(),
+            (a, _) => a.is_err(),
+        });
         Self {
             items: Box::new(items),
+            direction,
             records_max,
             rest,
         }
@@ -70,21 +84,26 @@ impl Scan {
     pub(crate) fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
         let (mut page, mut bytes, mut tombstones) = (ScanPage::default(), 0, 0);
         page.next = self.rest;
+        let mut last = None;
         for item in self.items {
             let (name, stored) = item?;
             let given = page.records.len() + page.damaged.len();
             let is_full = given > 0 && (given >= self.records_max || bytes >= bytes_max);
             if is_full && stored.is_some() || tombstones >= TOMBSTONES_MAX {
-                page.next = Some(name);
+                page.next = match self.direction {
+                    Direction::Forwards => Some(name),
+                    Direction::Backwards => last,
+                };
                 break;
             }
+            let name = &*last.insert(name);
             let Some(stored) = stored else {
                 tombstones += 1;
                 continue;
             };
             bytes += stored.len();
             // Nobody can ask for a malformed name, so it is left out.
-            if let Some(key) = RecordKey::from_bytes(&name) {
+            if let Some(key) = RecordKey::from_bytes(name) {
                 match codec::read(&stored) {
                     Ok(record) => page.records.push((key, record.into())),
                     Err(_) => page.damaged.push(key),
@@ -104,8 +123,8 @@ pub(crate) fn within_bucket(mut range: Range) -> Range {
     range
 }
 
-pub(crate) fn is_before_end(name: &[u8], range: &Range) -> bool {
-    range.end.as_deref().is_none_or(|end| name < end)
+pub(crate) fn is_within(name: &[u8], range: &Range) -> bool {
+    name >= &range.start[..] && range.end.as_deref().is_none_or(|end| name < end)
 }
 
 #[cfg(test)]
@@ -135,29 +154,30 @@ mod tests {
         let removed = (0..40_000).filter(|number| !stays(number));
         let removed = removed.map(|number| Ok((key(number).to_bytes(), None)));
         shared.tables.flush(removed).expect("flushed");
-        let (bucket, mut next, mut found) = (BucketId(2), Some(Bytes::new()), Vec::new());
-        while let Some(start) = next {
-            let from = RecordKey::from_bytes(&start).map_or(0, |key| key.hash64());
-            let scan = Scan::new(
-                Range {
-                    bucket,
-                    start,
-                    end: None,
-                },
-                16,
-                &shared,
+        for direction in [Direction::Forwards, Direction::Backwards] {
+            let (mut rest, mut found) = (0..40_000, Vec::new());
+            while !rest.is_empty() {
+                let (bucket, start, end) = (BucketId(2), key(rest.start).to_bytes(), Some(key(rest.end).to_bytes()));
+                let scan = Scan::new(Range { bucket, start, end }, direction, 16, &shared);
+                let page = scan.page(usize::MAX, &shared.tombstones_passed).expect("readable");
+                let next = page.next.as_deref().and_then(RecordKey::from_bytes);
+                let before = rest.end - rest.start;
+                match (next, direction) {
+                    (Some(next), Direction::Forwards) => rest.start = next.hash64(),
+                    (Some(next), Direction::Backwards) => rest.end = next.hash64(),
+                    (None, _) => rest.start = rest.end,
+                }
+                let names = before - (rest.end - rest.start);
+                assert!((1..=TOMBSTONES_MAX + 1).contains(&names), "{names} names for one page");
+                found.extend(page.records);
+            }
+            let expected = direction.over(0..40_000).filter(stays);
+            assert!(
+                found
+                    .into_iter()
+                    .eq(expected.map(|number| (key(number), record(number).into())))
             );
-            let page = scan.page(usize::MAX, &shared.tombstones_passed).expect("readable");
-            let to = page.next.as_deref().and_then(RecordKey::from_bytes);
-            let names = to.map_or(40_000, |key| key.hash64()) - from;
-            assert!(names <= TOMBSTONES_MAX + 1, "{names} names for one page");
-            found.extend(page.records);
-            next = page.next;
         }
-        let expected = (0..40_000)
-            .filter(stays)
-            .map(|number| (key(number), record(number).into()));
-        assert!(found.into_iter().eq(expected));
     }
 
     /// The scan waits for the reader. Of two fields that are set together meanwhile, it must not show only one.
@@ -174,7 +194,7 @@ mod tests {
         let written = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
         written.expect("written");
         let (bucket, end) = (BucketId(2), None);
-        let scan = Scan::new(Range { bucket, start, end }, 10, &shared);
+        let scan = Scan::new(Range { bucket, start, end }, Direction::Forwards, 10, &shared);
         flush("new");
         assert_eq!(scan.items.flatten().flat_map(|item| item.1).collect_vec(), ["old"; 2]);
     }

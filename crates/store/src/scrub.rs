@@ -14,7 +14,7 @@ use std::io::{self, BufRead};
 use bytes::Bytes;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
-use torc_core::model::storage::{Corruption, Scrubbed, StoreError};
+use torc_core::model::storage::{Corruption, Direction, Scrubbed, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::direct_io::DiskReader;
@@ -168,7 +168,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     let mut part = Scrubbed::default();
     let mut next = (!meta::is_fact(from)).then(|| meta::range().start);
     let mut at = Bytes::copy_from_slice(from);
-    for item in tables.entries(from, None, |_| true) {
+    for item in tables.entries(from, None, Direction::Forwards, |_| true) {
         let (name, stored) = match item {
             Ok(item) => item,
             // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the

@@ -12,7 +12,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, BootState, CleanMarker, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
+    AtHand, BootState, CleanMarker, Direction, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
 };
 
 use crate::boot::boot;
@@ -174,15 +174,21 @@ impl Store {
             StoreOp::Get { key, class } => self.read(token, key, class),
             StoreOp::Scan {
                 range,
+                direction,
                 records_max,
                 bytes_max,
                 is_background,
                 ..
             } => {
                 if is_in_memory {
-                    return Some(StoreReply::Page(self.memory.scan(range, records_max, bytes_max)));
+                    return Some(StoreReply::Page(self.memory.scan(
+                        range,
+                        direction,
+                        records_max,
+                        bytes_max,
+                    )));
                 }
-                self.scan(token, range, records_max, bytes_max, is_background)
+                self.scan(token, range, direction, records_max, bytes_max, is_background)
             }
             StoreOp::Commit {
                 writes,
@@ -325,6 +331,7 @@ impl Store {
         &mut self,
         token: Token,
         range: Range,
+        direction: Direction,
         records_max: u32,
         bytes_max: usize,
         is_background: bool,
@@ -333,14 +340,14 @@ impl Store {
         // Names begin with bucket and hash.
         if !is_background && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(ON_THE_SPOT_RECORDS);
-            let page =
-                Scan::new(range.clone(), few as usize, &self.shared).page(bytes_max, &self.shared.tombstones_passed);
+            let page = Scan::new(range.clone(), direction, few as usize, &self.shared)
+                .page(bytes_max, &self.shared.tombstones_passed);
             let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }
         }
-        let scan = Scan::new(range, records_max as usize, &self.shared);
+        let scan = Scan::new(range, direction, records_max as usize, &self.shared);
         let read = move |shared: &Shared| {
             // Background work passes all tombstones again and again, and nobody waits for it.
             let uncounted = AtomicU64::new(0);

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
-use itertools::Itertools;
-use torc_core::model::storage::StoreError;
+use itertools::{Either, Itertools};
+use torc_core::model::storage::{Direction, Range, StoreError};
 
 use crate::memtable::{Memtable, Name};
+use crate::scan::is_within;
 use crate::wal::{Segment, Spot};
 
 /// The names of one segment.
@@ -77,13 +78,28 @@ impl Unflushed {
         newest_first.find_map(|part| Some(Found::new(&part.segment, part.names.get(name)?)))
     }
 
-    /// Everything from a name on, in order, each name once.
-    pub(crate) fn from<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
-        let of_part =
-            |Part { segment, names }: &'a Part| names.from(name).map(|(name, at)| (name, Found::new(segment, at)));
+    /// The names of a range, each once.
+    pub(crate) fn within<'a>(
+        &'a self,
+        range: &'a Range,
+        direction: Direction,
+    ) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
+        let of_part = |Part { segment, names }: &'a Part| {
+            let names = match direction {
+                Direction::Forwards => Either::Left(names.from(&range.start)),
+                Direction::Backwards => Either::Right(names.below(range.end.as_deref())),
+            };
+            let names = names.take_while(|(name, _)| is_within(name, range));
+            names.map(|(name, at)| (name, Found::new(segment, at)))
+        };
         let all = self.parts.iter().map(|part| of_part(part));
         // Of equal names the newest comes first, and stays.
-        let merged = all.kmerge_by(|a, b| (a.0, b.1.place.at) < (b.0, a.1.place.at));
+        let merged = all.kmerge_by(move |a: &(&Name, Found), b: &(&Name, Found)| {
+            direction
+                .order(a.0, b.0)
+                .then_with(|| b.1.place.at.cmp(&a.1.place.at))
+                .is_lt()
+        });
         merged.dedup_by(|a, b| a.0 == b.0)
     }
 

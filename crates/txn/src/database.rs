@@ -15,7 +15,7 @@ use crate::job::{Job, Replies};
 use crate::language::{Language, LanguageId, Languages};
 use crate::limits::KEY_BYTES_MAX;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, BucketIndex, Name};
+use crate::names::{self, Name};
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
 use crate::sweep;
@@ -132,7 +132,7 @@ impl Database {
         let mut writes = draft.writes.finish();
         if state.stored_root.is_some_and(|stored| stored != state.root) {
             state.stored_root = Some(state.root);
-            writes.push((BucketIndex::FIRST, names::ROOT, Some(state.root.encode())));
+            writes.push((names::ROOT, Some(state.root.encode())));
         }
         let is_timed_out = !draft.waits.is_empty();
         let ending = match (ending, self.call) {
@@ -152,7 +152,7 @@ impl Database {
                         self.numbers.clear();
                     }
                     self.numbers.insert((caller, lane), number);
-                    writes.push((BucketIndex::FIRST, names::answer(caller, lane), Some(answer.encode())));
+                    writes.push((names::answer(caller, lane), Some(answer.encode())));
                 }
                 answer.ending()
             }

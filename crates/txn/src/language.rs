@@ -60,6 +60,10 @@ impl Languages {
         }
     }
 
+    pub fn has(&self, id: LanguageId) -> bool {
+        self.find(id).is_some()
+    }
+
     /// The languages of a group, whose records only one of them understands.
     pub fn only(&self, id: LanguageId) -> Self {
         Self(self.0.iter().filter(|known| known.0 == id).cloned().collect())

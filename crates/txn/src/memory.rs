@@ -9,14 +9,13 @@ use crate::database::Database;
 use crate::error::Error;
 use crate::job::Job;
 use crate::language::Languages;
-use crate::names::{BucketIndex, Name};
+use crate::names::Name;
 use crate::page::{Page, Range};
 use crate::step::{Done, Ending, Given, Moment, Step};
 
 /// A group in memory.
 #[derive(Debug)]
 pub struct Memory {
-    /// The records of the first bucket.
     pub records: BTreeMap<Name, Bytes>,
     /// For the next job. Only the seed changes by itself.
     pub moment: Moment,
@@ -28,7 +27,6 @@ pub struct Memory {
     pub pauses: usize,
     /// The next job is aborted after so many steps, with [`Memory::ABORT`].
     pub abort_after: Option<usize>,
-    other_buckets: BTreeMap<BucketIndex, BTreeMap<Name, Bytes>>,
     database: Database,
     calls: u64,
 }
@@ -51,7 +49,6 @@ impl Memory {
             reads: 0,
             pauses: 0,
             abort_after: None,
-            other_buckets: BTreeMap::new(),
             database: Database::new(languages),
             calls: 0,
         }
@@ -107,8 +104,8 @@ impl Memory {
             }
             steps += 1;
             given = match self.database.go_on(given) {
-                Step::Get(bucket, name) => Given::Record(self.records_of(bucket).get(&name).cloned()),
-                Step::Scan(bucket, range) => Given::Page(self.page(bucket, range)),
+                Step::Get(name) => Given::Record(self.records.get(&name).cloned()),
+                Step::Scan(range) => Given::Page(self.page(&range)),
                 Step::Pause => Given::Nothing,
                 Step::Done(done) => break done,
             };
@@ -118,33 +115,19 @@ impl Memory {
                 &mut self.reads
             }) += 1;
         };
-        for (bucket, name, value) in &done.writes {
+        for (name, value) in &done.writes {
             assert!((8..=4096).contains(&name.len()), "the store takes the name {name:?}");
             match value {
-                Some(value) => self.records_of(*bucket).insert(name.clone(), value.clone()),
-                None => self.records_of(*bucket).remove(name),
+                Some(value) => self.records.insert(name.clone(), value.clone()),
+                None => self.records.remove(name),
             };
         }
         done
     }
 
-    fn records_of(&mut self, bucket: BucketIndex) -> &mut BTreeMap<Name, Bytes> {
-        match bucket {
-            BucketIndex::FIRST => &mut self.records,
-            other => self.other_buckets.entry(other).or_default(),
-        }
-    }
-
-    fn page(&mut self, bucket: BucketIndex, range: Range) -> Page {
-        let records_max = range.records_max.min(self.page_records_max) as usize;
-        let mut found = self
-            .records_of(bucket)
-            .range(range.start..range.end)
-            .map(|(name, value)| (name.clone(), value.clone()));
-        let records = found.by_ref().take(records_max).collect();
-        Page {
-            records,
-            next: found.next().map(|(name, _)| name),
-        }
+    fn page(&self, range: &Range) -> Page {
+        let found = range.direction.over(self.records.range::<Name, _>(range.names()));
+        let found = found.map(|(name, value)| (name.clone(), value.clone()));
+        Page::first(found, range.records_max.min(self.page_records_max), range.direction)
     }
 }

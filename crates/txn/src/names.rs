@@ -11,15 +11,6 @@ use smallvec::SmallVec;
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
 
-/// One of the buckets that a group holds. Each has its own names.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct BucketIndex(pub u32);
-
-impl BucketIndex {
-    /// It has the keys, the root and the stored answers.
-    pub const FIRST: Self = Self(0);
-}
-
 pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 /// Places are below this.

@@ -98,13 +98,7 @@ async fn read(tx: &Tx, (mut start, end): (Name, Name), time_of: impl Fn(&Name, &
     let mut sample = Sample::default();
     while sample.pages < PAGES_MAX && !sample.is_whole {
         let (end, records_max) = (end.clone(), PAGE_RECORDS_MAX);
-        let page = tx
-            .scan(Range {
-                start,
-                end,
-                records_max,
-            })
-            .await;
+        let page = tx.scan(Range::forwards(start, end, records_max)).await;
         sample.pages += 1;
         sample.records += page.records.len();
         let times = page.records.iter().filter_map(|(name, record)| time_of(name, record));

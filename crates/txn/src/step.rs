@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::job::Replies;
 use crate::limits::JobLimits;
-use crate::names::{BucketIndex, Name};
+use crate::names::Name;
 use crate::page::{Page, Range};
 
 /// The circumstances of a job. They stay the same while it runs.
@@ -36,9 +36,9 @@ pub struct Moment {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The latest record of this name.
-    Get(BucketIndex, Name),
+    Get(Name),
     /// A page of the latest records.
-    Scan(BucketIndex, Range),
+    Scan(Range),
     /// It has worked for about a millisecond, and lets the node do other things.
     Pause,
     /// The job is over.
@@ -63,7 +63,7 @@ pub struct Done {
     /// What the caller learns.
     pub ending: Ending,
     /// Each record once; `None` deletes the record.
-    pub writes: Vec<(BucketIndex, Name, Option<Bytes>)>,
+    pub writes: Vec<(Name, Option<Bytes>)>,
     /// The type and key of all that got elements. Jobs that wait for one of them should run again.
     pub signals: Vec<Bytes>,
     /// Channels and messages, to be sent once the writes are committed.

@@ -112,13 +112,7 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
         names::expiry(generation, from.0, &from.1),
         names::expiry(generation, end_ms, &[]),
     );
-    let page = tx
-        .scan(Range {
-            start,
-            end,
-            records_max,
-        })
-        .await;
+    let page = tx.scan(Range::forwards(start, end, records_max)).await;
     for (name, _) in page.records {
         match names::split_expiry(&name) {
             Some((at_ms, _)) if at_ms >= now_ms => return (at_ms, Bytes::new()),
@@ -169,9 +163,6 @@ async fn forget_answers(tx: &Tx, from: &Bytes, now_ms: u64) -> Option<Name> {
 }
 
 fn rest_under(prefix: &[u8], from: &Bytes, records_max: u32) -> Range {
-    Range {
-        start: names::start_of(prefix).max(from.clone()),
-        end: names::end_of(prefix),
-        records_max,
-    }
+    let start = names::start_of(prefix).max(from.clone());
+    Range::forwards(start, names::end_of(prefix), records_max)
 }

@@ -17,7 +17,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{Direction, DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
 
 /// Most records in a page.
@@ -97,6 +97,7 @@ impl Cleanup {
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
         let scan = StoreOp::Scan {
             range: Range { start, ..whole },
+            direction: Direction::Forwards,
             class: site.class_of(place.1),
             records_max,
             bytes_max,

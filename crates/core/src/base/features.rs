@@ -9,6 +9,8 @@ pub(crate) const LARGE_JOBS: u64 = 1 << 1;
 pub const SHORT_CURSORS: u64 = 1 << 2;
 /// The cluster state can hold users, and nodes answer relayed requests.
 pub const ACCESS: u64 = 1 << 3;
+/// DynamoDB's tables have a bucket, the pool, and nodes run its jobs (`cluster/pool.rs`).
+pub const TABLES: u64 = 1 << 4;
 
 /// The features of this release.
-pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS;
+pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES;

@@ -8,8 +8,8 @@ use crate::base::limits::{
 };
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
-use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
-use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, StorageClass};
+use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, pool};
+use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, POOL, POOL_ID, StorageClass};
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
@@ -21,6 +21,15 @@ pub enum Flaw {
     /// A member of an older release would refuse the name.
     #[error("the buckets db.2 to db.15 can be used once all nodes are upgraded")]
     NotUpgraded,
+    /// The same for the pool.
+    #[error("DynamoDB's tables can be used once all nodes are upgraded")]
+    PoolNotUpgraded,
+    /// The pool was to be dropped, mapped to a Redis database, or given other settings.
+    #[error(
+        "the bucket '{POOL}' holds all of DynamoDB's tables, and only its copies can be changed; use DynamoDB's \
+         operations to delete a table or to let its items expire"
+    )]
+    Pool,
     /// A setting, and the most that it can be.
     #[error("'{0}' can be 1 to {1}")]
     Range(&'static str, u64),
@@ -60,7 +69,9 @@ pub enum Flaw {
 
 /// Checks what must hold for every bucket.
 fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
-    if !Bucket::is_name(&bucket.name) {
+    if *bucket.name == *POOL {
+        pool::check(bucket)?;
+    } else if !Bucket::is_name(&bucket.name) {
         return Err(Flaw::Name);
     }
     if !wanted.is_sound() || wanted.copies() != bucket.n {
@@ -142,8 +153,9 @@ impl Cluster {
     #[must_use]
     pub fn catalog(&self) -> Catalog {
         let catalog = Catalog::new(self.buckets().map(|(bucket, _)| bucket.clone())).with_databases(&self.databases);
+        let catalog = catalog.with_unused(self.unused_buckets());
         if self.has_feature(features::DATABASES) {
-            catalog.with_unused(self.unused_buckets())
+            catalog.with_own_buckets()
         } else {
             catalog
         }
@@ -208,7 +220,7 @@ impl Cluster {
     fn check_counts(&self) -> Result<(), Flaw> {
         let counted = self
             .buckets()
-            .filter(|(bucket, _)| Bucket::database_in(&bucket.name).is_none());
+            .filter(|(bucket, _)| Bucket::database_in(&bucket.name).is_none() && bucket.id != POOL_ID);
         if counted.count() > BUCKETS_MAX {
             Err(Flaw::TooMany)
         } else if self.placements.len() > PLACEMENTS_MAX {
@@ -228,6 +240,9 @@ impl Cluster {
         check(&bucket, &wanted)?;
         if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
             return Err(Flaw::NotUpgraded.into());
+        }
+        if *bucket.name == *POOL && !self.has_feature(features::TABLES) {
+            return Err(Flaw::PoolNotUpgraded.into());
         }
         if self.buckets().any(|(other, _)| other.name == bucket.name) {
             return Err(Refusal::NameTaken);
@@ -252,6 +267,9 @@ impl Cluster {
     }
 
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
+        if id == POOL_ID {
+            return Err(Flaw::Pool.into());
+        }
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
         self.descriptors.remove(&GroupId::of(id));
         self.last_bucket -= u32::from(active(Mutant::BucketIdReused));
@@ -261,6 +279,9 @@ impl Cluster {
 
     pub(super) fn set_databases(&mut self, index: u64, databases: Databases) -> Result<Answer, Refusal> {
         for name in databases.values() {
+            if **name == *POOL {
+                return Err(Flaw::Pool.into());
+            }
             if let Some(bucket) = self.unused_named(name) {
                 self.create(index, bucket, self.wanted_by_unused(), Vec::new())?;
             }

@@ -2,8 +2,8 @@
 //! cluster stores nothing of it, and lists, plans and moves don't see it. Yet it has its id and settings, so a client's
 //! command can name it, and wait while the bucket is created.
 //!
-//! Creating it gives the database a mapping, and mappings are never removed. So the reserved id serves one bucket at
-//! most.
+//! Database n reserves the id `RESERVED_IDS` + n. Creating its bucket gives it a mapping, and mappings are never
+//! removed. So that id serves one bucket at most. The pool (`pool.rs`) begins unused too.
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -11,21 +11,22 @@ use crate::base::limits::VALUE_BYTES_MAX_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Cluster, Command, PlacementId};
-use crate::model::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET};
-
-/// Database n reserves this id plus n. All other ids lie below it.
-const RESERVED_IDS: u32 = 1 << 31;
+use crate::model::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET, POOL, POOL_ID, RESERVED_IDS};
 
 impl Cluster {
     /// The buckets that their first use will create.
     pub(crate) fn unused_buckets(&self) -> impl Iterator<Item = Bucket> {
-        DATABASES_WITH_OWN_BUCKET.filter_map(|number| self.unused_bucket(number))
+        let of_databases = DATABASES_WITH_OWN_BUCKET.filter_map(|number| self.unused_bucket(number));
+        of_databases.chain(self.unused_pool())
     }
 
     /// The one of them with this name.
     #[must_use]
     pub fn unused_named(&self, name: &str) -> Option<Bucket> {
-        self.unused_bucket(Bucket::database_in(name)?)
+        match name {
+            POOL => self.unused_pool(),
+            _ => self.unused_bucket(Bucket::database_in(name)?),
+        }
     }
 
     /// The placement that they will share: that of database 1, else that of any bucket.
@@ -46,8 +47,11 @@ impl Cluster {
     /// The command that creates an unused bucket; `None` for any other id.
     #[must_use]
     pub fn to_create_unused(&self, id: BucketId) -> Option<Command> {
-        let number = id.0.checked_sub(RESERVED_IDS)?.try_into().ok()?;
-        Some(self.to_create(self.unused_bucket(number)?, self.wanted_by_unused()))
+        let bucket = match id {
+            POOL_ID => self.unused_pool(),
+            _ => self.unused_bucket(id.0.checked_sub(RESERVED_IDS)?.try_into().ok()?),
+        };
+        Some(self.to_create(bucket?, self.wanted_by_unused()))
     }
 
     fn unused_bucket(&self, number: u8) -> Option<Bucket> {
@@ -66,6 +70,9 @@ impl Cluster {
 
     /// The id for a new bucket of this name, if that is unused.
     pub(super) fn take_reserved_id(&mut self, name: &str) -> Option<BucketId> {
+        if name == POOL {
+            return Some(POOL_ID);
+        }
         let number = Bucket::database_in(name)?;
         let bucket = self.unused_bucket(number)?;
         self.databases.insert(number, bucket.name);

@@ -20,6 +20,7 @@ mod phase;
 mod placements;
 mod plan;
 mod planner;
+mod pool;
 mod progress;
 pub(crate) mod rescue;
 pub mod ring;

@@ -4,9 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use torc_txn::Database;
-
 use crate::base::id::{NodeId, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -16,7 +13,7 @@ use crate::consistent::calls::SILENT_MS;
 use crate::consistent::journal::Journal;
 use crate::consistent::leadership_transfer::LeadershipTransfer;
 use crate::consistent::loader::Loader;
-use crate::consistent::service::Service;
+use crate::consistent::service::{Service, database_of};
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::consistent::stale_reads::StaleReader;
 use crate::consistent::{Settings, part_of, say};
@@ -25,6 +22,7 @@ use crate::model::storage::{DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
+use bytes::Bytes;
 
 /// The time allowed for an election, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;
@@ -135,7 +133,8 @@ impl GroupMember {
             }
         }
         if serves && self.service.is_none() {
-            self.service = Some(Service::new(Database::new(settings.languages.clone()), &self.journal));
+            let database = database_of(&self.journal, &settings.languages);
+            self.service = Some(Service::new(database, &self.journal));
             self.choose_members(site);
         }
     }

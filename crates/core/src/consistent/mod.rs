@@ -29,7 +29,7 @@ mod view;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::{JobLimits, Languages};
+use torc_txn::{JobLimits, LanguageId, Languages};
 
 use crate::base::id::{BucketId, GroupId, NodeId, Place, RequestId, Token};
 use crate::base::mutants::{Mutant, active};
@@ -42,7 +42,7 @@ use crate::consistent::budget::{Held, Share};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::index::Index;
 use crate::consistent::member::GroupMember;
-use crate::model::bucket::Mode;
+use crate::model::bucket::{Bucket, Mode, POOL_ID, language_of};
 use crate::model::command::Call;
 use crate::model::outcome::Cause;
 use crate::model::storage::{GroupLog, StoreReply};
@@ -258,6 +258,7 @@ impl Groups {
 
     pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let cause = match site.catalog.bucket(call.bucket) {
+            Some(bucket) if let Some(cause) = self.misunderstanding(bucket, call.job.language()) => cause,
             Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
                 let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
                 Cause::NotEnoughReplicas { needed, answered, n }
@@ -279,6 +280,20 @@ impl Groups {
             None => Cause::NoSuchBucket,
         };
         calls::refuse(origin, cause, site);
+    }
+
+    /// Why a job in this language can't run in the bucket.
+    fn misunderstanding(&self, bucket: &Bucket, language: LanguageId) -> Option<Cause> {
+        let name = &bucket.name;
+        if language == language_of(bucket.id) {
+            let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));
+            return (!self.settings.languages.has(language)).then(lacks);
+        }
+        Some(Cause::WrongMode(if bucket.id == POOL_ID {
+            format!("bucket '{name}' holds DynamoDB's tables; use the DynamoDB port, or another bucket")
+        } else {
+            format!("bucket '{name}' holds keys, not tables")
+        }))
     }
 
     fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_txn::{BucketIndex, Name, Page, Range};
+use torc_txn::{Name, Page, Range};
 
 use crate::consistent::records::{self, Changes};
 
@@ -28,15 +28,14 @@ impl Overlay {
 
     /// A page of the store with the overlay applied.
     pub(crate) fn over(&self, page: Page, range: &Range) -> Page {
-        let logged = self.logged.range(range.start.clone()..);
-        let open = self.open.range(range.start.clone()..);
+        let logged = range.direction.over(self.logged.range::<Name, _>(range.names()));
+        let open = range.direction.over(self.open.range::<Name, _>(range.names()));
         page.overlaid(range, logged.map(|(name, record)| (name, record.1.as_ref())))
             .overlaid(range, open.map(|(name, value)| (name, value.as_ref())))
     }
 
-    pub(crate) fn write(&mut self, writes: Vec<(BucketIndex, Name, Option<Bytes>)>) {
-        for (bucket, name, value) in writes {
-            assert_eq!(bucket, BucketIndex::FIRST, "a group holds one bucket");
+    pub(crate) fn write(&mut self, writes: Vec<(Name, Option<Bytes>)>) {
+        for (name, value) in writes {
             assert!(records::is_name(&name), "members could not read the entry");
             self.open_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
             self.open.insert(name, value);

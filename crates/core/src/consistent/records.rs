@@ -19,7 +19,7 @@ use crate::base::packed::Packed;
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{LwwRecord, Payload, Record, Value};
 use crate::model::key::RecordKey;
-use crate::model::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
+use crate::model::storage::{Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
 
 const PARTITION_KEY: &[u8] = b"r";
@@ -68,10 +68,10 @@ pub(crate) fn of_page(page: &ScanPage) -> Vec<(Name, Bytes)> {
 }
 
 /// A page by names. Its damaged records are empty.
-pub fn named(page: &ScanPage) -> torc_txn::Page {
+pub fn named(page: &ScanPage, direction: Direction) -> torc_txn::Page {
     let mut records = of_page(page);
     records.extend(page.damaged.iter().map(|key| (name_of(key), Bytes::new())));
-    records.sort();
+    records.sort_by(|a, b| direction.order(&a.0, &b.0));
     let next = page.next.as_deref().and_then(RecordKey::from_bytes);
     let next = next.as_ref().map(name_of);
     torc_txn::Page { records, next }
@@ -83,10 +83,21 @@ pub fn get(key: RecordKey, site: &mut Site) -> Token {
 }
 
 /// Asks the store for a page between two of its names.
-pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, site: &mut Site) -> Token {
+pub fn scan(bucket: BucketId, bounds: (Bytes, Bytes), records_max: u32, site: &mut Site) -> Token {
+    scan_towards(Direction::Forwards, bucket, bounds, records_max, site)
+}
+
+fn scan_towards(
+    direction: Direction,
+    bucket: BucketId,
+    (start, end): (Bytes, Bytes),
+    records_max: u32,
+    site: &mut Site,
+) -> Token {
     let end = Some(end);
     site.ask_store(StoreOp::Scan {
         range: Range { bucket, start, end },
+        direction,
         class: CLASS,
         records_max,
         bytes_max: PULL_BYTES_MAX,
@@ -97,7 +108,7 @@ pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, si
 /// Asks the store for the page that a job wants.
 pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut Site) -> Token {
     let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
-    scan(bucket, bounds.into(), range.records_max, site)
+    scan_towards(range.direction, bucket, bounds.into(), range.records_max, site)
 }
 
 /// The page in the store's answer to a scan. A damaged file calls for a scrub.

@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::{BucketIndex, CallId, Database, Done, Ending, Error, Given, Moment, Range, Step};
+use torc_txn::{CallId, Database, Done, Ending, Error, Given, Languages, Moment, Range, Step};
 
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
@@ -20,6 +20,7 @@ use crate::consistent::journal::Journal;
 use crate::consistent::overlay::Overlay;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
+use crate::model::bucket::language_of;
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
@@ -117,7 +118,7 @@ impl Service {
         }
     }
 
-    /// A call arrives. Another node's job is dropped if no language of this node can read it.
+    /// A call arrives. Another node's job is dropped if the group's language can't read it.
     pub(crate) fn take(&mut self, from: NodeId, mut ask: CallRequest, share: &Share, site: &Site) {
         if from != site.id {
             let Some(job) = self.database.languages().check(ask.job) else {
@@ -198,9 +199,8 @@ impl Service {
         }
         self.steps_left -= 1;
         let state = match self.database.go_on(given) {
-            Step::Get(BucketIndex::FIRST, name) => self.get(&name, site),
-            Step::Scan(BucketIndex::FIRST, range) => self.scan(range, site),
-            Step::Get(..) | Step::Scan(..) => panic!("a group holds one bucket"),
+            Step::Get(name) => self.get(&name, site),
+            Step::Scan(range) => self.scan(range, site),
             Step::Pause => {
                 self.steps_left = 0;
                 State::Ready(Given::Nothing)
@@ -293,7 +293,7 @@ impl Service {
                 // The expiry sweep sees damaged records as empty, so that it can delete them.
                 let page = records::checked_page_in(reply, site)
                     .filter(|page| page.damaged.is_empty() || running.task.is_none());
-                page.map(|page| Given::Page(self.overlay.over(records::named(&page), range)))
+                page.map(|page| Given::Page(self.overlay.over(records::named(&page, range.direction), range)))
             }
             (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
             (State::Getting(..) | State::Ready(_), _) => None,
@@ -413,6 +413,11 @@ impl Service {
             Time::NEVER
         }
     }
+}
+
+/// It knows only the language of its bucket: any other would misread the records.
+pub(crate) fn database_of(journal: &Journal, languages: &Languages) -> Database {
+    Database::new(languages.only(language_of(journal.bucket())))
 }
 
 /// The circumstances of a job that begins now; `None` if the bucket is gone.

@@ -5,7 +5,7 @@
 //! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
 //! leader reported at most [`STALE_MS_MAX`] ago. Whatever it can't answer goes to the leader like any other call.
 
-use torc_txn::{BucketIndex, CallId, Database, Done, Ending, Error, Given, Languages, Moment, Step};
+use torc_txn::{CallId, Database, Direction, Done, Ending, Error, Given, Languages, Moment, Step};
 
 use crate::base::id::Token;
 use crate::base::limits::{JOB_MS_MAX, STALE_MS_MAX};
@@ -14,7 +14,7 @@ use crate::base::time::Time;
 use crate::consistent::calls::Calls;
 use crate::consistent::journal::Journal;
 use crate::consistent::records;
-use crate::consistent::service::{TURN_STEPS, moment};
+use crate::consistent::service::{TURN_STEPS, database_of, moment};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Answered;
 use crate::model::storage::{StoreError, StoreReply};
@@ -36,7 +36,7 @@ struct Running {
 enum State {
     Ready(Given),
     Getting(Token, RecordKey),
-    Scanning(Token),
+    Scanning(Token, Direction),
     /// The store could not read something.
     Failed,
 }
@@ -133,7 +133,7 @@ impl StaleReader {
             };
             let mut given = match &mut running.state {
                 State::Ready(given) => std::mem::take(given),
-                State::Getting(..) | State::Scanning(_) => return,
+                State::Getting(..) | State::Scanning(..) => return,
                 State::Failed => {
                     self.give_up(calls);
                     journal.end_read(site);
@@ -146,15 +146,15 @@ impl StaleReader {
             }
             self.steps_left -= 1;
             match database.go_on(given) {
-                Step::Get(BucketIndex::FIRST, name) => {
+                Step::Get(name) => {
                     let key = records::key_of(journal.bucket(), &name);
                     running.state = State::Getting(records::get(key.clone(), site), key);
                 }
-                Step::Scan(BucketIndex::FIRST, range) => {
+                Step::Scan(range) => {
                     self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
-                    running.state = State::Scanning(records::scan_names(journal.bucket(), &range, site));
+                    let token = records::scan_names(journal.bucket(), &range, site);
+                    running.state = State::Scanning(token, range.direction);
                 }
-                Step::Get(..) | Step::Scan(..) => panic!("a group holds one bucket"),
                 Step::Pause => self.steps_left = 0,
                 Step::Done(done) => {
                     self.end(done, calls, n, site);
@@ -178,7 +178,7 @@ impl StaleReader {
             return false;
         };
         self.database.take_if(|(index, _)| *index != journal.stored());
-        let open = || (journal.stored(), Database::new(languages.clone()));
+        let open = || (journal.stored(), database_of(journal, languages));
         let moment = Moment {
             keeps_expired: !active(Mutant::StaleReadExpires),
             ..moment
@@ -220,7 +220,7 @@ impl StaleReader {
     /// True if the job that runs waits for this answer of the store.
     pub(crate) fn awaits(&self, token: Token) -> bool {
         let state = self.running.as_ref().map(|running| &running.state);
-        matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked)) if *asked == token)
+        matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked, _)) if *asked == token)
     }
 
     /// The store has answered the job that runs.
@@ -232,9 +232,10 @@ impl StaleReader {
                 site.note_damage(key);
                 None
             }
-            (_, reply) => records::checked_page_in(reply, site)
+            (State::Scanning(_, direction), reply) => records::checked_page_in(reply, site)
                 .filter(|page| page.damaged.is_empty())
-                .map(|page| Given::Page(records::named(&page))),
+                .map(|page| Given::Page(records::named(&page, *direction))),
+            (State::Getting(..) | State::Ready(_) | State::Failed, _) => None,
         };
         running.state = given.map_or(State::Failed, State::Ready);
     }

@@ -4,12 +4,28 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use torc_txn::LanguageId;
+
 use crate::base::id::BucketId;
 use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
 use crate::model::quorum::QuorumSize;
 
 /// The Redis databases whose buckets are called `db.2` to `db.15`.
 pub(crate) const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
+
+/// Buckets that their first use creates have ids from here on. All other ids lie below it.
+pub(crate) const RESERVED_IDS: u32 = 1 << 31;
+
+/// The name of the pool: the consistent bucket that holds all of DynamoDB's tables.
+pub const POOL: &str = "ddb.";
+/// Its id in every cluster, beyond those of the databases.
+pub const POOL_ID: BucketId = BucketId(RESERVED_IDS + 256);
+
+/// The one language whose jobs a consistent bucket runs: DynamoDB's in the pool, and Redis's in all others.
+#[must_use]
+pub fn language_of(bucket: BucketId) -> LanguageId {
+    LanguageId((bucket == POOL_ID).into())
+}
 
 /// The side of CAP that a bucket took at creation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +68,7 @@ pub enum StorageClass {
 pub struct Bucket {
     /// Never reused.
     pub id: BucketId,
-    /// `[a-z0-9_-]{1,64}`, or that of a database; placement hashes it.
+    /// `[a-z0-9_-]{1,64}`, or that of a database or the pool; placement hashes it.
     pub name: Arc<str>,
     pub mode: Mode,
     /// The replication factor wanted. The ring gives the effective one (`Ring::copies`): 1 on one node, 2 on two.
@@ -118,7 +134,7 @@ impl Bucket {
         ]
     }
 
-    /// True if `name` may name a bucket.
+    /// True if `name` may name a bucket of keys: any but the pool.
     #[must_use]
     pub fn is_name(name: &str) -> bool {
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
@@ -147,7 +163,7 @@ pub type Databases = BTreeMap<u8, Arc<str>>;
 pub struct Catalog {
     by_id: BTreeMap<BucketId, Arc<Bucket>>,
     by_name: BTreeMap<Arc<str>, BucketId>,
-    /// Databases' buckets that are not created yet (`cluster/databases.rs`). Lookups find them, but listings don't.
+    /// Buckets that their first use will create (`cluster/databases.rs`). Lookups find them, but listings don't.
     unused: BTreeMap<BucketId, Arc<Bucket>>,
     databases: Databases,
 }
@@ -172,13 +188,19 @@ impl Catalog {
         self
     }
 
-    /// The same catalog with the databases' own buckets, of which these are not created yet.
+    /// The same catalog with the names of the databases' own buckets.
     #[must_use]
-    pub(crate) fn with_unused(mut self, unused: impl IntoIterator<Item = Bucket>) -> Self {
+    pub(crate) fn with_own_buckets(mut self) -> Self {
         for number in DATABASES_WITH_OWN_BUCKET {
             let name = || Bucket::name_of_database(number).into();
             self.databases.entry(number).or_insert_with(name);
         }
+        self
+    }
+
+    /// The same catalog with these buckets, which are not created yet.
+    #[must_use]
+    pub(crate) fn with_unused(mut self, unused: impl IntoIterator<Item = Bucket>) -> Self {
         for bucket in unused {
             self.by_name.insert(bucket.name.clone(), bucket.id);
             self.unused.insert(bucket.id, Arc::new(bucket));
@@ -211,6 +233,12 @@ impl Catalog {
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&Arc<Bucket>> {
         self.by_name.get(name).and_then(|id| self.bucket(*id))
+    }
+
+    /// The pool, also before its first use; `None` until all nodes have [`TABLES`](crate::base::features::TABLES).
+    #[must_use]
+    pub fn pool(&self) -> Option<&Arc<Bucket>> {
+        self.bucket(POOL_ID)
     }
 
     /// All buckets that were created, by id.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use torc_txn::Direction;
 
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
@@ -44,6 +45,8 @@ pub enum StoreOp {
     Scan {
         /// From where to where.
         range: Range,
+        /// From which of its ends.
+        direction: Direction,
         /// Where the bucket lives.
         class: StorageClass,
         /// Most records.
@@ -292,11 +295,12 @@ pub enum StoreReply {
 /// page.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ScanPage {
-    /// In key order.
+    /// In the direction of the scan.
     pub records: Vec<(RecordKey, Arc<Record>)>,
     /// Names in the page whose record is damaged: they count as unknown, not as absent.
     pub damaged: Vec<RecordKey>,
-    /// Where to go on; `None` at the end of the range. The page is complete below this name.
+    /// The `start` of the rest of the range, or backwards its `end`; `None` if there is no rest. The page is complete
+    /// below this name, or backwards from it up.
     pub next: Option<Bytes>,
 }
 

@@ -477,10 +477,16 @@ impl Cluster {
             StoreOp::Scan { .. } if !disk.unreadable.is_empty() => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Scan {
                 range,
+                direction,
                 records_max,
                 bytes_max,
                 ..
             } => {
+                assert_eq!(
+                    direction,
+                    torc_txn::Direction::Forwards,
+                    "only tables are read backwards"
+                );
                 let (mut page, mut bytes) = (torc_core::model::storage::ScanPage::default(), 0);
                 for (key, record) in &disk.records {
                     let name = key.as_bytes();

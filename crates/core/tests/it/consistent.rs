@@ -5,12 +5,14 @@ mod memory;
 mod stale_reads;
 mod weather;
 
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::cluster;
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::NoRescue;
+use torc_core::model::bucket::{POOL_ID, language_of};
 use torc_core::model::command::{Call, Command, Options};
-use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 use torc_redis::{Job, RedisJob, RedisReplies, Reply};
@@ -414,4 +416,36 @@ fn reads_go_on_while_no_follower_has_disk_space_for_an_entry() {
     }
     cluster.run_for_ms(11_000);
     assert_eq!(cluster.call(leader, "GET a"), Ok(Reply::bulk("1")));
+}
+
+/// These nodes have only the language of Redis.
+#[test]
+fn a_call_in_another_language_than_its_bucket_or_its_node_has_is_refused() {
+    let mut cluster = Cluster::new(1);
+    let member = cluster::Member {
+        features: features::ALL,
+        dc: "dc1".into(),
+        ..cluster::Member::named("n1")
+    };
+    cluster.decide(|expected| cluster::Command::Describe {
+        expected,
+        id: N1,
+        member,
+    });
+    let of_tables = |bucket| {
+        let job = torc_txn::JobWriter::new(language_of(POOL_ID)).finish();
+        Command::Call(Call {
+            bucket,
+            job,
+            wait_ms: 0,
+            options: Options::default(),
+        })
+    };
+    let mut cause = |command| match cluster.ask(N1, command) {
+        Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => failure.cause,
+        other => panic!("a call gave {other:?}"),
+    };
+    assert!(matches!(cause(call_in(POOL_ID, "FLUSHDB")), Cause::WrongMode(text) if text.contains("DynamoDB port")));
+    assert!(matches!(cause(of_tables(STRONG)), Cause::WrongMode(_)));
+    assert!(matches!(cause(of_tables(POOL_ID)), Cause::Unavailable(_)));
 }

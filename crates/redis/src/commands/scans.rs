@@ -43,13 +43,7 @@ impl Listing<'_> {
         }
         let (mut start, end) = tx.heads_from(cursor);
         loop {
-            let page = tx
-                .scan(Range {
-                    start,
-                    end: end.clone(),
-                    records_max: count + 1,
-                })
-                .await;
+            let page = tx.scan(Range::forwards(start, end.clone(), count + 1)).await;
             start = page.next.unwrap_or_else(|| end.clone());
             let next = if start < end {
                 names::split_head(&start).ok_or(Error::DAMAGED)?.0

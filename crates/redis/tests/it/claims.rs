@@ -1,14 +1,12 @@
 //! Robustness: no arguments, jobs, replies or records make the database panic.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use proptest::collection::{btree_map, vec};
+use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use proptest::sample::{Index, select};
 use torc_redis::limits::REPLY_DEPTH_MAX;
 use torc_redis::{Job, JobBuilder, Memory, Redis, RedisReplies, Replies, Reply, commands};
-use torc_txn::{Ending, Language, Page, Range};
+use torc_txn::{Ending, Language};
 
 use crate::lines::{ask, job, shown};
 
@@ -138,27 +136,6 @@ proptest! {
         let encoded = Replies::of(&replies);
         assert_eq!(encoded.decode(), Some(replies));
         Replies(damaged(&encoded.0, &damage)).decode();
-    }
-
-    #[test]
-    fn an_overlaid_page_is_complete_below_its_next(
-        older in btree_map(0..12_u8, Just(true), 0..8),
-        newer in btree_map(0..14_u8, any::<bool>(), 0..8),
-        cut in 1..=12_u8,
-        records_max in 1..9_u32,
-    ) {
-        let name = |byte: u8| Bytes::from(vec![byte]);
-        let range = Range { start: name(0), end: name(12), records_max };
-        let mut all: BTreeMap<_, _> = older.keys().map(|&byte| (name(byte), Some(name(0)))).collect();
-        let below = |all: &BTreeMap<Bytes, Option<Bytes>>, end: Bytes| -> Vec<_> {
-            all.range(..end).filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect()
-        };
-        let page = Page { records: below(&all, name(cut)), next: (cut < 12).then(|| name(cut)) };
-        let newer: Vec<_> = newer.iter().map(|(&byte, is_put)| (name(byte), is_put.then(|| name(1)))).collect();
-        let page = page.overlaid(&range, newer.iter().map(|(name, value)| (name, value.as_ref())));
-        all.extend(newer);
-        assert!(page.records.len() <= records_max as usize && page.next != Some(range.start));
-        assert_eq!(page.records, below(&all, page.next.unwrap_or(range.end)));
     }
 }
 

@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use lsm_tree::compaction::{CompactionStrategy, Leveled};
 use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
-use torc_core::model::storage::{Corruption, StoreError};
+use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;
@@ -160,6 +160,7 @@ impl Tables {
         &self,
         from: &[u8],
         end: Option<&[u8]>,
+        direction: Direction,
         is_wanted: F,
     ) -> impl Iterator<Item = Read> + use<F>
     where
@@ -167,7 +168,7 @@ impl Tables {
     {
         let tree = self.tree_of(from);
         let scan = Arc::clone(&lock(&tree.scans));
-        guarded(tree.read().entries(from, end, is_wanted)).map(move |entry| {
+        guarded(tree.read().entries(from, end, direction, is_wanted)).map(move |entry| {
             let _held = &scan;
             entry.map_err(of_read)
         })

@@ -14,6 +14,7 @@ use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{AbstractTree, AnyTree, BoxedIterator, Guard, InternalValue, KeyRange, Slice, Table};
+use torc_core::model::storage::Direction;
 
 use super::error::{damaged, guarded, is_lost};
 use super::{NEWEST, values};
@@ -91,6 +92,7 @@ impl Current {
         &self,
         from: &[u8],
         end: Option<&[u8]>,
+        direction: Direction,
         is_wanted: F,
     ) -> impl Iterator<Item = Entry> + use<F>
     where
@@ -104,7 +106,8 @@ impl Current {
         // tables.
         let (version, mut separated) = loop {
             let version = self.tree.current_version();
-            let separated = (version.blob_file_count() > 0).then(|| self.tree.range(range.clone(), NEWEST, None));
+            let scan = || direction.over(self.tree.range(range.clone(), NEWEST, None));
+            let separated = (version.blob_file_count() > 0).then(scan);
             if separated.is_none() || self.tree.current_version().id() == version.id() {
                 break (version, separated);
             }
@@ -115,7 +118,7 @@ impl Current {
             let (run, range, errors) = (Arc::clone(run), range.clone(), Arc::clone(&self.errors));
             Box::new((first..beyond).flat_map(move |at| read(&run[at], range.clone(), &errors))) as BoxedIterator<'_>
         });
-        let entries = MvccStream::new(Merger::new(runs.collect()));
+        let entries = direction.over(MvccStream::new(Merger::new(runs.collect())));
         let (tree, errors) = (self.tree.clone(), Arc::clone(&self.errors));
         entries
             .filter_ok(move |entry| is_wanted(&entry.key.user_key))

@@ -17,7 +17,7 @@ use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, CompressionType, Error, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
-use torc_core::model::storage::{Corruption, StoreError};
+use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use super::error::{guard, of_read};
 use super::{Item, RUNS_MAX, Tables, is_guarded, merge};
@@ -51,7 +51,7 @@ fn flush(tables: &Tables, text: &str) {
 
 /// A scan of all records.
 fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<> {
-    let entries = tables.entries(b"", None, |_| true);
+    let entries = tables.entries(b"", None, Direction::Forwards, |_| true);
     entries.filter_map_ok(|(name, stored)| Some((name, stored?)))
 }
 

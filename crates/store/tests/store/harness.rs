@@ -16,7 +16,7 @@ use torc_core::model::bucket::StorageClass::{self, Disk, Memory};
 use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    BootState, CleanMarker, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
+    BootState, CleanMarker, Direction, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
 };
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
@@ -248,7 +248,7 @@ impl Tested {
     }
 }
 
-fn class_of(bucket: BucketId) -> StorageClass {
+pub fn class_of(bucket: BucketId) -> StorageClass {
     if bucket == IN_MEMORY { Memory } else { Disk }
 }
 
@@ -279,6 +279,7 @@ pub fn scan(range: Range, records_max: u32, bytes_max: usize, is_background: boo
     StoreOp::Scan {
         class: class_of(range.bucket),
         range,
+        direction: Direction::Forwards,
         records_max,
         bytes_max,
         is_background,

@@ -9,16 +9,17 @@ use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Durability;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{StoreOp, Write};
+use torc_core::model::storage::{Direction, Range, StoreOp, Write};
 
-use crate::harness::{Dir, IN_MEMORY, Tested, all_of, record, scan, write};
+use crate::harness::{Dir, IN_MEMORY, Tested, all_of, class_of, record, write};
 
 #[derive(Clone, Debug)]
 enum Step {
     /// The next commit does not wait for this one.
     Commit(Vec<Write>, Durability, bool),
     Get(RecordKey),
-    Scan(u32, usize),
+    /// Most records and bytes of a page, and the bounds in each bucket.
+    Scan(u32, usize, Option<(u64, u64)>),
     Restart {
         is_clean: bool,
     },
@@ -33,28 +34,51 @@ fn step() -> impl Strategy<Value = Step> {
     let durability = prop_oneof![Just(Durability::Synced), Just(Durability::Buffered)];
     let commit = (vec(write, 1..6), durability, any::<bool>());
     let bytes_max = prop_oneof![Just(1_usize), Just(10_000), Just(1 << 20)];
+    let scan = (1_u32..40, bytes_max, proptest::option::of((0_u64..40, 20_u64..61)));
     prop_oneof![
         12 => commit.prop_map(|(writes, durability, is_cold)| Step::Commit(writes, durability, is_cold)),
         8 => key().prop_map(Step::Get),
-        2 => (1_u32..40, bytes_max).prop_map(|(records, bytes)| Step::Scan(records, bytes)),
+        2 => scan.prop_map(|(records, bytes, bounds)| Step::Scan(records, bytes, bounds)),
         2 => any::<bool>().prop_map(|is_clean| Step::Restart { is_clean }),
     ]
 }
 
-/// The records of all buckets, read page by page.
-fn all(tested: &mut Tested, records_max: u32, bytes_max: usize) -> Vec<(RecordKey, Arc<Record>)> {
-    let mut found = Vec::new();
-    for mut range in [1, 2, 3, 4].map(BucketId).map(all_of) {
-        loop {
-            let page = tested.page(scan(range.clone(), records_max, bytes_max, false));
-            assert!(page.records.len() <= records_max as usize);
-            found.extend(page.records);
-            let Some(next) = page.next else { break };
-            assert!(next > range.start);
-            range.start = next;
+fn range_of(bucket: BucketId, bounds: Option<(u64, u64)>) -> Range {
+    let name = |at: u64| RecordKey::new(bucket, at << 58, b"k", b"").to_bytes();
+    bounds.map_or(all_of(bucket), |(start, end)| Range {
+        bucket,
+        start: name(start),
+        end: Some(name(end)),
+    })
+}
+
+/// The records of a range, read page by page.
+fn all(
+    tested: &mut Tested,
+    mut rest: Range,
+    direction: Direction,
+    records_max: u32,
+    bytes_max: usize,
+) -> Vec<(RecordKey, Arc<Record>)> {
+    let (mut found, class, is_background) = (Vec::new(), class_of(rest.bucket), false);
+    loop {
+        let range = rest.clone();
+        let page = tested.page(StoreOp::Scan {
+            range,
+            direction,
+            class,
+            records_max,
+            bytes_max,
+            is_background,
+        });
+        assert!(page.records.len() <= records_max as usize);
+        found.extend(page.records);
+        let Some(next) = page.next else { return found };
+        match direction {
+            Direction::Forwards => assert!(std::mem::replace(&mut rest.start, next.clone()) < next),
+            Direction::Backwards => assert!(rest.end.replace(next.clone()).is_none_or(|end| next < end)),
         }
     }
-    found
 }
 
 proptest! {
@@ -64,7 +88,7 @@ proptest! {
     fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120)) {
         let mut tested = Dir::in_memory().open();
         let (mut model, mut commits) = (BTreeMap::new(), Vec::new());
-        for step in steps.into_iter().chain([Step::Scan(7, 20_000)]) {
+        for step in steps.into_iter().chain([Step::Scan(7, 20_000, None)]) {
             if !matches!(step, Step::Commit(..)) {
                 tested.run(commits.drain(..));
             }
@@ -74,9 +98,17 @@ proptest! {
                     commits.push(StoreOp::Commit { writes, durability, is_cold });
                 }
                 Step::Get(key) => prop_assert_eq!(tested.get(&key), Ok(model.get(&key).cloned().flatten())),
-                Step::Scan(records_max, bytes_max) => {
-                    let expected = model.iter().filter_map(|(key, record)| Some((key.clone(), record.clone()?)));
-                    prop_assert_eq!(all(&mut tested, records_max, bytes_max), Vec::from_iter(expected));
+                Step::Scan(records_max, bytes_max, bounds) => {
+                    for bucket in [1, 2, 3, 4].map(BucketId) {
+                        let (start, end) = bounds.unwrap_or((0, 60));
+                        let is_within = |key: &RecordKey| (start..end).contains(&(key.hash64() >> 58));
+                        let held = model.iter().filter(|(key, _)| key.bucket() == bucket && is_within(key));
+                        let held = held.filter_map(|(key, record)| Some((key.clone(), record.clone()?)));
+                        for direction in [Direction::Forwards, Direction::Backwards] {
+                            let found = all(&mut tested, range_of(bucket, bounds), direction, records_max, bytes_max);
+                            prop_assert_eq!(found, Vec::from_iter(direction.over(held.clone())));
+                        }
+                    }
                 }
                 Step::Restart { is_clean } => {
                     tested = if is_clean { tested.stop() } else { tested.end() }.open();

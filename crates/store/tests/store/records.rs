@@ -9,7 +9,8 @@ use torc_core::model::bucket::Durability;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    Generation, HintMemory, Meta, PeerMemory, Range, ReplicaState, ScrubMemory, StoreError, StoreOp, StoreReply,
+    Direction, Generation, HintMemory, Meta, PeerMemory, Range, ReplicaState, ScrubMemory, StoreError, StoreOp,
+    StoreReply,
 };
 use torc_store::FsyncFault;
 
@@ -64,6 +65,12 @@ fn a_scan_of_many_removed_names_comes_forward_page_by_page() {
     tested.run((0..3_000).map(|number| put(name(number), None)));
     let page = tested.page(scan(all_of(BUCKET), 10, 1 << 20, false));
     assert_eq!((page.records.len(), page.next), (0, Some(name(1_010).to_bytes())));
+    let mut backwards = scan(all_of(BUCKET), 10, 1 << 20, false);
+    if let StoreOp::Scan { direction, .. } = &mut backwards {
+        *direction = Direction::Backwards;
+    }
+    let page = tested.page(backwards);
+    assert_eq!((page.records.len(), page.next), (1, Some(name(1_990).to_bytes())));
 }
 
 #[test]

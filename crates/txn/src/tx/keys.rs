@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::error::{Error, Result};
 use crate::head::{Expiry, Head, Kind};
 use crate::limits::KEY_BYTES_MAX;
-use crate::names::{self, BucketIndex, Name};
+use crate::names::{self, Name};
 use crate::root::GENERATIONS;
 use crate::tx::Tx;
 use crate::tx::state::{Traces, cost};
@@ -167,7 +167,7 @@ impl Tx {
         let name = {
             let state = self.state();
             let name = state.root.head_name(key);
-            if let Some(record) = state.draft.writes.get(BucketIndex::FIRST, &name) {
+            if let Some(record) = state.draft.writes.get(&name) {
                 return record.cloned();
             }
             if let Some((_, record)) = state.draft.heads.iter().find(|(known, _)| known[..] == name[..]) {
@@ -175,7 +175,7 @@ impl Tx {
             }
             Bytes::copy_from_slice(&name)
         };
-        let record = self.load(BucketIndex::FIRST, name.clone()).await;
+        let record = self.load(name.clone()).await;
         let draft = &mut self.state().draft;
         draft.work += cost(record.as_ref());
         draft.heads.swap(0, 1);

@@ -1,5 +1,5 @@
-//! A scan cache: the last page that a nested operation has read in the first bucket, as it was before the job. Scripts
-//! walk in short steps and then read what they have found, and each trip to the store takes longer than an operation.
+//! A scan cache: the last page that a nested operation has read forwards, as it was before the job. Scripts walk in
+//! short steps and then read what they have found, and each trip to the store takes longer than an operation.
 
 use bytes::Bytes;
 

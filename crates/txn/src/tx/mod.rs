@@ -20,8 +20,8 @@ use bytes::Bytes;
 
 use crate::error::{Error, Result};
 use crate::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
-use crate::names::{BucketIndex, Name, mixed};
-use crate::page::{Page, Range};
+use crate::names::{Name, mixed};
+use crate::page::{Direction, Page, Range};
 use crate::step::{Given, Moment, Step};
 
 pub use heads::Heads;
@@ -29,7 +29,7 @@ use last_page::LastPage;
 use state::{State, cost};
 pub use walk::Walk;
 
-/// The running job's access to records. Functions that name no bucket mean [`BucketIndex::FIRST`].
+/// The running job's access to records.
 pub struct Tx {
     state: RefCell<State>,
     /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
@@ -75,42 +75,30 @@ impl Tx {
         mixed(mixed(state.moment.seed).wrapping_add(state.draft.draws))
     }
 
-    pub fn get(&self, name: &Name) -> impl Future<Output = Option<Bytes>> {
-        self.get_in(BucketIndex::FIRST, name)
-    }
-
-    /// A record of any bucket of the group.
-    pub async fn get_in(&self, bucket: BucketIndex, name: &Name) -> Option<Bytes> {
-        let written = self
-            .state()
-            .draft
-            .writes
-            .get(bucket, name)
-            .map(Option::<&Bytes>::cloned);
+    pub async fn get(&self, name: &Name) -> Option<Bytes> {
+        let written = self.state().draft.writes.get(name).map(Option::<&Bytes>::cloned);
         let record = match written {
             Some(record) => record,
-            None => self.load(bucket, name.clone()).await,
+            None => self.load(name.clone()).await,
         };
         self.work(cost(record.as_ref())).await;
         record
     }
 
     /// The record as it was before the job.
-    async fn load(&self, bucket: BucketIndex, name: Name) -> Option<Bytes> {
-        if bucket == BucketIndex::FIRST
-            && let Some(record) = self.state().draft.last_page.get(&name)
-        {
+    async fn load(&self, name: Name) -> Option<Bytes> {
+        if let Some(record) = self.state().draft.last_page.get(&name) {
             return record;
         }
-        match self.ask(Ok(Step::Get(bucket, name))).await {
+        match self.ask(Ok(Step::Get(name))).await {
             Given::Record(record) => record,
             Given::Nothing | Given::Page(_) => panic!("the driver answers a get with a record"),
         }
     }
 
     /// A page as it was before the job.
-    async fn load_page(&self, bucket: BucketIndex, range: Range) -> Page {
-        match self.ask(Ok(Step::Scan(bucket, range))).await {
+    async fn load_page(&self, range: Range) -> Page {
+        match self.ask(Ok(Step::Scan(range))).await {
             Given::Page(page) => page,
             Given::Nothing | Given::Record(_) => panic!("the driver answers a scan with a page"),
         }
@@ -119,51 +107,34 @@ impl Tx {
     async fn load_page_ahead(&self, range: &Range) -> Page {
         let wanted = self.state().draft.last_page.to_read(range);
         if let Some(wanted) = wanted {
-            let page = self.load_page(BucketIndex::FIRST, wanted.clone()).await;
+            let page = self.load_page(wanted.clone()).await;
             self.state().draft.last_page = LastPage::new(&wanted, page);
         }
         self.state().draft.last_page.page(range)
     }
 
     /// The first records of a range.
-    pub fn scan(&self, range: Range) -> impl Future<Output = Page> {
-        self.scan_in(BucketIndex::FIRST, range)
-    }
-
-    /// The first records of a range in any bucket of the group.
-    pub async fn scan_in(&self, bucket: BucketIndex, range: Range) -> Page {
+    pub async fn scan(&self, range: Range) -> Page {
         if range.start >= range.end {
             return Page::default();
         }
-        let page = if bucket == BucketIndex::FIRST && self.is_nested() {
+        let page = if range.direction == Direction::Forwards && self.is_nested() {
             self.load_page_ahead(&range).await
         } else {
-            self.load_page(bucket, range.clone()).await
+            self.load_page(range.clone()).await
         };
         let mut work = 1 + page.records.len();
-        let page = page.overlaid(
-            &range,
-            self.state()
-                .draft
-                .writes
-                .from(bucket, &range.start)
-                .inspect(|_| work += 1),
-        );
+        let page = page.overlaid(&range, self.state().draft.writes.within(&range).inspect(|_| work += 1));
         self.work(work).await;
         page
     }
 
     pub fn put(&self, name: Name, value: Bytes) {
-        self.write_in(BucketIndex::FIRST, name, Some(value));
+        self.state().draft.write(name, Some(value));
     }
 
     pub fn delete(&self, name: Name) {
-        self.write_in(BucketIndex::FIRST, name, None);
-    }
-
-    /// Writes a record of any bucket of the group; `None` deletes it.
-    pub fn write_in(&self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
-        self.state().draft.write_in(bucket, name, value);
+        self.state().draft.write(name, None);
     }
 
     /// Counts about so many microseconds of work, and pauses if that is due.

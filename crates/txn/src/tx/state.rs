@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::head::Head;
 use crate::limits::ITEM_BYTES;
-use crate::names::{self, BucketIndex, Name};
+use crate::names::{self, Name};
 use crate::root::Root;
 use crate::statistics::Expiring;
 use crate::step::Moment;
@@ -96,12 +96,8 @@ impl Draft {
     }
 
     pub(crate) fn write(&mut self, name: Name, value: Option<Bytes>) {
-        self.write_in(BucketIndex::FIRST, name, value);
-    }
-
-    pub(crate) fn write_in(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
         self.work += cost(value.as_ref());
-        self.writes.put(bucket, name, value);
+        self.writes.put(name, value);
     }
 
     pub(crate) fn signal(&mut self, signal: Bytes) {
@@ -199,7 +195,7 @@ impl State {
             let head = self
                 .draft
                 .writes
-                .get(BucketIndex::FIRST, &self.root.head_name(&signal[1..]))
+                .get(&self.root.head_name(&signal[1..]))
                 .flatten()
                 .and_then(Head::decode);
             head.is_some_and(|head| head.kind as u8 == signal[0]) && seen.insert(signal.clone())

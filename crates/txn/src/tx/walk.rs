@@ -7,8 +7,7 @@ use crate::names::{self, Name};
 use crate::page::Range;
 use crate::tx::Tx;
 
-/// Reads a range of the first bucket. Each page is twice as long as the one before. Writes do not change the
-/// page that it holds.
+/// Reads a range. Each page is twice as long as the one before. Writes do not change the page that it holds.
 pub struct Walk {
     rest: Range,
     page: std::vec::IntoIter<(Name, Bytes)>,
@@ -17,15 +16,18 @@ pub struct Walk {
 impl Walk {
     /// The records from `start` up to `end`.
     pub fn new(start: Bytes, end: Bytes, first_page_records: u32) -> Self {
-        let records_max = first_page_records.clamp(1, PAGE_RECORDS_MAX);
-        Self {
-            rest: Range {
-                start,
-                end,
-                records_max,
-            },
-            page: Vec::new().into_iter(),
-        }
+        Self::over(Range::forwards(start, end, first_page_records))
+    }
+
+    /// The same records, the highest name first.
+    pub fn backwards(start: Bytes, end: Bytes, first_page_records: u32) -> Self {
+        Self::over(Range::backwards(start, end, first_page_records))
+    }
+
+    fn over(mut rest: Range) -> Self {
+        rest.records_max = rest.records_max.clamp(1, PAGE_RECORDS_MAX);
+        let page = Vec::new().into_iter();
+        Self { rest, page }
     }
 
     /// The records whose names begin with `prefix`.
@@ -37,11 +39,10 @@ impl Walk {
         )
     }
 
-    /// The next record, in the order of names.
     pub async fn next(&mut self, tx: &Tx) -> Option<(Name, Bytes)> {
         while self.page.len() == 0 && self.rest.start < self.rest.end {
             let page = tx.scan(self.rest.clone()).await;
-            self.rest.start = page.next.unwrap_or_else(|| self.rest.end.clone());
+            self.rest.advance(page.next);
             self.rest.records_max = (self.rest.records_max * 2).min(PAGE_RECORDS_MAX);
             self.page = page.records.into_iter();
         }

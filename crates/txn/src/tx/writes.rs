@@ -5,17 +5,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::limits::ITEM_BYTES;
-use crate::names::{BucketIndex, Name};
-
-type Records = BTreeMap<Name, Write>;
+use crate::names::Name;
+use crate::page::Range;
 
 #[derive(Default)]
 pub(crate) struct Writes {
-    first: Records,
-    /// Most jobs write only to the first bucket, and need no allocation for this.
-    others: BTreeMap<BucketIndex, Records>,
+    records: BTreeMap<Name, Write>,
     /// What writes have replaced: once for each name and open mark, however often a script writes the name.
-    replaced: Vec<(BucketIndex, Name, Option<Write>)>,
+    replaced: Vec<(Name, Option<Write>)>,
     /// How many marks were set.
     marks: u64,
     /// The number of the innermost open mark; 0 if none is open.
@@ -41,25 +38,24 @@ impl Writes {
     }
 
     /// `Some(None)` if the job has deleted the record.
-    pub(crate) fn get(&self, bucket: BucketIndex, name: &[u8]) -> Option<Option<&Bytes>> {
-        self.records(bucket)?.get(name).map(|write| write.value.as_ref())
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Option<&Bytes>> {
+        self.records.get(name).map(|write| write.value.as_ref())
     }
 
-    pub(crate) fn from(&self, bucket: BucketIndex, start: &Name) -> impl Iterator<Item = (&Name, Option<&Bytes>)> {
-        let range = self.records(bucket).map(|records| records.range::<Name, _>(start..));
-        range
-            .unwrap_or_default()
-            .map(|(name, write)| (name, write.value.as_ref()))
+    /// In the direction of the range.
+    pub(crate) fn within(&self, range: &Range) -> impl Iterator<Item = (&Name, Option<&Bytes>)> {
+        let writes = range.direction.over(self.records.range::<Name, _>(range.names()));
+        writes.map(|(name, write)| (name, write.value.as_ref()))
     }
 
-    pub(crate) fn put(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
+    pub(crate) fn put(&mut self, name: Name, value: Option<Bytes>) {
         let weight = |write: &Write| ITEM_BYTES + name.len() + write.value.as_ref().map_or(0, Bytes::len);
         let write = Write { value, mark: self.open };
         self.bytes += weight(&write);
-        let old = self.records_mut(bucket).insert(name.clone(), write);
+        let old = self.records.insert(name.clone(), write);
         self.bytes -= old.as_ref().map_or(0, weight);
         if precedes(old.as_ref(), self.open) {
-            self.replaced.push((bucket, name, old));
+            self.replaced.push((name, old));
         }
     }
 
@@ -76,7 +72,7 @@ impl Writes {
     pub(crate) fn keep(&mut self, mark: Mark) {
         self.open = mark.outer;
         self.replaced
-            .extract_if(mark.replaced.., |(_, _, old)| !precedes(old.as_ref(), mark.outer))
+            .extract_if(mark.replaced.., |(_, old)| !precedes(old.as_ref(), mark.outer))
             .for_each(drop);
     }
 
@@ -85,45 +81,26 @@ impl Writes {
         if mark.bytes == 0 {
             // A long job that is stopped must not need seconds more for this.
             self.replaced.truncate(mark.replaced);
-            self.others.clear();
-            return self.first.clear();
+            return self.records.clear();
         }
         while self.replaced.len() > mark.replaced
-            && let Some((bucket, name, old)) = self.replaced.pop()
+            && let Some((name, old)) = self.replaced.pop()
         {
             match old {
-                Some(old) => self.records_mut(bucket).insert(name, old),
-                None => self.records_mut(bucket).remove(&name),
+                Some(old) => self.records.insert(name, old),
+                None => self.records.remove(&name),
             };
         }
     }
 
     /// All writes, with capacity for the root and the answer.
-    pub(crate) fn finish(self) -> Vec<(BucketIndex, Name, Option<Bytes>)> {
+    pub(crate) fn finish(self) -> Vec<(Name, Option<Bytes>)> {
         if self.bytes == 0 {
             return Vec::new();
         }
-        let mut writes = Vec::with_capacity(self.first.len() + 2);
-        let mut add = |(bucket, records): (BucketIndex, Records)| {
-            writes.extend(records.into_iter().map(|(name, write)| (bucket, name, write.value)));
-        };
-        add((BucketIndex::FIRST, self.first));
-        self.others.into_iter().for_each(add);
+        let mut writes = Vec::with_capacity(self.records.len() + 2);
+        writes.extend(self.records.into_iter().map(|(name, write)| (name, write.value)));
         writes
-    }
-
-    fn records(&self, bucket: BucketIndex) -> Option<&Records> {
-        match bucket {
-            BucketIndex::FIRST => Some(&self.first),
-            other => self.others.get(&other),
-        }
-    }
-
-    fn records_mut(&mut self, bucket: BucketIndex) -> &mut Records {
-        match bucket {
-            BucketIndex::FIRST => &mut self.first,
-            other => self.others.entry(other).or_default(),
-        }
     }
 }
 
@@ -139,18 +116,15 @@ mod tests {
     #[test]
     fn a_script_that_writes_one_name_again_and_again_keeps_one_old_value() {
         let mut writes = Writes::default();
-        writes.put(BucketIndex::FIRST, "name".into(), Some("first".into()));
+        writes.put("name".into(), Some("first".into()));
         let (bytes, script) = (writes.bytes(), writes.mark());
         for _ in 0..10 {
             let command = writes.mark();
-            writes.put(BucketIndex::FIRST, "name".into(), None);
+            writes.put("name".into(), None);
             writes.keep(command);
         }
         assert_eq!((writes.replaced.len(), writes.bytes()), (1, bytes - "first".len()));
         writes.undo(script);
-        assert_eq!(
-            writes.finish(),
-            [(BucketIndex::FIRST, "name".into(), Some("first".into()))]
-        );
+        assert_eq!(writes.finish(), [("name".into(), Some("first".into()))]);
     }
 }

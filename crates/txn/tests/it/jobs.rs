@@ -1,4 +1,4 @@
-//! Languages, stored answers, aborts, limits and buckets.
+//! Languages, stored answers, aborts and limits.
 
 use bytes::Bytes;
 use torc_txn::{CallId, Ending, Job, JobLimits, JobWriter, LanguageId};
@@ -120,14 +120,12 @@ fn a_job_ends_before_the_reply_that_its_caller_does_not_take() {
 }
 
 #[test]
-fn buckets_have_their_own_names_and_are_written_together() {
+fn a_failed_operation_or_transaction_leaves_no_record() {
     let mut memory = memory();
-    let lines = "write 0 a; write 1 b; write 2 c; write 1 d fails; read 1 b; read 0 b; scan 1";
-    assert_eq!(ask(&mut memory, lines), "ok; ok; ok; Malformed; b; none; b");
-    let failed = transaction("write 0 e; write 1 e; write 2 e fails");
-    assert_eq!(shown(&memory.call(&failed)), "Malformed");
     assert_eq!(
-        ask(&mut memory, "write 2 f; scan 0; scan 1; scan 2; read 2 c"),
-        "ok; a; b; cf; c"
+        ask(&mut memory, "write a; write b fails; forwards a z"),
+        "ok; Malformed; <a>"
     );
+    assert_eq!(shown(&memory.call(&transaction("write c; write d fails"))), "Malformed");
+    assert_eq!(ask(&mut memory, "write e; backwards a z"), "ok; <ea>");
 }

@@ -5,9 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use torc_txn::codec::put_bytes;
 use torc_txn::kv::{self, Revisions, Value, Write};
-use torc_txn::{
-    BucketIndex, Done, Ending, Error, Job, JobWriter, Language, LanguageId, Languages, Memory, Range, Result, Tx,
-};
+use torc_txn::{Done, Ending, Error, Job, JobWriter, Language, LanguageId, Languages, Memory, Result, Tx, Walk};
 
 pub struct Lines<const ID: u8>;
 
@@ -50,7 +48,6 @@ async fn operation(tx: &Tx, language: u8, words: &[&str]) -> Result<String> {
     let bytes = |word: &str| Bytes::copy_from_slice(word.as_bytes());
     let text = |bytes: Bytes| String::from_utf8_lossy(&bytes).into_owned();
     let number = |word: &str| word.parse::<u64>().unwrap();
-    let bucket = |word| BucketIndex(number(word) as u32);
     let name = |word: &str| bytes(&format!("raw name {word}"));
     let option = |name| words.iter().find_map(|word| word.strip_prefix(name)).unwrap_or("");
     let write = || Write {
@@ -89,28 +86,25 @@ async fn operation(tx: &Tx, language: u8, words: &[&str]) -> Result<String> {
         ["lock", name, owner] => format!("{:?}", kv::lock(tx, name.as_bytes(), &bytes(owner), 10).await?),
         ["renew", name, token] => kv::renew(tx, name.as_bytes(), number(token), 10).await?.to_string(),
         ["unlock", name, token] => kv::unlock(tx, name.as_bytes(), number(token)).await?.to_string(),
-        ["write", index, word, ref fails @ ..] => {
-            tx.write_in(bucket(index), name(word), Some(bytes(word)));
+        ["write", word, ref fails @ ..] => {
+            tx.put(name(word), bytes(word));
             return if fails.is_empty() {
                 Ok("ok".into())
             } else {
                 Err(Error::Malformed)
             };
         }
-        ["read", index, word] => tx.get_in(bucket(index), &name(word)).await.map_or("none".into(), text),
-        ["scan", index] => {
-            let (start, end, records_max) = (name(""), name("~"), 100);
-            let page = tx
-                .scan_in(
-                    bucket(index),
-                    Range {
-                        start,
-                        end,
-                        records_max,
-                    },
-                )
-                .await;
-            page.records.into_iter().map(|(_, record)| text(record)).collect()
+        ["erase", word] => {
+            tx.delete(name(word));
+            "ok".into()
+        }
+        [way @ ("forwards" | "backwards"), start, end] => {
+            let begin = if way == "forwards" { Walk::new } else { Walk::backwards };
+            let (mut walk, mut found) = (begin(name(start), name(end), 1), String::new());
+            while let Some((_, record)) = walk.next(tx).await {
+                found += &text(record);
+            }
+            format!("<{found}>")
         }
         _ => panic!("no operation: {words:?}"),
     })

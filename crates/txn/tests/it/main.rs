@@ -3,3 +3,4 @@
 mod jobs;
 mod kv;
 mod lines;
+mod scans;

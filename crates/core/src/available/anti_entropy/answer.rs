@@ -7,7 +7,7 @@ use crate::base::id::{NodeId, OpId, PartitionId, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
-use crate::model::storage::{Range, ScanPage, StoreOp};
+use crate::model::storage::{Direction, Range, ScanPage, StoreOp};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::Message;
 use crate::site::Site;
@@ -73,6 +73,7 @@ impl Answers {
         }
         let token = site.ask_store(StoreOp::Scan {
             range,
+            direction: Direction::Forwards,
             class: group.class,
             records_max: LISTED_RECORDS_MAX,
             bytes_max: LISTED_BYTES_MAX,

@@ -19,7 +19,7 @@ use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
-use crate::model::storage::{Range, ScanPage, Space, StoreOp};
+use crate::model::storage::{Direction, Range, ScanPage, Space, StoreOp};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Attempt, Message, WriteRecords};
@@ -135,6 +135,7 @@ impl Exchange {
                 if let Some(range) = listing.ranges.pop_front() {
                     let token = site.ask_store(StoreOp::Scan {
                         range: range.clone(),
+                        direction: Direction::Forwards,
                         class: self.group.class,
                         records_max: LISTED_RECORDS_MAX,
                         bytes_max: LISTED_BYTES_MAX,

@@ -14,7 +14,7 @@ use crate::base::id::{BucketId, NodeId, OpId, PartitionId, Token};
 use crate::base::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::base::random::Random;
 use crate::base::time::Time;
-use crate::model::storage::{ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{Direction, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::work::Work;
 use crate::site::Site;
@@ -181,6 +181,7 @@ impl AntiEntropy {
         };
         let token = site.ask_store(StoreOp::Scan {
             range,
+            direction: Direction::Forwards,
             class: group.class,
             records_max,
             bytes_max,

@@ -20,7 +20,7 @@ use crate::base::time::Hlc;
 use crate::cluster::ring::Partitions;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
-use crate::model::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{Direction, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
 use crate::site::change::{Change, PutKind};
 
@@ -201,6 +201,7 @@ impl LocalReplica {
         let token = site.ask_store(StoreOp::Scan {
             class: site.class_of(range.bucket),
             range,
+            direction: Direction::Forwards,
             records_max: STEP_RECORDS_MAX,
             bytes_max: PAGE_BYTES_MAX,
             is_background: false,

@@ -13,7 +13,7 @@ use crate::model::bucket::Bucket;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{AtHand, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{AtHand, Direction, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::protocol::message::{Message, ReadAnswer, ReadReply, Refusal};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
@@ -116,6 +116,7 @@ impl LocalReplica {
                 let bytes_max = (bytes_max as usize).min(PAGE_BYTES_MAX);
                 let token = site.ask_store(StoreOp::Scan {
                     range: self.cleared.without_gone(range),
+                    direction: Direction::Forwards,
                     class,
                     records_max,
                     bytes_max,

@@ -13,7 +13,7 @@ use crate::base::time::Time;
 use crate::model::bucket::StorageClass;
 use crate::model::causality::codec::record_hash;
 use crate::model::key::{FIELD_PREFIX, RecordKey};
-use crate::model::storage::{Generation, Range, ScanPage, StoreOp, StoreReply};
+use crate::model::storage::{Direction, Generation, Range, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::Message;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
@@ -116,6 +116,7 @@ impl ReplicaSide {
                 };
                 let token = site.ask_store(StoreOp::Scan {
                     range,
+                    direction: Direction::Forwards,
                     class,
                     records_max: 1,
                     bytes_max: 1,

@@ -15,7 +15,7 @@ use crate::model::causality::codec::record_hash;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
 use crate::model::quorum::Replica;
-use crate::model::storage::{Range, ScanPage, StoreOp};
+use crate::model::storage::{Direction, Range, ScanPage, StoreOp};
 use crate::site::Site;
 
 /// The interval between the starts of walks, in milliseconds.
@@ -126,6 +126,7 @@ impl Walk {
             .map_or(StorageClass::Disk, |bucket| bucket.storage);
         let scan = StoreOp::Scan {
             range: range.clone(),
+            direction: Direction::Forwards,
             class,
             records_max: PAGE_RECORDS_MAX,
             bytes_max: PAGE_BYTES_MAX,

@@ -17,7 +17,7 @@ use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::causality::codec::{self, record_hash};
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreOp, StoreReply};
+use crate::model::storage::{Direction, DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
 pub(crate) use crate::recovery::rebuild::sources::Aim;
 pub use crate::recovery::rebuild::sources::Shortfall;
@@ -100,6 +100,7 @@ pub(crate) fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Scan {
         class: site.class_of(range.bucket),
         range,
+        direction: Direction::Forwards,
         records_max,
         bytes_max,
         is_background: true,

@@ -10,7 +10,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw};
-use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Mode, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Mode, POOL, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::http::api::{BucketMode, BucketSettings, ConflictRule, DurabilityLevel, PlacementView, StorageKind};
@@ -41,7 +41,9 @@ pub struct BucketChange {
 impl BucketChange {
     pub(crate) fn parse(name: &str, request: &Request<'_>) -> Result<Self, Problem> {
         let name = String::from_utf8_lossy(&percent::decode(name).unwrap_or_default()).into_owned();
-        if !Bucket::is_name(&name) {
+        // The pool's copies can be changed, but nobody creates it by its name.
+        let is_of_pool = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
+        if !Bucket::is_name(&name) && !is_of_pool {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
         }
         let settings: BucketSettings = object::read(&request.body, "the settings of a bucket")?;

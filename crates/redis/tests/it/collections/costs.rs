@@ -49,7 +49,7 @@ fn measure(length: usize, path_records: usize) {
                     !matches!(replies.decode().unwrap()[0], Reply::Error(_) | Reply::Nil),
                     "{line}"
                 );
-                for (_, name, record) in done.writes {
+                for (name, record) in done.writes {
                     writes += 1;
                     bytes += name.len() + record.map_or(0, |record| record.len());
                 }

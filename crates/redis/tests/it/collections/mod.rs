@@ -132,10 +132,7 @@ fn the_bytes_of_a_sorted_set_stay_as_they_are() {
             .iter()
             .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
     };
-    let records: Vec<String> = writes
-        .into_iter()
-        .filter_map(|(_, _, record)| record.map(hex))
-        .collect();
+    let records: Vec<String> = writes.into_iter().filter_map(|(_, record)| record.map(hex)).collect();
     let body = concat!(
         "010000",
         "0002 05ffffffffffffff8740810101 0580808080808080f8bf010161",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Corruption, Range, ScanPage, Scrubbed, StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{Corruption, Direction, Range, ScanPage, Scrubbed, StoreError, StoreOp, StoreReply};
 
 use crate::world::disk::Disk;
 
@@ -24,11 +24,12 @@ impl Disk {
             }
             StoreOp::Scan {
                 range,
+                direction,
                 class,
                 records_max,
                 bytes_max,
                 is_background: _,
-            } => match self.scan(range, *class, *records_max, *bytes_max) {
+            } => match self.scan(range, *direction, *class, *records_max, *bytes_max) {
                 Ok(page) => StoreReply::Page(page),
                 Err(error) => StoreReply::Failed(error),
             },
@@ -46,23 +47,34 @@ impl Disk {
     fn scan(
         &self,
         range: &Range,
+        direction: Direction,
         class: StorageClass,
         records_max: u32,
         bytes_max: usize,
     ) -> Result<ScanPage, StoreError> {
         let mut page = ScanPage::default();
         let mut bytes = 0;
-        for (key, record) in self.records(class) {
+        let mut last: Option<&RecordKey> = None;
+        for (key, record) in direction.over(self.records(class).iter()) {
             let name = key.as_bytes();
-            if range.end.as_ref().is_some_and(|end| name >= &end[..]) {
+            let (is_below, is_above) = (
+                name < &range.start[..],
+                range.end.as_ref().is_some_and(|end| name >= &end[..]),
+            );
+            let (is_past, border) = match direction {
+                Direction::Forwards => (is_above, Some(key)),
+                Direction::Backwards => (is_below, last),
+            };
+            if is_past {
                 break;
             }
-            if name < &range.start[..] || key.bucket() != range.bucket {
+            if is_below || is_above || key.bucket() != range.bucket {
                 continue;
             }
+            last = Some(key);
             let is_full = page.records.len() >= records_max.min(self.page_records_max) as usize || bytes >= bytes_max;
             if is_full && !page.records.is_empty() {
-                page.next = Some(key.to_bytes());
+                page.next = border.map(RecordKey::to_bytes);
                 break;
             }
             if class == StorageClass::Disk && self.damaged.contains(key) {

@@ -1,0 +1,106 @@
+//! The pool: the consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is
+//! unused until its first call creates it. It is never dropped, so its id is the same in every cluster, and of its
+//! settings only the replication can change.
+
+use crate::base::features;
+use crate::cluster::{Cluster, Flaw};
+use crate::model::bucket::{Bucket, POOL, POOL_ID};
+
+fn pool(n: u8) -> Bucket {
+    Bucket {
+        n,
+        ..Bucket::consistent(POOL_ID, POOL)
+    }
+}
+
+/// Checks the settings of a bucket that has the pool's name.
+pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
+    let allowed = Bucket {
+        id: bucket.id,
+        ..pool(bucket.n)
+    };
+    if *bucket == allowed { Ok(()) } else { Err(Flaw::Pool) }
+}
+
+impl Cluster {
+    /// The pool, if its next use will create it.
+    pub(super) fn unused_pool(&self) -> Option<Bucket> {
+        let is_unused = self.has_feature(features::TABLES) && !self.buckets.contains_key(&POOL_ID);
+        is_unused.then(|| pool(self.wanted_by_unused().copies()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::BucketId;
+    use crate::base::limits::BUCKETS_MAX;
+    use crate::cluster::ring::Wanted;
+    use crate::cluster::{Answer, Command, Member, Refusal};
+
+    fn founded(features: u64, buckets: Vec<Bucket>) -> Cluster {
+        let member = Member {
+            features,
+            ..Member::named("n1")
+        };
+        Cluster::found(1, 4, vec![member], buckets)
+    }
+
+    fn apply(cluster: &mut Cluster, make: impl FnOnce(&Cluster) -> Command) -> Result<Answer, Refusal> {
+        cluster.apply(cluster.epoch() + 1, make(cluster))
+    }
+
+    fn first_use(cluster: &Cluster) -> Command {
+        cluster.to_create_unused(POOL_ID).expect("it is unused")
+    }
+
+    #[test]
+    fn the_pool_is_found_before_its_first_use_and_listed_after_it_whatever_the_count_of_buckets() {
+        let bucket = |id: u32| Bucket::consistent(BucketId(id), &format!("b{id}"));
+        let mut cluster = founded(features::ALL, (1..=BUCKETS_MAX as u32).map(bucket).collect());
+        let before = cluster.catalog();
+        assert_eq!(before.iter().count(), BUCKETS_MAX);
+        assert_eq!(apply(&mut cluster, first_use), Ok(Answer::Bucket(POOL_ID)));
+        assert_eq!(cluster.catalog().iter().last(), before.pool());
+        assert_eq!(cluster.to_create_unused(POOL_ID), None);
+    }
+
+    #[test]
+    fn only_its_replication_changes_and_it_is_neither_dropped_nor_a_database() {
+        let mut cluster = founded(features::ALL, Bucket::initial());
+        let refused = Err(Flaw::Pool.into());
+        let expiring = Bucket {
+            ttl_seconds: Some(5),
+            ..pool(3)
+        };
+        let mapping = |cluster: &Cluster| Command::SetDatabases {
+            expected: cluster.epoch(),
+            databases: [(1, POOL.into())].into(),
+        };
+        assert_eq!(
+            apply(&mut cluster, |it| it.to_create(expiring.clone(), Wanted::Copies(3))),
+            refused
+        );
+        assert_eq!(apply(&mut cluster, mapping), refused);
+        apply(&mut cluster, first_use).expect("it is created");
+        assert_eq!(
+            apply(&mut cluster, |it| it.to_adjust(expiring, Wanted::Copies(3))),
+            refused
+        );
+        assert_eq!(apply(&mut cluster, mapping), refused);
+        assert_eq!(apply(&mut cluster, |_| Command::Drop(POOL_ID)), refused);
+        assert_eq!(
+            apply(&mut cluster, |it| it.to_adjust(pool(3), Wanted::Copies(1))),
+            Ok(Answer::Done)
+        );
+    }
+
+    /// A node of release 0.2 would refuse the name, and so its state would diverge.
+    #[test]
+    fn there_is_none_until_all_members_have_the_feature() {
+        let mut cluster = founded(features::ALL & !features::TABLES, Bucket::initial());
+        assert_eq!(cluster.catalog().pool(), None);
+        let created = apply(&mut cluster, |it| it.to_create(pool(3), Wanted::Copies(3)));
+        assert_eq!(created, Err(Flaw::PoolNotUpgraded.into()));
+    }
+}
