@@ -1,7 +1,7 @@
 //! Amazon Resource Names. All regions and accounts see the same tables, so only the table's name in one counts.
 
 use crate::error::Result;
-use crate::messages::model as messages;
+use crate::messages::model::{self as messages, Rule};
 
 pub(crate) const ACCOUNT: &str = "000000000000";
 
@@ -14,9 +14,16 @@ pub(crate) fn table_name(text: &str) -> Result<&str> {
     if !text.starts_with("arn:") {
         return Ok(text);
     }
-    let name = resource(text).and_then(|resource| resource.strip_prefix("table/"));
-    name.filter(|name| is_name(name))
-        .ok_or_else(|| messages::not_an_arn(text))
+    table_of(text).map_err(|rule| messages::bad_table_name(text, &rule))
+}
+
+pub(crate) fn table_of(arn: &str) -> std::result::Result<&str, Rule> {
+    match resource(arn).and_then(|resource| resource.split_once('/')) {
+        Some(("table", name)) if is_name(name) => Ok(name),
+        Some(("table", name)) if name.len() < 3 => Err(Rule::ArnNameLength),
+        Some(("table", _)) | None => Err(Rule::ArnFormat),
+        Some(_) => Err(Rule::ArnOfTable),
+    }
 }
 
 /// What follows the account in an ARN of DynamoDB's, such as `table/Orders/index/by-date`.

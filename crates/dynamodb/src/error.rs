@@ -5,6 +5,8 @@ use crate::reply::Reply;
 
 pub type Result<T> = std::result::Result<T, Error>;
 
+/// Errors repeat parts of the request, which may have megabytes.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const CORAL: &str = "com.amazon.coral.service";
 const SERVICE: &str = "com.amazonaws.dynamodb.v20120810";
 
@@ -94,7 +96,10 @@ pub struct Error {
 
 impl Error {
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        let (message, members) = (message.into(), Reply::new());
+        let (mut message, members) = (message.into(), Reply::new());
+        if message.len() > MESSAGE_BYTES_MAX {
+            message = messages::shortened(&message, MESSAGE_BYTES_MAX).into();
+        }
         Self { kind, message, members }
     }
 

@@ -2,9 +2,16 @@
 //! the accessors can't fail: a member that is absent, null or of another type is `None`.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+
+use crate::limits::{JSON_VALUES_MAX, NESTING_MAX};
+use crate::messages::model as messages;
+
+/// Each level of an attribute value takes two of JSON, and a request wraps it in fewer than ten.
+const DEPTH_MAX: usize = 2 * NESTING_MAX + 16;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Json<'a> {
@@ -18,7 +25,32 @@ pub(crate) enum Json<'a> {
     Object(Vec<(Cow<'a, str>, Json<'a>)>),
 }
 
+pub(crate) struct Parsed<'a> {
+    pub json: Json<'a>,
+    /// What lay too deep for any valid request has become null.
+    pub is_cut: bool,
+}
+
 impl<'a> Json<'a> {
+    pub(crate) fn parse(body: &'a [u8]) -> crate::Result<Parsed<'a>> {
+        // Checking the whole body at once is faster than checking each string.
+        let body = str::from_utf8(body).map_err(|_| messages::not_json())?;
+        let (mut from, tally) = (serde_json::Deserializer::from_str(body), Tally::default());
+        let json = Builder {
+            depth: 0,
+            tally: &tally,
+        }
+        .deserialize(&mut from);
+        match json.and_then(|json| from.end().map(|()| json)) {
+            Ok(json) => Ok(Parsed {
+                json,
+                is_cut: tally.is_cut.get(),
+            }),
+            Err(_) if tally.values.get() > JSON_VALUES_MAX => Err(messages::too_many_values()),
+            Err(_) => Err(messages::not_json()),
+        }
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&Json<'a>> {
         let (_, value) = self.as_object()?.iter().rfind(|(known, _)| known == name)?;
         Some(value).filter(|value| !matches!(value, Self::Null))
@@ -37,18 +69,11 @@ impl<'a> Json<'a> {
     }
 
     pub(crate) fn integer(&self, name: &str) -> Option<i64> {
-        match self.get(name)? {
-            Self::Integer(number) => Some(*number),
-            Self::Float(number) => Some(*number as i64),
-            _ => None,
-        }
+        self.get(name)?.as_integer()
     }
 
     pub(crate) fn list(&self, name: &str) -> Option<&[Json<'a>]> {
-        match self.get(name)? {
-            Self::List(elements) => Some(elements),
-            _ => None,
-        }
+        self.get(name)?.as_list()
     }
 
     /// The entries of a member that is a map.
@@ -63,9 +88,29 @@ impl<'a> Json<'a> {
         }
     }
 
+    /// AWS takes some strings too.
     pub(crate) fn as_bool(&self) -> Option<bool> {
+        let is_one_of = |text: &str, words: [&str; 3]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
         match self {
             Self::Bool(value) => Some(*value),
+            Self::Text(text) if is_one_of(text, ["true", "yes", "1"]) => Some(true),
+            Self::Text(text) if is_one_of(text, ["false", "no", "0"]) => Some(false),
+            _ => None,
+        }
+    }
+
+    /// Without its fraction, and clamped.
+    pub(crate) fn as_integer(&self) -> Option<i64> {
+        match self {
+            Self::Integer(number) => Some(*number),
+            Self::Float(number) => Some(*number as i64),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_list(&self) -> Option<&[Json<'a>]> {
+        match self {
+            Self::List(elements) => Some(elements),
             _ => None,
         }
     }
@@ -78,15 +123,48 @@ impl<'a> Json<'a> {
     }
 }
 
-impl<'a> Deserialize<'a> for Json<'a> {
-    fn deserialize<D: Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(Builder)
+#[derive(Default)]
+struct Tally {
+    values: Cell<usize>,
+    is_cut: Cell<bool>,
+}
+
+#[derive(Clone, Copy)]
+struct Builder<'t> {
+    depth: usize,
+    tally: &'t Tally,
+}
+
+impl<'a> DeserializeSeed<'a> for Builder<'_> {
+    type Value = Json<'a>;
+
+    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Json<'a>, D::Error> {
+        self.tally.values.set(self.tally.values.get() + 1);
+        if self.tally.values.get() > JSON_VALUES_MAX {
+            return Err(Error::custom("too many values"));
+        }
+        if self.depth == DEPTH_MAX {
+            self.tally.is_cut.set(true);
+            // serde_json skips without recursion.
+            return from.deserialize_ignored_any(IgnoredAny).map(|_| Json::Null);
+        }
+        let depth = self.depth + 1;
+        from.deserialize_any(Self { depth, ..self })
     }
 }
 
-struct Builder;
+/// The name of a member, which is not counted.
+struct Key<'t>(Builder<'t>);
 
-impl<'a> Visitor<'a> for Builder {
+impl<'a> DeserializeSeed<'a> for Key<'_> {
+    type Value = Json<'a>;
+
+    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Json<'a>, D::Error> {
+        from.deserialize_str(self.0)
+    }
+}
+
+impl<'a> Visitor<'a> for Builder<'_> {
     type Value = Json<'a>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -122,8 +200,8 @@ impl<'a> Visitor<'a> for Builder {
     }
 
     fn visit_seq<A: SeqAccess<'a>>(self, mut from: A) -> Result<Json<'a>, A::Error> {
-        let mut elements = Vec::new();
-        while let Some(element) = from.next_element()? {
+        let mut elements = Vec::with_capacity(1);
+        while let Some(element) = from.next_element_seed(self)? {
             elements.push(element);
         }
         Ok(Json::List(elements))
@@ -132,9 +210,50 @@ impl<'a> Visitor<'a> for Builder {
     fn visit_map<A: MapAccess<'a>>(self, mut from: A) -> Result<Json<'a>, A::Error> {
         // Most objects are attribute values, with one member.
         let mut members = Vec::with_capacity(1);
-        while let Some((Json::Text(name), value)) = from.next_entry()? {
+        while let Some((Json::Text(name), value)) = from.next_entry_seed(Key(self), self)? {
             members.push((name, value));
         }
         Ok(Json::Object(members))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{JSON_VALUES_MAX, Json, messages};
+
+    #[test]
+    fn the_last_of_two_members_counts_and_null_is_absent() {
+        let json = Json::parse(br#"{"a": 1, "\u0061": 2.9, "b": null, "c": "Yes"}"#)
+            .unwrap()
+            .json;
+        assert_eq!(
+            (json.integer("a"), json.has("b"), json.bool("c")),
+            (Some(2), false, Some(true))
+        );
+    }
+
+    #[test]
+    fn what_is_not_json_has_an_error_without_text() {
+        let unclosed = "[".repeat(100_000);
+        for body in [
+            &b""[..],
+            b"{} {}",
+            b"{\"a\": \"\xff\"}",
+            br#"{"a": "\ud800"}"#,
+            unclosed.as_bytes(),
+        ] {
+            assert_eq!(Json::parse(body).err(), Some(messages::not_json()));
+        }
+    }
+
+    #[test]
+    fn the_tree_has_a_bounded_depth_and_number_of_values() {
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+        assert_eq!(
+            [80, 81, 100_000].map(|depth| Json::parse(nested(depth).as_bytes()).unwrap().is_cut),
+            [false, true, true]
+        );
+        let zeros = format!("[{}0]", "0,".repeat(JSON_VALUES_MAX));
+        assert_eq!(Json::parse(zeros.as_bytes()).err(), Some(messages::too_many_values()));
     }
 }

@@ -2,6 +2,10 @@
 
 /// A request's body, once it is unpacked.
 pub const REQUEST_BYTES_MAX: usize = 16 << 20;
+/// The values in a request's JSON, of any type. It is Torc's own limit, which bounds the memory of their tree. The
+/// largest item has 819,200 at most.
+pub(crate) const JSON_VALUES_MAX: usize = 1 << 21;
+pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
 /// An item's names and values.
 pub(crate) const ITEM_BYTES_MAX: usize = 400 << 10;
 /// Levels of values in an item, of which its attributes are the first.

@@ -1,10 +1,11 @@
 //! The table of operations, and the way from a request's body to its plan.
 
 use crate::caller::Caller;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::Result;
 use crate::job::{Call, Request};
-use crate::json::Json;
+use crate::json::{Json, Parsed};
 use crate::reply::{Reply, Response};
+use crate::{messages, model, refused};
 
 /// What a request compiles to.
 pub(crate) enum Compiled {
@@ -41,12 +42,18 @@ impl Operation {
     pub fn of_target(target: &str) -> Result<Self> {
         let name = target.strip_prefix("DynamoDB_20120810.");
         let found = Self::all().find(|operation| Some(operation.name) == name);
-        found.ok_or_else(|| Error::new(ErrorKind::UnknownOperation, ""))
+        found.ok_or_else(|| refused::error(target))
     }
 
     pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<Plan> {
-        let json = serde_json::from_slice(body).map_err(|_| Error::new(ErrorKind::Serialization, ""))?;
-        Ok(match (self.compile)(&json, caller)? {
+        let Parsed { json, is_cut } = Json::parse(body)?;
+        model::check(self.name, &json)?;
+        let compiled = (self.compile)(&json, caller)?;
+        // What is too deep is usually an attribute value, whose error has come in its turn.
+        if is_cut {
+            return Err(messages::values::nested_too_deeply());
+        }
+        Ok(match compiled {
             Compiled::Reply(reply) => Plan::Answer(Response::of_result(&Ok(reply))),
             Compiled::Request(request) => Plan::Call(Call::new(request, caller.attempt)),
         })
@@ -54,6 +61,10 @@ impl Operation {
 
     /// The response to its call.
     pub fn respond(self, replies: &torc_txn::Replies) -> Response {
-        Response::of(replies)
+        let mut response = Response::of(replies);
+        if response.status == 200 && matches!(self.name, "TagResource" | "UntagResource") {
+            response.body.clear();
+        }
+        response
     }
 }

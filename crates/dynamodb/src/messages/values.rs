@@ -1,13 +1,18 @@
 //! Errors of attribute values.
 
-use crate::error::{Error, ErrorKind};
-use crate::messages::invalid_parameter;
+use crate::error::Error;
+use crate::messages::{QUOTE_BYTES_MAX, excerpt, invalid_parameter};
 
 pub(crate) fn not_a_number(text: &str) -> Error {
-    let colon = if text.is_empty() { "" } else { ": " };
     Error::validation(format!(
-        "The parameter cannot be converted to a numeric value{colon}{text}"
+        "The parameter cannot be converted to a numeric value: {}",
+        excerpt(text)
     ))
+}
+
+/// In the older wording.
+pub(crate) fn empty_number() -> Error {
+    Error::validation("The parameter cannot be converted to a numeric value")
 }
 
 pub(crate) fn too_many_digits() -> Error {
@@ -45,16 +50,46 @@ pub(crate) fn empty_binary_set() -> Error {
     invalid_parameter("Binary sets should not be empty")
 }
 
-pub(crate) fn duplicate_strings(members: &str) -> Error {
-    invalid_parameter(format!("Input collection [{members}] contains duplicates."))
+/// AWS checks values in two places, whose texts differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wording {
+    Newer,
+    /// BatchWriteItem's.
+    Older,
 }
 
-pub(crate) fn duplicate_numbers() -> Error {
-    Error::validation("Input collection contains duplicates")
+/// In a set of the type `SS`, `NS` or `BS`.
+pub(crate) fn duplicates(set_type: &str, members: &[&str], wording: Wording) -> Error {
+    let (quote, comma) = match (wording, set_type) {
+        (Wording::Older, "NS") => return Error::validation("Input collection contains duplicates"),
+        (Wording::Newer, "NS") => return invalid_parameter("Input collection contains duplicates."),
+        (Wording::Older, _) => ("", ", "),
+        (Wording::Newer, "SS") => ("\"", ", "),
+        (Wording::Newer, _) => ("\"", ","),
+    };
+    // So many fill any excerpt.
+    let members = members.iter().take(QUOTE_BYTES_MAX);
+    let members: Vec<_> = members
+        .map(|member| format!("{quote}{}{quote}", excerpt(member)))
+        .collect();
+    let of_type = if set_type == "BS" { "of type BS" } else { "" };
+    let members = members.join(comma);
+    invalid_parameter(format!(
+        "Input collection [{}]{of_type} contains duplicates.",
+        excerpt(&members)
+    ))
 }
 
-pub(crate) fn duplicate_binaries(members: &str) -> Error {
-    invalid_parameter(format!("Input collection [{members}]of type BS contains duplicates."))
+pub(crate) fn null_in_set() -> Error {
+    invalid_parameter("A set may not contain null")
+}
+
+pub(crate) fn empty_name() -> Error {
+    Error::validation("Empty attribute name")
+}
+
+pub(crate) fn long_name() -> Error {
+    Error::validation("Attribute name is too large, must be less than 65536 bytes")
 }
 
 pub(crate) fn nested_too_deeply() -> Error {
@@ -62,8 +97,4 @@ pub(crate) fn nested_too_deeply() -> Error {
         "Nesting Levels have exceeded supported limits: Attributes in the item have nested levels beyond supported \
          limit",
     )
-}
-
-pub(crate) fn not_base64() -> Error {
-    Error::new(ErrorKind::Serialization, "Invalid Base64")
 }

@@ -1,86 +1,138 @@
 //! Reading attribute values from a request, with the checks that need no table.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::error::{Error, Result};
 use crate::json::Json;
-use crate::limits::NESTING_MAX;
-use crate::messages::values as messages;
+use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
+use crate::messages::model::not_base64;
+use crate::messages::values::{self as messages, Wording};
 use crate::value::{Item, Number, Value};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "L", "M", "SS", "NS", "BS"];
 
 /// An item, a key, or any other map of attribute values.
 pub(crate) fn item_from_json(json: &Json<'_>) -> Result<Item> {
-    members(json, 1)
+    item_from_json_in(json, Wording::Newer)
+}
+
+pub(crate) fn item_from_json_in(json: &Json<'_>, wording: Wording) -> Result<Item> {
+    let entries = json.as_object().unwrap_or_default();
+    entries.iter().try_for_each(|(name, _)| check_name(name))?;
+    let mut reader = Reader {
+        wording,
+        bad_name: None,
+    };
+    let item = reader.members(json, 1)?;
+    reader.bad_name.map_or(Ok(item), Err)
 }
 
 impl Value {
     pub(crate) fn from_json(json: &Json<'_>) -> Result<Self> {
-        value(json, 1)
+        let mut reader = Reader {
+            wording: Wording::Newer,
+            bad_name: None,
+        };
+        let value = reader.value(json, 1)?;
+        reader.bad_name.map_or(Ok(value), Err)
     }
 }
 
-fn members(json: &Json<'_>, level: usize) -> Result<Item> {
-    let members = json.as_object().unwrap_or_default().iter();
-    members
-        .map(|(name, json)| Ok((name.to_string(), value(json, level)?)))
-        .collect()
+fn check_name(name: &str) -> Result<()> {
+    match name.len() {
+        0 => Err(messages::empty_name()),
+        1..=ATTRIBUTE_NAME_BYTES_MAX => Ok(()),
+        _ => Err(messages::long_name()),
+    }
 }
 
-fn value(json: &Json<'_>, level: usize) -> Result<Value> {
-    if level > NESTING_MAX {
-        return Err(messages::nested_too_deeply());
+struct Reader {
+    wording: Wording,
+    /// AWS looks at the names within maps last.
+    bad_name: Option<Error>,
+}
+
+impl Reader {
+    fn members(&mut self, json: &Json<'_>, level: usize) -> Result<Item> {
+        let mut members = Item::new();
+        for (name, json) in json.as_object().unwrap_or_default() {
+            if self.bad_name.is_none() {
+                self.bad_name = check_name(name).err();
+            }
+            members.insert(name.to_string(), self.value(json, level)?);
+        }
+        Ok(members)
     }
-    let all = json.as_object().unwrap_or_default().iter();
-    let mut typed = all.filter(|(name, content)| *content != Json::Null && TYPES.contains(&&**name));
-    let (name, content) = typed.next().ok_or_else(messages::no_type)?;
-    if typed.any(|(other, _)| other != name) {
-        return Err(messages::several_types());
+
+    fn value(&mut self, json: &Json<'_>, level: usize) -> Result<Value> {
+        if level > NESTING_MAX {
+            return Err(messages::nested_too_deeply());
+        }
+        // Of a member that is repeated, the last counts.
+        let all = json.as_object().unwrap_or_default().iter().rev();
+        let mut typed = all.filter(|(name, content)| !matches!(content, Json::Null) && TYPES.contains(&&**name));
+        let (name, content) = typed.next().ok_or_else(messages::no_type)?;
+        if typed.any(|(other, _)| other != name) {
+            return Err(messages::several_types());
+        }
+        let (text, elements) = (
+            content.as_text().unwrap_or_default(),
+            content.as_list().unwrap_or_default(),
+        );
+        Ok(match &**name {
+            "S" => Value::S(text.into()),
+            "N" => Value::N(self.number(text)?),
+            "B" => Value::B(binary(text)?),
+            "BOOL" => Value::Bool(content.as_bool() == Some(true)),
+            "NULL" if content.as_bool() == Some(true) => Value::Null,
+            "NULL" => return Err(messages::false_null()),
+            "L" => Value::L(
+                elements
+                    .iter()
+                    .map(|json| self.value(json, level + 1))
+                    .collect::<Result<_>>()?,
+            ),
+            "M" => Value::M(self.members(content, level + 1)?),
+            "SS" if elements.is_empty() => return Err(messages::empty_set("string")),
+            "SS" => Value::Ss(self.set(name, elements, |text| Ok(text.into()))?),
+            "NS" if elements.is_empty() => return Err(messages::empty_set("number")),
+            "NS" => Value::Ns(self.set(name, elements, |text| self.number(text))?),
+            _ if elements.is_empty() => return Err(messages::empty_binary_set()),
+            _ => Value::Bs(self.set(name, elements, binary)?),
+        })
     }
-    let (text, elements) = (
-        content.as_text().unwrap_or_default(),
-        json.list(name).unwrap_or_default(),
-    );
-    Ok(match &**name {
-        "S" => Value::S(text.into()),
-        "N" => Value::N(Number::parse(text)?),
-        "B" => Value::B(binary(text)?),
-        "BOOL" => Value::Bool(content.as_bool() == Some(true)),
-        "NULL" if content.as_bool() == Some(true) => Value::Null,
-        "NULL" => return Err(messages::false_null()),
-        "L" => Value::L(
-            elements
-                .iter()
-                .map(|json| value(json, level + 1))
-                .collect::<Result<_>>()?,
-        ),
-        "M" => Value::M(members(content, level + 1)?),
-        "SS" if elements.is_empty() => return Err(messages::empty_set("string")),
-        "SS" => Value::Ss(set(elements, |text| Ok(text.into()), messages::duplicate_strings)?),
-        "NS" if elements.is_empty() => return Err(messages::empty_set("number")),
-        "NS" => Value::Ns(set(elements, Number::parse, |_| messages::duplicate_numbers())?),
-        _ if elements.is_empty() => return Err(messages::empty_binary_set()),
-        _ => Value::Bs(set(elements, binary, messages::duplicate_binaries)?),
-    })
+
+    fn number(&self, text: &str) -> Result<Number> {
+        if text.is_empty() && self.wording == Wording::Older {
+            return Err(messages::empty_number());
+        }
+        Number::parse(text)
+    }
+
+    fn set<T: Ord>(&self, set_type: &str, all: &[Json<'_>], read: impl Fn(&str) -> Result<T>) -> Result<BTreeSet<T>> {
+        let member = |json: &Json<'_>| read(json.as_text().ok_or_else(messages::null_in_set)?);
+        let set: BTreeSet<T> = all.iter().map(member).collect::<Result<_>>()?;
+        if set.len() == all.len() {
+            return Ok(set);
+        }
+        let mut texts: Vec<&str> = all.iter().filter_map(Json::as_text).collect();
+        if self.wording == Wording::Newer {
+            // AWS lists those before the first repetition in order.
+            let mut sorted = BTreeMap::new();
+            for text in &texts {
+                if sorted.insert(read(text)?, *text).is_some() {
+                    break;
+                }
+            }
+            texts.splice(..sorted.len(), sorted.into_values());
+        }
+        Err(messages::duplicates(set_type, &texts, self.wording))
+    }
 }
 
 fn binary(text: &str) -> Result<Vec<u8>> {
-    BASE64_STANDARD.decode(text).map_err(|_| messages::not_base64())
-}
-
-fn set<T: Ord>(
-    elements: &[Json<'_>],
-    read: fn(&str) -> Result<T>,
-    duplicate: fn(&str) -> Error,
-) -> Result<BTreeSet<T>> {
-    let texts = || elements.iter().map(|element| element.as_text().unwrap_or_default());
-    let set: BTreeSet<T> = texts().map(read).collect::<Result<_>>()?;
-    if set.len() < elements.len() {
-        return Err(duplicate(&texts().collect::<Vec<_>>().join(", ")));
-    }
-    Ok(set)
+    BASE64_STANDARD.decode(text).map_err(|_| not_base64())
 }

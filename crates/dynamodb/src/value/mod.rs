@@ -3,6 +3,8 @@
 mod from_json;
 mod number;
 mod stored;
+#[cfg(test)]
+mod tests;
 mod to_json;
 
 use std::cmp::Ordering;
@@ -10,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use from_json::item_from_json;
+pub(crate) use from_json::{item_from_json, item_from_json_in};
 pub(crate) use number::Number;
 pub(crate) use stored::StoredItem;
 pub(crate) use to_json::write_item;

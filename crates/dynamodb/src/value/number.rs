@@ -44,14 +44,17 @@ impl Number {
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all = || whole.bytes().chain(fraction.bytes());
         let is_decimal = all().next().is_some() && all().all(|byte| byte.is_ascii_digit());
-        let exponent = exponent.parse::<i32>().ok().filter(|_| is_decimal);
+        let exponent = exponent.parse::<i64>().ok().filter(|_| is_decimal);
         let exponent = exponent.ok_or_else(|| messages::not_a_number(text))?;
+        // No text has enough digits to bring such an exponent back into the range.
+        let exponent = exponent.clamp(i32::MIN.into(), i32::MAX.into());
         let Some(first) = all().position(|digit| digit != b'0') else {
-            return Ok(Self::default());
+            // AWS holds zero to the range too, by the exponent that is written.
+            return check(1, exponent).map(|()| Self::default());
         };
         let zeros = all().rev().take_while(|digit| *digit == b'0').count();
         let count = whole.len() + fraction.len() - first - zeros;
-        let exponent = i64::from(exponent) + zeros as i64 - fraction.len() as i64;
+        let exponent = exponent + zeros as i64 - fraction.len() as i64;
         check(count, exponent)?;
         let digits = all().skip(first).take(count);
         let digits = digits.fold(0, |number, digit| number * 10 + u128::from(digit - b'0'));
