@@ -67,24 +67,7 @@ pub(crate) use tasks;
 
 tasks! {
     Request {
-        Nothing(Nothing),
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Nothing;
-
-impl Task for Nothing {
-    fn needs(&self) -> Vec<Need> {
-        Vec::new()
-    }
-
-    fn mode(&self) -> Mode {
-        Mode::EventualRead
-    }
-
-    async fn run(&self, _: &Pool) -> Result<Reply> {
-        Ok(Reply::new())
+        Tables(crate::tables::Request),
     }
 }
 

@@ -31,4 +31,8 @@ impl Language for DynamoDb {
     fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
         replies.extend_from_slice(&Outcome::from(&Err(error.into())).0);
     }
+
+    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
+        crate::sweep::piece(&Pool::new(tx)).await
+    }
 }

@@ -31,6 +31,9 @@ mod refused;
 mod reply;
 mod retries;
 mod schema;
+mod sweep;
+mod tables;
+mod ttl;
 mod value;
 
 pub use caller::{Access, Attempt, Caller, Need, TableNames};
@@ -40,3 +43,4 @@ pub use language::DynamoDb;
 pub use memory::InMemory;
 pub use operations::{Operation, Plan};
 pub use reply::Response;
+pub use tables::inventory;

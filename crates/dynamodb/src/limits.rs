@@ -13,3 +13,15 @@ pub(crate) const NESTING_MAX: usize = 32;
 pub(crate) const PARTITION_KEY_BYTES_MAX: usize = 2_048;
 pub(crate) const SORT_KEY_BYTES_MAX: usize = 1_024;
 pub(crate) const TABLE_NAME_BYTES_MAX: usize = 255;
+/// The name of a key attribute, a projected attribute or the TTL attribute.
+pub(crate) const KEY_NAME_CHARS_MAX: usize = 255;
+/// In each half of a global index's key. Together they keep the limit of one key, so an entry's name fits the store.
+pub(crate) const KEY_ATTRIBUTES_MAX: usize = 4;
+pub(crate) const LOCAL_INDEXES_MAX: usize = 5;
+pub(crate) const GLOBAL_INDEXES_MAX: usize = 20;
+/// `NonKeyAttributes` in all indexes of a table.
+pub(crate) const PROJECTED_ATTRIBUTES_MAX: usize = 100;
+/// Tables and global indexes together.
+pub(crate) const TABLES_MAX: usize = 10_000;
+pub(crate) const TAGS_MAX: usize = 50;
+pub(crate) const POLICY_BYTES_MAX: usize = 20 << 10;

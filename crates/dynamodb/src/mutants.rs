@@ -11,6 +11,10 @@ pub enum Mutant {
     TokenIgnored,
     /// An index keeps the entry under an item's old keys.
     OldEntryKept,
+    /// A backfill goes on behind the item that its cursor names.
+    BackfillSkipsItem,
+    /// Writes ignore an index that is backfilling.
+    BackfillingIndexIgnored,
 }
 
 impl Mutant {
@@ -19,6 +23,8 @@ impl Mutant {
         Self::FailedRetryUnstored,
         Self::TokenIgnored,
         Self::OldEntryKept,
+        Self::BackfillSkipsItem,
+        Self::BackfillingIndexIgnored,
     ];
 }
 

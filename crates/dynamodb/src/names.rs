@@ -5,6 +5,7 @@
 //! but for global indexes and counts, has the item's slot. So a group can take over a range of slots as they are.
 
 use std::hash::Hasher;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
@@ -16,13 +17,34 @@ use crate::value::Value;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Number(pub u16);
 
-/// What belongs to no table. Number 0 is the database's own.
+impl Number {
+    /// No name may begin with 0xff.
+    pub(crate) const OF_TABLES: Range<u16> = 2..0xff00;
+
+    /// Of a record's name, if that belongs to a table or a global index.
+    pub(crate) fn of(name: &[u8]) -> Option<Self> {
+        let number = u16::from_be_bytes(*name.first_chunk()?);
+        Self::OF_TABLES.contains(&number).then_some(Self(number))
+    }
+}
+
+/// What belongs to no table. Number 0 is the database's own, and so is the space `X` under this one.
 pub(crate) const POOL: Number = Number(1);
 
 /// Of a table: its items. Of a global index: its entries. A local index has its position, 0 to 4, for a space.
 pub(crate) const ITEMS: u8 = b'I';
 /// Of a table: the counts of its items and bytes, and of those of its indexes.
 const COUNTS: u8 = b'C';
+/// Of a table: its tags, and its settings without effect.
+const SETTINGS: u8 = b'M';
+/// Of the pool: the dates at which items expire.
+pub(crate) const EXPIRIES: u8 = b'D';
+/// Of the pool: how many numbers are in use.
+const CENSUS: u8 = b'N';
+/// Of the pool: the table of each number that is taken.
+const OWNERS: u8 = b'O';
+/// Of the pool: what the sweep has yet to do.
+pub(crate) const CHORES: u8 = b'W';
 /// Of the pool: each table's schema, by its name.
 pub(crate) const SCHEMAS: u8 = b'T';
 
@@ -47,6 +69,23 @@ impl Hash {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place(pub [u8; 5]);
 
+/// The top 14 bits of a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Slot(u16);
+
+impl Slot {
+    pub(crate) fn of(name: &[u8]) -> Self {
+        let place = name.get(3..).and_then(<[u8]>::first_chunk);
+        Self(place.map_or(0, |place| u16::from_be_bytes(*place) >> 2))
+    }
+
+    /// Its first place.
+    pub(crate) fn place(self) -> Place {
+        let [high, low] = (self.0 << 2).to_be_bytes();
+        Place([high, low, 0, 0, 0])
+    }
+}
+
 /// What all names of a space begin with.
 pub(crate) fn space(number: Number, space: u8) -> [u8; 3] {
     let [high, low] = number.0.to_be_bytes();
@@ -63,4 +102,27 @@ pub(crate) fn schema(table: &str) -> Name {
 
 pub(crate) fn counts(table: Number) -> Name {
     at(table, COUNTS, Place::default(), &[])
+}
+
+pub(crate) fn settings(table: Number) -> Name {
+    at(table, SETTINGS, Place::default(), &[])
+}
+
+pub(crate) fn census() -> Name {
+    at(POOL, CENSUS, Place::default(), &[])
+}
+
+pub(crate) fn owner(number: Number) -> Name {
+    at(POOL, OWNERS, Place::default(), &number.0.to_be_bytes())
+}
+
+/// What follows the place.
+pub(crate) fn rest(name: &[u8]) -> &[u8] {
+    name.get(8..).unwrap_or_default()
+}
+
+/// The lowest name of a number or a space, and the first beyond it.
+pub(crate) fn bounds(prefix: &[u8]) -> (Name, Name) {
+    let start = [prefix, &[0; 8][prefix.len()..]].concat();
+    (start.into(), torc_txn::names::end_of(prefix))
 }

@@ -63,7 +63,7 @@ impl Pool {
         Ok(table)
     }
 
-    fn decode(&self, name: &str, record: &Bytes) -> Result<Rc<Table>> {
+    pub(crate) fn decode(&self, name: &str, record: &Bytes) -> Result<Rc<Table>> {
         let memo = self.tx.memo::<Decoded>();
         let mut decoded = memo.0.borrow_mut();
         if let Some((_, table)) = decoded.get(name).filter(|known| known.0 == record) {

@@ -6,6 +6,8 @@
 //! global entry: index  | 'I'  | hash of its partition key | the index's sort keys | hash of the item's name
 //! ```
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 
@@ -25,6 +27,9 @@ pub(crate) struct Table {
     pub indexes: Vec<Index>,
     /// The attribute that says when an item expires.
     pub ttl: Option<String>,
+    /// Attributes that did so earlier. Items may have expiry records for them until the sweep has been through.
+    #[serde(default)]
+    pub former_ttls: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +93,27 @@ impl Keys {
 impl Table {
     pub(crate) fn index(&self, name: &str) -> Option<&Index> {
         self.indexes.iter().find(|index| index.name == name)
+    }
+
+    pub(crate) fn global_indexes(&self) -> impl Iterator<Item = (Number, &Index)> {
+        self.indexes.iter().filter_map(|index| match index.scope {
+            Scope::Global(number) => Some((number, index)),
+            Scope::Local(_) => None,
+        })
+    }
+
+    /// Its own, and those of each index.
+    pub(crate) fn key_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+        (self.keys.all()).chain(self.indexes.iter().flat_map(|index| index.keys.all()))
+    }
+
+    pub(crate) fn key_types(&self) -> BTreeMap<&str, Scalar> {
+        self.key_attributes().map(|key| (&*key.name, key.scalar)).collect()
+    }
+
+    /// All by which an item may have an expiry record.
+    pub(crate) fn ttl_attributes(&self) -> impl Iterator<Item = &String> {
+        self.ttl.iter().chain(&self.former_ttls)
     }
 
     /// What the names of its items begin with, or those of an index's entries.

@@ -11,6 +11,7 @@ use crate::messages::{items as messages, values};
 use crate::mutants::{Mutant, active};
 use crate::pool::Pool;
 use crate::schema::{Index, Projected, Scope, Table};
+use crate::ttl;
 use crate::value::{Item, StoredItem};
 
 type Entry = (Name, StoredItem);
@@ -67,7 +68,7 @@ fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Op
 }
 
 pub(super) fn needs_old_attributes(table: &Table) -> bool {
-    !table.indexes.is_empty() || table.ttl.is_some()
+    !table.indexes.is_empty() || table.ttl_attributes().next().is_some()
 }
 
 impl<'a> Image<'a> {
@@ -102,7 +103,7 @@ impl<'a> Change<'a> {
             if let (Scope::Local(_), Some((_, entry))) = (index.scope, &new) {
                 bytes += entry.size();
             }
-            if old != new {
+            if old != new && !(index.is_backfilling && active(Mutant::BackfillingIndexIgnored)) {
                 entries.push((index, old, new));
             }
         }
@@ -140,6 +141,8 @@ impl<'a> Change<'a> {
             Some(new) => pool.tx.put(self.name.clone(), new.0.clone()),
             None => pool.tx.delete(self.name.clone()),
         }
+        let [old_item, new_item] = [self.old, self.new].map(|image| Some(image?.attributes));
+        ttl::on_write(pool, table, self.name, old_item, new_item);
         let mut sizes = Vec::from_iter((old_size != new_size).then_some((None, old_size, new_size)));
         for (index, old, new) in self.entries {
             let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|(_, entry)| entry.size()));

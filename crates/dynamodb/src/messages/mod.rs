@@ -3,6 +3,7 @@
 pub(crate) mod items;
 pub(crate) mod jobs;
 pub(crate) mod model;
+pub(crate) mod tables;
 pub(crate) mod values;
 
 use std::borrow::Cow;

@@ -1,0 +1,91 @@
+//! Backfills: they give the items that a table had before a change of its schema what later writes give theirs. Writes
+//! keep the new index or expiry records from the change on, so it does not matter on which side of the cursor they are.
+//!
+//! A damaged item may yet be repaired, and would then be missing from the index. So a backfill waits before it skips.
+
+use torc_txn::Name;
+
+use crate::items::write::entry;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Number};
+use crate::pool::Pool;
+use crate::schema::{Scope, Table};
+use crate::sweep::chores::Outcome;
+use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::ttl;
+use crate::value::{Item, StoredItem};
+
+pub(super) async fn index(pool: &Pool, number: Number, from: &[u8], skips_damage: bool) -> Outcome {
+    let table = match table_of(pool, number).await {
+        Ok(Some(table)) => table,
+        Ok(None) => return Outcome::Done,
+        Err(_) => return Outcome::Damaged(None),
+    };
+    let scope = Scope::Global(number);
+    let Some(at) = table.indexes.iter().position(|index| index.scope == scope) else {
+        return Outcome::Done;
+    };
+    let mut counts = match counts_of(pool, &table).await {
+        Err(_) if !skips_damage => return Outcome::Damaged(None),
+        counts => counts.unwrap_or_default(),
+    };
+    let (items, outcome) = items(pool, &table, from, skips_damage).await;
+    let skipped = usize::from(active(Mutant::BackfillSkipsItem) && !from.is_empty());
+    for (name, item) in items.iter().skip(skipped) {
+        let Some((name, entry)) = entry(&table, &table.indexes[at], item, name) else {
+            continue;
+        };
+        if peek(pool, &name).await.is_none() {
+            counts.replace(Some(scope), None, Some(entry.size()));
+        }
+        pool.tx.put(name, entry.0);
+    }
+    if !items.is_empty() {
+        pool.put_counts(&table, &counts);
+    }
+    if matches!(outcome, Outcome::Done) {
+        let mut table = Table::clone(&table);
+        table.indexes[at].is_backfilling = false;
+        pool.put_schema(&table);
+    }
+    outcome
+}
+
+pub(super) async fn expiries(pool: &Pool, number: Number, from: &[u8], skips_damage: bool) -> Outcome {
+    let table = match table_of(pool, number).await {
+        Ok(Some(table)) if table.number == number => table,
+        Ok(_) => return Outcome::Done,
+        Err(_) => return Outcome::Damaged(None),
+    };
+    let (items, outcome) = items(pool, &table, from, skips_damage).await;
+    for (name, item) in &items {
+        ttl::forget(pool, &table.former_ttls, name, item);
+        ttl::remember(pool, &table, name, item);
+    }
+    if matches!(outcome, Outcome::Done) && !table.former_ttls.is_empty() {
+        let mut table = Table::clone(&table);
+        table.former_ttls.clear();
+        pool.put_schema(&table);
+    }
+    outcome
+}
+
+/// The next items of the table, and how the chore stands once they are done.
+async fn items(pool: &Pool, table: &Table, from: &[u8], skips_damage: bool) -> (Vec<(Name, Item)>, Outcome) {
+    let (start, end) = names::bounds(&table.space(None));
+    let page = page(pool, start.max(Name::copy_from_slice(from)), end, TURN_ITEMS).await;
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for (name, record) in page.records {
+        if bytes >= TURN_BYTES {
+            return (items, Outcome::More(name));
+        }
+        bytes += name.len() + record.len();
+        pool.tx.work(2 + record.len() / 128).await;
+        match StoredItem(record).decode() {
+            Ok(item) => items.push((name, item)),
+            Err(_) if skips_damage => {}
+            Err(_) => return (items, Outcome::Damaged(Some(name))),
+        }
+    }
+    (items, page.next.map_or(Outcome::Done, Outcome::More))
+}

@@ -1,0 +1,36 @@
+//! Deletes the records of a dropped table or global index, and then frees its number.
+
+use torc_txn::Name;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+
+use crate::names::{self, Number};
+use crate::pool::Pool;
+use crate::sweep::chores::{Outcome, Progress};
+use crate::sweep::{TURN_BYTES, page};
+use crate::tables::numbers;
+use crate::ttl;
+use crate::value::StoredItem;
+
+pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) -> Outcome {
+    let (start, end) = names::bounds(&number.0.to_be_bytes());
+    let start = start.max(Name::copy_from_slice(&progress.from));
+    let page = page(pool, start, end, PAGE_RECORDS_MAX).await;
+    let (items, mut bytes) = (names::space(number, names::ITEMS), 0);
+    for (name, record) in page.records {
+        if bytes >= TURN_BYTES {
+            return Outcome::More(name);
+        }
+        bytes += name.len() + record.len();
+        // The expiry record of a damaged item stays until it is due, and then finds no item.
+        if !progress.ttl_attributes.is_empty() && name.starts_with(&items) {
+            pool.tx.work(1 + record.len() / 256).await;
+            let item = StoredItem(record).decode().unwrap_or_default();
+            ttl::forget(pool, &progress.ttl_attributes, &name, &item);
+        }
+        pool.tx.delete(name);
+    }
+    if page.next.is_none() {
+        numbers::free(pool, number);
+    }
+    page.next.map_or(Outcome::Done, Outcome::More)
+}

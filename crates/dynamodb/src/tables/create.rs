@@ -1,0 +1,224 @@
+//! CreateTable. The table and its indexes can be used as soon as it is answered.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::arn;
+use crate::caller::{Access, Caller, Need};
+use crate::error::Result;
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::limits::{GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX};
+use crate::messages::tables as messages;
+use crate::operations::Compiled;
+use crate::pool::{Counts, Pool};
+use crate::reply::Reply;
+use crate::schema::{Keys, Scope, Table};
+use crate::tables::definition::{Definitions, NewIndex, check_schema};
+use crate::tables::describe::Description;
+use crate::tables::policy::{self, Policy};
+use crate::tables::settings::{Options, Settings};
+use crate::tables::tags::Tags;
+use crate::tables::throughput::{Asked, Billing, Throughput};
+use crate::tables::{Request, need, numbers, table_name};
+
+/// For a request whose signature names none that fits into an ARN.
+const DEFAULT_REGION: &str = "us-east-1";
+const REGION_BYTES_MAX: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CreateTable {
+    table: String,
+    region: String,
+    keys: Keys,
+    local_indexes: Vec<NewIndex>,
+    global_indexes: Vec<NewIndex>,
+    billing: Billing,
+    throughput: Asked,
+    options: Options,
+    tags: Tags,
+    policy: Option<String>,
+}
+
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+    let table = table_name(request)?;
+    let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request)?);
+    match (billing, throughput.provisioned) {
+        (Billing::OnDemand, Some(_)) => return Err(messages::provisioned_on_demand()),
+        (Billing::Provisioned, None) => return Err(messages::not_provisioned()),
+        _ => throughput.check_bounds()?,
+    }
+    let definitions = Definitions::of(request);
+    definitions.check_enough_for(request)?;
+    let keys = definitions.keys(request, 1)?;
+    let has_indexes = request.has("LocalSecondaryIndexes") || request.has("GlobalSecondaryIndexes");
+    if !has_indexes && keys.all().count() != definitions.0.len() {
+        return Err(messages::more_definitions_than_keys());
+    }
+    let mut names = BTreeSet::new();
+    let local_indexes = local_indexes(request, &definitions, &keys, &mut names)?;
+    let global_indexes = global_indexes(request, &definitions, billing, &mut names)?;
+    let of_indexes = local_indexes.iter().chain(&global_indexes).map(|index| &index.keys);
+    check_all_used(&definitions, [&keys].into_iter().chain(of_indexes))?;
+    let options = Options::of(request, caller)?;
+    if (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType")) {
+        return Err(messages::view_without_stream());
+    }
+    let policy = request.text("ResourcePolicy");
+    if policy.is_some() && !caller.is_lenient {
+        return Err(messages::policy_refused());
+    }
+    let is_region =
+        (1..=REGION_BYTES_MAX).contains(&caller.region.len()) && caller.region.bytes().all(arn::is_name_byte);
+    let create = CreateTable {
+        table,
+        region: if is_region { caller.region } else { DEFAULT_REGION }.into(),
+        keys,
+        local_indexes,
+        global_indexes,
+        billing,
+        throughput,
+        options,
+        tags: Tags::of(request)?,
+        policy: policy.map(policy::checked).transpose()?,
+    };
+    Request::Create(create).compiled()
+}
+
+fn listed<'a>(request: &'a Json<'a>, member: &str) -> Result<&'a [Json<'a>]> {
+    match request.list(member) {
+        Some([]) => Err(messages::empty_list(member)),
+        indexes => Ok(indexes.unwrap_or_default()),
+    }
+}
+
+fn named_once(index: NewIndex, names: &mut BTreeSet<String>) -> Result<NewIndex> {
+    if !names.insert(index.name.clone()) {
+        return Err(messages::duplicate_index(&index.name));
+    }
+    Ok(index)
+}
+
+fn local_indexes(
+    request: &Json<'_>,
+    definitions: &Definitions,
+    keys: &Keys,
+    names: &mut BTreeSet<String>,
+) -> Result<Vec<NewIndex>> {
+    let mut indexes = Vec::new();
+    for index in listed(request, "LocalSecondaryIndexes")? {
+        if keys.sort.is_empty() {
+            return Err(messages::local_index_without_table_range());
+        }
+        indexes.push(named_once(NewIndex::local(index, definitions, keys)?, names)?);
+        if indexes.len() > LOCAL_INDEXES_MAX {
+            return Err(messages::too_many_local_indexes());
+        }
+    }
+    Ok(indexes)
+}
+
+fn global_indexes(
+    request: &Json<'_>,
+    definitions: &Definitions,
+    billing: Billing,
+    names: &mut BTreeSet<String>,
+) -> Result<Vec<NewIndex>> {
+    let mut indexes = Vec::new();
+    for index in listed(request, "GlobalSecondaryIndexes")? {
+        let index = NewIndex::global(index, definitions)?;
+        match (billing, index.throughput.provisioned) {
+            (Billing::OnDemand, Some(_)) => return Err(messages::index_provisioned_on_demand(&index.name)),
+            (Billing::Provisioned, None) => return Err(messages::index_not_provisioned(&index.name)),
+            _ => index.throughput.check_bounds()?,
+        }
+        indexes.push(named_once(index, names)?);
+        if indexes.len() > GLOBAL_INDEXES_MAX {
+            return Err(messages::too_many_global_indexes());
+        }
+    }
+    Ok(indexes)
+}
+
+fn check_all_used<'a>(definitions: &Definitions, keys: impl Iterator<Item = &'a Keys>) -> Result<()> {
+    definitions.check_distinct()?;
+    let used: BTreeSet<&str> = keys.flat_map(Keys::all).map(|key| &*key.name).collect();
+    if used.len() == definitions.0.len() {
+        return Ok(());
+    }
+    let mut defined = definitions.names();
+    defined.sort_unstable();
+    Err(messages::unused_definitions(&defined, &Vec::from_iter(used)))
+}
+
+impl CreateTable {
+    fn settings(&self, pool: &Pool) -> Result<Settings> {
+        let now_ms = pool.tx.moment().wall_ms;
+        let mut settings = Settings {
+            region: self.region.clone(),
+            id: uuid(pool.tx.random(), pool.tx.random()),
+            created_ms: now_ms,
+            billing: self.billing,
+            on_demand_since_ms: (self.billing == Billing::OnDemand).then_some(now_ms),
+            throughput: Throughput::new(&self.throughput, self.billing, None)?,
+            policy: self.policy.as_ref().map(|text| Policy::new(text, None, now_ms)),
+            ..Settings::default()
+        };
+        for index in &self.global_indexes {
+            let throughput = Throughput::new(&index.throughput, self.billing, Some(&index.name))?;
+            settings.index_throughputs.insert(index.name.clone(), throughput);
+        }
+        self.options.apply(&mut settings);
+        settings.tags.add(&self.tags)?;
+        Ok(settings)
+    }
+}
+
+impl Task for CreateTable {
+    fn needs(&self) -> Vec<Need> {
+        need(Access::Manage, &self.table)
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        if self.local_indexes.len() > LOCAL_INDEXES_MAX || self.global_indexes.len() > GLOBAL_INDEXES_MAX {
+            return Err(messages::malformed());
+        }
+        let settings = self.settings(pool)?;
+        if pool.find(&self.table).await?.is_some() {
+            return Err(messages::table_exists(&self.table));
+        }
+        pool.check_space()?;
+        let local = self.local_indexes.iter().zip(0..);
+        let mut table = Table {
+            name: self.table.clone(),
+            number: numbers::take(pool, &self.table).await?,
+            salt: pool.tx.random(),
+            keys: self.keys.clone(),
+            indexes: local.map(|(index, at)| index.in_scope(Scope::Local(at))).collect(),
+            ttl: None,
+            former_ttls: Vec::new(),
+        };
+        for index in &self.global_indexes {
+            let number = numbers::take(pool, &self.table).await?;
+            table.indexes.push(index.in_scope(Scope::Global(number)));
+        }
+        check_schema(&table)?;
+        pool.put_schema(&table);
+        settings.write(pool, &table)?;
+        let description = Description::new(pool, &table, &settings, Counts::default());
+        Ok(Reply::new().with("TableDescription", description.whole("ACTIVE")))
+    }
+}
+
+/// A random UUID, version 4.
+fn uuid(high: u64, low: u64) -> String {
+    let (high, low) = (high & !0xf000 | 0x4000, low >> 2 | 1 << 63);
+    let mut text = format!("{high:016x}{low:016x}");
+    [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
+    text
+}

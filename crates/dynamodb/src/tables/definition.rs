@@ -1,0 +1,191 @@
+//! Reads keys and indexes from a request, with AWS's checks in its order.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::arn;
+use crate::error::Result;
+use crate::json::Json;
+use crate::limits::{
+    GLOBAL_INDEXES_MAX, KEY_ATTRIBUTES_MAX, KEY_NAME_CHARS_MAX, LOCAL_INDEXES_MAX, PROJECTED_ATTRIBUTES_MAX,
+};
+use crate::messages::tables as messages;
+use crate::schema::{Index, KeyAttribute, Keys, Projected, Scope, Table};
+use crate::tables::throughput::Asked;
+use crate::value::Scalar;
+
+/// `AttributeDefinitions`, in the order of the request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Definitions(pub Vec<KeyAttribute>);
+
+/// An index that has no scope yet.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct NewIndex {
+    pub name: String,
+    pub keys: Keys,
+    pub projected: Projected,
+    pub throughput: Asked,
+}
+
+impl Definitions {
+    pub(super) fn of(request: &Json<'_>) -> Self {
+        let attribute = |definition: &Json<'_>| KeyAttribute {
+            name: definition.text("AttributeName").unwrap_or_default().into(),
+            scalar: match definition.text("AttributeType") {
+                Some("N") => Scalar::N,
+                Some("B") => Scalar::B,
+                _ => Scalar::S,
+            },
+        };
+        let all = request.list("AttributeDefinitions").unwrap_or_default();
+        Self(all.iter().map(attribute).collect())
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.0.iter().map(|attribute| &*attribute.name).collect()
+    }
+
+    pub(super) fn check_distinct(&self) -> Result<()> {
+        let is_distinct = BTreeSet::from_iter(self.names()).len() == self.0.len();
+        is_distinct.then_some(()).ok_or_else(messages::defined_twice)
+    }
+
+    /// The `KeySchema` of a table or an index, which may have so many attributes in each half.
+    pub(super) fn keys(&self, owner: &Json<'_>, half_max: usize) -> Result<Keys> {
+        let elements = owner.list("KeySchema").unwrap_or_default();
+        let is_hash = |element: &&Json<'_>| element.text("KeyType") == Some("HASH");
+        let hashes = elements.iter().filter(is_hash).count();
+        match (hashes, elements.len() - hashes) {
+            _ if half_max == 1 && elements.len() > 2 => return Err(messages::key_schema_too_big()),
+            (count, _) if count > KEY_ATTRIBUTES_MAX => return Err(messages::too_many_key_attributes("HASH")),
+            (_, count) if count > KEY_ATTRIBUTES_MAX => return Err(messages::too_many_key_attributes("RANGE")),
+            _ => {}
+        }
+        let names = elements.iter().map(|element| element.text("AttributeName"));
+        let names: Vec<&str> = names.map(Option::unwrap_or_default).collect();
+        let defined = |name: &&str| self.0.iter().find(|attribute| attribute.name == *name).cloned();
+        let attributes: Option<Vec<_>> = names.iter().map(defined).collect();
+        let mut partition = attributes.ok_or_else(|| messages::undefined_keys(&names, &self.names()))?;
+        if BTreeSet::from_iter(&names).len() < names.len() {
+            return Err(messages::same_key_twice());
+        }
+        match elements.iter().take_while(is_hash).count() {
+            0 => Err(messages::first_key_not_hash()),
+            leading if leading > half_max => Err(messages::second_key_not_range()),
+            leading if leading < hashes => Err(messages::hash_after_range()),
+            leading => {
+                let sort = partition.split_off(leading);
+                Ok(Keys { partition, sort })
+            }
+        }
+    }
+
+    /// AWS counts before it looks at names, for a table and for an index that is added later.
+    pub(super) fn check_enough_for(&self, owner: &Json<'_>) -> Result<()> {
+        let is_enough = owner.list("KeySchema").unwrap_or_default().len() <= self.0.len();
+        is_enough
+            .then_some(())
+            .ok_or_else(messages::fewer_definitions_than_keys)
+    }
+}
+
+impl NewIndex {
+    pub(super) fn global(index: &Json<'_>, definitions: &Definitions) -> Result<Self> {
+        Self::with_keys(index, definitions.keys(index, KEY_ATTRIBUTES_MAX)?)
+    }
+
+    pub(super) fn local(index: &Json<'_>, definitions: &Definitions, of_table: &Keys) -> Result<Self> {
+        let (name, keys) = (index_name(index), definitions.keys(index, 1)?);
+        if keys.sort.is_empty() {
+            return Err(messages::local_index_without_range(name));
+        }
+        if keys.partition != of_table.partition {
+            let (own, of_table) = (&keys.partition[0].name, &of_table.partition[0].name);
+            return Err(messages::local_index_with_other_hash(name, own, of_table));
+        }
+        Self::with_keys(index, keys)
+    }
+
+    fn with_keys(index: &Json<'_>, keys: Keys) -> Result<Self> {
+        let projection = index.get("Projection").unwrap_or(&Json::Null);
+        let projected = match (projection.text("ProjectionType"), projection.list("NonKeyAttributes")) {
+            (None, _) => return Err(messages::no_projection_type()),
+            (Some("INCLUDE"), None) => return Err(messages::nothing_included()),
+            (Some("INCLUDE"), Some(names)) => {
+                Projected::Include(names.iter().filter_map(Json::as_text).map(String::from).collect())
+            }
+            (Some(other), Some(_)) => return Err(messages::needless_attributes(other)),
+            (Some("ALL"), None) => Projected::All,
+            (Some(_), None) => Projected::KeysOnly,
+        };
+        Ok(Self {
+            name: index_name(index).into(),
+            keys,
+            projected,
+            throughput: Asked::of(index)?,
+        })
+    }
+
+    pub(super) fn in_scope(&self, scope: Scope) -> Index {
+        Index {
+            name: self.name.clone(),
+            scope,
+            keys: self.keys.clone(),
+            projected: self.projected.clone(),
+            is_backfilling: false,
+        }
+    }
+}
+
+pub(super) fn index_name<'a>(index: &'a Json<'_>) -> &'a str {
+    index.text("IndexName").unwrap_or_default()
+}
+
+pub(super) fn is_attribute_name(name: &str) -> bool {
+    (1..=KEY_NAME_CHARS_MAX).contains(&name.chars().count())
+}
+
+/// What every stored schema keeps, and operations on items rely on. Apart from the number of projected attributes, only
+/// a faulty peer's job fails here.
+pub(super) fn check_schema(table: &Table) -> Result<()> {
+    let fits = |keys: &Keys, half_max: usize| {
+        (1..=half_max).contains(&keys.partition.len())
+            && keys.sort.len() <= half_max
+            && keys.all().all(|key| is_attribute_name(&key.name))
+            && BTreeSet::from_iter(keys.all().map(|key| &key.name)).len() == keys.all().count()
+    };
+    let is_sound = |index: &Index| {
+        let has_its_keys = match index.scope {
+            Scope::Local(position) => {
+                let is_local = index.keys.partition == table.keys.partition && !index.keys.sort.is_empty();
+                usize::from(position) < LOCAL_INDEXES_MAX && is_local && fits(&index.keys, 1)
+            }
+            Scope::Global(_) => fits(&index.keys, KEY_ATTRIBUTES_MAX),
+        };
+        has_its_keys && arn::is_name(&index.name) && included(index).iter().all(|name| is_attribute_name(name))
+    };
+    let is_sound = arn::is_name(&table.name)
+        && fits(&table.keys, 1)
+        && table.global_indexes().count() <= GLOBAL_INDEXES_MAX
+        && table.indexes.iter().all(is_sound)
+        && BTreeSet::from_iter(table.indexes.iter().map(|index| &index.name)).len() == table.indexes.len();
+    if !is_sound {
+        return Err(messages::malformed());
+    }
+    let types = table.key_types();
+    if table.key_attributes().any(|key| types[&*key.name] != key.scalar) {
+        return Err(messages::redefined());
+    }
+    match table.indexes.iter().map(|index| included(index).len()).sum() {
+        0..=PROJECTED_ATTRIBUTES_MAX => Ok(()),
+        count => Err(messages::too_many_projected(count)),
+    }
+}
+
+fn included(index: &Index) -> &[String] {
+    match &index.projected {
+        Projected::Include(names) => names,
+        Projected::All | Projected::KeysOnly => &[],
+    }
+}

@@ -1,0 +1,221 @@
+//! The operations that show something of one table, and the description that others answer with.
+
+use serde::{Deserialize, Serialize};
+
+use crate::arn;
+use crate::caller::{Access, Caller, Need};
+use crate::error::Result;
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::messages::tables as messages;
+use crate::operations::Compiled;
+use crate::pool::{Count, Counts, Pool};
+use crate::reply::{Plain, Reply};
+use crate::schema::{Index, Keys, Projected, Scope, Table};
+use crate::tables::settings::Settings;
+use crate::tables::{Request, inert, need, policy, table_name};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Describe {
+    pub(super) table: String,
+    pub(super) aspect: Aspect,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum Aspect {
+    Table,
+    TimeToLive,
+    Tags { arn: String },
+    Policy { arn: String },
+    Backups,
+    Insights { index: Option<String> },
+    Kinesis,
+}
+
+fn show(request: &Json<'_>, aspect: Aspect) -> Result<Compiled> {
+    let table = table_name(request)?;
+    Request::Describe(Describe { table, aspect }).compiled()
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    show(request, Aspect::Table)
+}
+
+pub(super) fn time_to_live(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    show(request, Aspect::TimeToLive)
+}
+
+pub(super) fn backups(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    show(request, Aspect::Backups)
+}
+
+pub(super) fn insights(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let index = request.text("IndexName").map(String::from);
+    show(request, Aspect::Insights { index })
+}
+
+pub(super) fn kinesis(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    show(request, Aspect::Kinesis)
+}
+
+impl Task for Describe {
+    fn needs(&self) -> Vec<Need> {
+        need(Access::Describe, &self.table)
+    }
+
+    /// Tools describe a table to learn whether their change of it is complete.
+    fn mode(&self) -> Mode {
+        Mode::ConsistentRead
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let table = pool.find(&self.table).await?.ok_or_else(|| match &self.aspect {
+            Aspect::Tags { arn } => messages::no_resource(arn),
+            Aspect::Backups => messages::no_table_to_back_up(&self.table),
+            _ => messages::no_table(&self.table),
+        })?;
+        let settings = Settings::read(pool, &table).await?;
+        let named = Reply::new().with("TableName", &table.name);
+        Ok(match &self.aspect {
+            Aspect::Table => {
+                let description = Description::new(pool, &table, &settings, pool.counts(&table).await);
+                Reply::new().with("Table", description.whole("ACTIVE"))
+            }
+            Aspect::TimeToLive => {
+                let status = if table.ttl.is_some() { "ENABLED" } else { "DISABLED" };
+                let ttl = Reply::new().with_some("AttributeName", table.ttl.as_ref());
+                Reply::new().with("TimeToLiveDescription", ttl.with("TimeToLiveStatus", status))
+            }
+            Aspect::Tags { .. } => settings.tags.describe(),
+            Aspect::Policy { arn } => policy::describe(settings.policy.as_ref(), arn)?,
+            Aspect::Backups => inert::describe_backups(settings.recovery, pool.tx.moment().wall_ms),
+            Aspect::Insights { index: Some(index) } if table.index(index).is_none() => {
+                return Err(messages::no_index(&table.name, index));
+            }
+            Aspect::Insights { index } => {
+                (named.with_some("IndexName", index.as_ref())).with("ContributorInsightsStatus", "DISABLED")
+            }
+            Aspect::Kinesis => named.with("KinesisDataStreamDestinations", Vec::<Reply>::new()),
+        })
+    }
+}
+
+/// Seconds since 1970.
+pub(super) fn date(ms: u64) -> f64 {
+    ms as f64 / 1_000.0
+}
+
+/// The API's `TableDescription`.
+pub(super) struct Description<'a> {
+    table: &'a Table,
+    settings: &'a Settings,
+    counts: Counts,
+    now_ms: u64,
+    /// The index that this request deletes.
+    pub deleting: Option<&'a str>,
+}
+
+impl<'a> Description<'a> {
+    pub(super) fn new(pool: &Pool, table: &'a Table, settings: &'a Settings, counts: Counts) -> Self {
+        Self {
+            table,
+            settings,
+            counts,
+            now_ms: pool.tx.moment().wall_ms,
+            deleting: None,
+        }
+    }
+
+    pub(super) fn whole(&self, status: &str) -> Reply {
+        let definition = |(name, scalar): (&str, crate::value::Scalar)| {
+            (Reply::new().with("AttributeName", name)).with("AttributeType", scalar.name())
+        };
+        let definitions: Vec<Reply> = self.table.key_types().into_iter().map(definition).collect();
+        let indexes = |is_local: bool| {
+            let all = self.table.indexes.iter();
+            let own = all.filter(|index| matches!(index.scope, Scope::Local(_)) == is_local);
+            Some(own.map(|index| self.index(index)).collect::<Vec<_>>()).filter(|own| !own.is_empty())
+        };
+        self.without_schema(status)
+            .with("AttributeDefinitions", definitions)
+            .with("KeySchema", key_schema(&self.table.keys))
+            .with("CreationDateTime", date(self.settings.created_ms))
+            .with_some("LocalSecondaryIndexes", indexes(true))
+            .with_some("GlobalSecondaryIndexes", indexes(false))
+    }
+
+    pub(super) fn without_schema(&self, status: &str) -> Reply {
+        let (settings, count) = (self.settings, self.count(None));
+        // A table that has always been provisioned has no such summary.
+        let billing = |member: &str| {
+            let since = date(settings.on_demand_since_ms?);
+            let summary = Reply::new().with(member, settings.billing.name());
+            Some(summary.with("LastUpdateToPayPerRequestDateTime", since))
+        };
+        let class = settings.class.as_ref().map(|class| {
+            let summary = Reply::new().with("TableClass", class);
+            summary.with_some("LastUpdateDateTime", settings.class_changed_ms.map(date))
+        });
+        let encryption = settings.encryption_key.as_ref().map(|key| {
+            let enabled = Reply::new().with("Status", "ENABLED").with("SSEType", "KMS");
+            enabled.with("KMSMasterKeyArn", key)
+        });
+        Reply::new()
+            .with("TableName", &self.table.name)
+            .with("TableArn", self.arn())
+            .with("TableId", &settings.id)
+            .with("TableStatus", status)
+            .with("ItemCount", count.items)
+            .with("TableSizeBytes", count.bytes)
+            .with("DeletionProtectionEnabled", settings.is_protected)
+            .and(&settings.throughput.describe("ACTIVE", self.now_ms))
+            .with_some("BillingModeSummary", billing("BillingMode"))
+            .with_some("TableThroughputModeSummary", billing("TableThroughputMode"))
+            .with_some("TableClassSummary", class)
+            .with_some("SSEDescription", encryption)
+    }
+
+    fn index(&self, index: &Index) -> Reply {
+        let (kind, included) = match &index.projected {
+            Projected::All => ("ALL", None),
+            Projected::KeysOnly => ("KEYS_ONLY", None),
+            Projected::Include(names) => ("INCLUDE", Some(Plain(names))),
+        };
+        let projection = Reply::new().with("ProjectionType", kind);
+        let count = self.count(Some(index.scope));
+        let common = Reply::new()
+            .with("IndexName", &index.name)
+            .with("IndexArn", format!("{}/index/{}", self.arn(), index.name))
+            .with("KeySchema", key_schema(&index.keys))
+            .with("Projection", projection.with_some("NonKeyAttributes", included))
+            .with("ItemCount", count.items)
+            .with("IndexSizeBytes", count.bytes);
+        let Some(throughput) = self.settings.index_throughputs.get(&index.name) else {
+            return common;
+        };
+        let status = match index.is_backfilling {
+            _ if self.deleting == Some(&index.name) => "DELETING",
+            true => "CREATING",
+            false => "ACTIVE",
+        };
+        common
+            .with("IndexStatus", status)
+            .with_some("Backfilling", index.is_backfilling.then_some(true))
+            .and(&throughput.describe(status, self.now_ms))
+    }
+
+    fn arn(&self) -> String {
+        arn::of_table(&self.settings.region, &self.table.name)
+    }
+
+    fn count(&self, scope: Option<Scope>) -> Count {
+        self.counts.0.get(&scope).copied().unwrap_or_default()
+    }
+}
+
+fn key_schema(keys: &Keys) -> Vec<Reply> {
+    let partition = keys.partition.iter().map(|key| (key, "HASH"));
+    let all = partition.chain(keys.sort.iter().map(|key| (key, "RANGE")));
+    all.map(|(key, kind)| Reply::new().with("AttributeName", &key.name).with("KeyType", kind))
+        .collect()
+}

@@ -1,0 +1,132 @@
+//! Lists of tables: ListTables, and the inventory that shows tables as buckets.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use torc_txn::Walk;
+use torc_txn::names::end_of;
+
+use crate::caller::{Caller, Need, TableNames};
+use crate::error::Result;
+use crate::job::{self, Call, Mode, Task};
+use crate::json::Json;
+use crate::limits::TABLE_NAME_BYTES_MAX;
+use crate::messages::jobs::damaged;
+use crate::names;
+use crate::operations::Compiled;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::tables::Request;
+
+const PAGE_TABLES_MAX: usize = 100;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ListTables {
+    visible: Option<Vec<TableNames>>,
+    /// Empty for the first page.
+    after: String,
+    limit: u8,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Inventory {
+    visible: Option<Vec<TableNames>>,
+}
+
+pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+    let list = ListTables {
+        visible: caller.visible.map(Vec::from),
+        after: request.text("ExclusiveStartTableName").unwrap_or_default().into(),
+        limit: request.integer("Limit").map_or(u8::MAX, |limit| limit as u8),
+    };
+    Request::List(list).compiled()
+}
+
+/// Asks for the visible tables and their global indexes as buckets, in the order of the tables' names. The body of its
+/// response is `{"Buckets":[{"Name":"ddb.Orders","Mode":"table","Items":2,"Bytes":40},…]}`; an index is named
+/// `ddb.Orders/by-date` and has the mode `index`.
+pub fn inventory(visible: Option<&[TableNames]>) -> Call {
+    let visible = visible.map(Vec::from);
+    Call::new(job::Request::Tables(Request::Inventory(Inventory { visible })), None)
+}
+
+/// Walks over the schemas that a caller may see.
+struct Listing<'a> {
+    schemas: Walk,
+    visible: Option<&'a [TableNames]>,
+}
+
+impl<'a> Listing<'a> {
+    fn new(after: &str, visible: Option<&'a [TableNames]>) -> Self {
+        let after = &after.as_bytes()[..after.len().min(TABLE_NAME_BYTES_MAX)];
+        let first = names::schema("");
+        let (start, end) = ([&first, after, &[0]].concat().into(), end_of(&first));
+        let schemas = Walk::new(start, end, PAGE_TABLES_MAX as u32 + 1);
+        Self { schemas, visible }
+    }
+
+    async fn next(&mut self, pool: &Pool) -> Result<Option<(String, Bytes)>> {
+        while let Some((name, record)) = self.schemas.next(&pool.tx).await {
+            let table = str::from_utf8(names::rest(&name)).map_err(|_| damaged())?;
+            let covers =
+                |names: &TableNames| table == names.text || (names.is_prefix && table.starts_with(&names.text));
+            pool.tx.work(self.visible.map_or(0, |visible| visible.len() / 64)).await;
+            if self.visible.is_none_or(|visible| visible.iter().any(covers)) {
+                return Ok(Some((table.into(), record)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Task for ListTables {
+    fn needs(&self) -> Vec<Need> {
+        Vec::new()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::ConsistentRead
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let limit = usize::from(self.limit).clamp(1, PAGE_TABLES_MAX);
+        let (mut listing, mut tables) = (Listing::new(&self.after, self.visible.as_deref()), Vec::new());
+        let mut last = None;
+        while let Some((table, _)) = listing.next(pool).await? {
+            if tables.len() == limit {
+                last = tables.last().cloned();
+                break;
+            }
+            tables.push(table);
+        }
+        Ok((Reply::new().with("TableNames", tables)).with_some("LastEvaluatedTableName", last))
+    }
+}
+
+impl Task for Inventory {
+    fn needs(&self) -> Vec<Need> {
+        Vec::new()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::EventualRead
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
+        while let Some((name, record)) = listing.next(pool).await? {
+            let table = pool.decode(&name, &record)?;
+            let counts = pool.counts(&table).await;
+            let bucket = |name: String, mode: &str, scope| {
+                let count = counts.0.get(&scope).copied().unwrap_or_default();
+                let named = Reply::new().with("Name", name).with("Mode", mode);
+                named.with("Items", count.items).with("Bytes", count.bytes)
+            };
+            buckets.push(bucket(format!("ddb.{name}"), "table", None));
+            for (_, index) in table.global_indexes() {
+                buckets.push(bucket(format!("ddb.{name}/{}", index.name), "index", Some(index.scope)));
+            }
+            pool.tx.work(2 + record.len() / 128).await;
+        }
+        Ok(Reply::new().with("Buckets", buckets))
+    }
+}

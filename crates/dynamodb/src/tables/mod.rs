@@ -1,0 +1,113 @@
+//! Operations on tables. Each is one job, and is complete when it is answered; what takes longer, such as a backfill,
+//! it leaves to the sweep as a chore.
+
+mod create;
+mod definition;
+mod delete;
+mod describe;
+mod inert;
+mod list;
+pub(crate) mod numbers;
+mod policy;
+mod settings;
+mod tags;
+mod throughput;
+mod time_to_live;
+mod update;
+
+pub use list::inventory;
+
+use crate::arn;
+use crate::caller::{Access, Need};
+use crate::error::Result;
+use crate::job::{self, tasks};
+use crate::json::Json;
+use crate::messages::tables as messages;
+use crate::operations::{Compile, Compiled};
+use crate::pool::Pool;
+use crate::schema::Table;
+
+pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
+    ("CreateTable", create::compile),
+    ("DescribeTable", describe::compile),
+    ("UpdateTable", update::compile),
+    ("DeleteTable", delete::compile),
+    ("ListTables", list::compile),
+    ("UpdateTimeToLive", time_to_live::compile),
+    ("DescribeTimeToLive", describe::time_to_live),
+    ("TagResource", tags::tag),
+    ("UntagResource", tags::untag),
+    ("ListTagsOfResource", tags::list),
+    ("GetResourcePolicy", policy::get),
+    ("PutResourcePolicy", policy::put),
+    ("DeleteResourcePolicy", policy::delete),
+    ("DescribeEndpoints", inert::endpoints),
+    ("DescribeLimits", inert::limits),
+    ("UpdateContinuousBackups", inert::update_backups),
+    ("DescribeContinuousBackups", describe::backups),
+    ("DescribeContributorInsights", describe::insights),
+    ("DescribeKinesisStreamingDestination", describe::kinesis),
+    ("ListBackups", |_, _| inert::empty("BackupSummaries")),
+    ("ListBulkOperations", |_, _| inert::empty("BulkOperationsSummaryList")),
+    ("ListContributorInsights", |_, _| {
+        inert::empty("ContributorInsightsSummaries")
+    }),
+    ("ListExports", |_, _| inert::empty("ExportSummaries")),
+    ("ListGlobalTables", |_, _| inert::empty("GlobalTables")),
+    ("ListImports", |_, _| inert::empty("ImportSummaryList")),
+];
+
+tasks! {
+    Request {
+        Create(create::CreateTable),
+        Describe(describe::Describe),
+        Update(update::UpdateTable),
+        Delete(delete::DeleteTable),
+        List(list::ListTables),
+        Inventory(list::Inventory),
+        TimeToLive(time_to_live::UpdateTimeToLive),
+        Tags(tags::UpdateTags),
+        Policy(policy::UpdatePolicy),
+        Backups(inert::UpdateBackups),
+    }
+}
+
+impl Request {
+    fn compiled(self) -> Result<Compiled> {
+        Ok(Compiled::Request(job::Request::Tables(self)))
+    }
+}
+
+fn table_name(request: &Json<'_>) -> Result<String> {
+    arn::table_name(request.text("TableName").unwrap_or_default()).map(String::from)
+}
+
+/// A table that a request names by its ARN.
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Resource {
+    arn: String,
+    table: String,
+}
+
+impl Resource {
+    fn of(request: &Json<'_>) -> Result<Self> {
+        let text = request.text("ResourceArn").unwrap_or_default();
+        let table = arn::table_name(text).ok().filter(|table| *table != text);
+        let table = table.ok_or_else(|| messages::not_a_table_arn(text))?.into();
+        Ok(Self {
+            arn: text.into(),
+            table,
+        })
+    }
+}
+
+fn need(access: Access, table: &str) -> Vec<Need> {
+    let table = table.into();
+    vec![Need { access, table }]
+}
+
+/// A copy of the schema, to change.
+async fn existing(pool: &Pool, name: &str) -> Result<Table> {
+    let table = pool.find(name).await?.ok_or_else(|| messages::no_table(name))?;
+    Ok(Table::clone(&table))
+}

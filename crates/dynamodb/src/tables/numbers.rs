@@ -1,0 +1,82 @@
+//! The numbers of tables and global indexes. A number is taken while it has an *owner* record, which holds the name of
+//! its table. The sweep deletes that last, so a new table never finds the records of an old one.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use torc_txn::Walk;
+
+use crate::error::Result;
+use crate::limits::TABLES_MAX;
+use crate::messages::jobs::damaged;
+use crate::messages::tables as messages;
+use crate::names::{self, Number};
+use crate::pool::Pool;
+use crate::sweep::chores;
+
+const FIRST: u16 = Number::OF_TABLES.start;
+const END: u16 = Number::OF_TABLES.end;
+
+/// It is stored as JSON.
+#[derive(Default, Serialize, Deserialize)]
+struct Census {
+    /// Tables and global indexes, without the dropped ones.
+    live: usize,
+    /// Numbers are given out in turn, so that a new table seldom scans the tombstones of an old one.
+    next: u16,
+}
+
+impl Census {
+    async fn read(pool: &Pool) -> Result<Self> {
+        match pool.tx.get(&names::census()).await {
+            Some(record) => serde_json::from_slice(&record).map_err(|_| damaged()),
+            None => Ok(Self::default()),
+        }
+    }
+
+    fn write(&self, pool: &Pool) {
+        let record = serde_json::to_vec(self).expect("it has no maps");
+        pool.tx.put(names::census(), record.into());
+    }
+}
+
+/// A number for this table or one of its global indexes.
+pub(super) async fn take(pool: &Pool, table: &str) -> Result<Number> {
+    let Census { live, next } = Census::read(pool).await?;
+    if live >= TABLES_MAX {
+        return Err(messages::too_many_tables());
+    }
+    let number = match first_free(pool, next.max(FIRST)).await {
+        Some(number) => number,
+        None => first_free(pool, FIRST).await.ok_or_else(messages::numbers_used_up)?,
+    };
+    let (live, next) = (live + 1, number.0 + 1);
+    Census { live, next }.write(pool);
+    let table = Bytes::copy_from_slice(table.as_bytes());
+    pool.tx.put(names::owner(number), table);
+    Ok(number)
+}
+
+async fn first_free(pool: &Pool, from: u16) -> Option<Number> {
+    let mut taken = Walk::new(names::owner(Number(from)), names::owner(Number(END)), 1);
+    for number in (from..END).map(Number) {
+        let owner = taken.next(&pool.tx).await;
+        if owner.is_none_or(|(name, _)| name != names::owner(number)) {
+            return Some(number);
+        }
+    }
+    None
+}
+
+/// Leaves the number's records to the sweep, with the expiry records that its items have for these attributes.
+pub(super) async fn give_up(pool: &Pool, number: Number, ttl_attributes: Vec<String>) -> Result<()> {
+    let mut census = Census::read(pool).await?;
+    census.live = census.live.saturating_sub(1);
+    census.write(pool);
+    chores::replace_by_drop(pool, number, ttl_attributes);
+    Ok(())
+}
+
+/// The number has no records any more.
+pub(crate) fn free(pool: &Pool, number: Number) {
+    pool.tx.delete(names::owner(number));
+}

@@ -1,0 +1,149 @@
+//! What a table has beside its schema: tags, and settings that are only stored and shown. They have a record of their
+//! own, so that operations on items never read them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::arn;
+use crate::caller::Caller;
+use crate::error::Result;
+use crate::json::Json;
+use crate::messages::jobs::damaged;
+use crate::messages::tables as messages;
+use crate::names;
+use crate::pool::Pool;
+use crate::schema::Table;
+use crate::tables::inert::Recovery;
+use crate::tables::policy::Policy;
+use crate::tables::tags::Tags;
+use crate::tables::throughput::{Billing, Throughput};
+
+/// Several times what the longest tags and policy need.
+const RECORD_BYTES_MAX: usize = 512 << 10;
+
+/// It is stored as JSON, so that later releases can add fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Settings {
+    /// Of the request that created the table.
+    pub region: String,
+    pub id: String,
+    pub created_ms: u64,
+    pub billing: Billing,
+    /// When it last became a table on demand.
+    pub on_demand_since_ms: Option<u64>,
+    pub throughput: Throughput,
+    /// Of each global index.
+    pub index_throughputs: BTreeMap<String, Throughput>,
+    pub class: Option<String>,
+    pub class_changed_ms: Option<u64>,
+    pub is_protected: bool,
+    pub tags: Tags,
+    /// The ARN of the key that encryption was asked for with.
+    pub encryption_key: Option<String>,
+    pub recovery: Option<Recovery>,
+    pub policy: Option<Policy>,
+}
+
+impl Settings {
+    pub(super) async fn read(pool: &Pool, table: &Table) -> Result<Self> {
+        let record = pool.tx.get(&names::settings(table.number)).await;
+        serde_json::from_slice(&record.ok_or_else(damaged)?).map_err(|_| damaged())
+    }
+
+    pub(super) fn write(&self, pool: &Pool, table: &Table) -> Result<()> {
+        let record = serde_json::to_vec(self).expect("the keys of its maps are text");
+        if record.len() > RECORD_BYTES_MAX {
+            return Err(messages::malformed());
+        }
+        pool.tx.put(names::settings(table.number), record.into());
+        Ok(())
+    }
+}
+
+/// What CreateTable and UpdateTable set alike; `None` leaves a setting as it is.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Options {
+    pub class: Option<String>,
+    is_protected: Option<bool>,
+    encryption: Option<Encryption>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Encryption {
+    Off,
+    /// The id, alias or ARN of a key.
+    On(String),
+}
+
+impl Options {
+    /// Also refuses what Torc does not have.
+    pub(super) fn of(request: &Json<'_>, caller: &Caller<'_>) -> Result<Self> {
+        refuse_missing_features(request)?;
+        let encryption = request.get("SSESpecification");
+        Ok(Self {
+            class: request.text("TableClass").map(String::from),
+            is_protected: request.bool("DeletionProtectionEnabled"),
+            encryption: encryption.map(|asked| Encryption::of(asked, caller)).transpose()?,
+        })
+    }
+
+    pub(super) fn apply(&self, settings: &mut Settings) {
+        settings.class = self.class.clone().or(settings.class.take());
+        settings.is_protected = self.is_protected.unwrap_or(settings.is_protected);
+        match &self.encryption {
+            None => {}
+            Some(Encryption::Off) => settings.encryption_key = None,
+            Some(Encryption::On(key)) => settings.encryption_key = Some(key_arn(&settings.region, key)),
+        }
+    }
+}
+
+impl Encryption {
+    fn of(asked: &Json<'_>, caller: &Caller<'_>) -> Result<Self> {
+        let (kind, key) = (asked.text("SSEType"), asked.text("KMSMasterKeyId"));
+        let has_details = kind.is_some() || key.is_some();
+        match asked.bool("Enabled").unwrap_or(has_details) {
+            false if has_details => Err(messages::key_without_encryption()),
+            false => Ok(Self::Off),
+            true if kind == Some("AES256") => Err(messages::aes_not_supported()),
+            true if caller.is_lenient => Ok(Self::On(key.unwrap_or("alias/aws/dynamodb").into())),
+            true => Err(messages::encryption_refused()),
+        }
+    }
+}
+
+fn key_arn(region: &str, key: &str) -> String {
+    if key.starts_with("arn:") {
+        return key.into();
+    }
+    let kind = if key.starts_with("alias/") { "" } else { "key/" };
+    format!("arn:aws:kms:{region}:{}:{kind}{key}", arn::ACCOUNT)
+}
+
+fn refuse_missing_features(request: &Json<'_>) -> Result<()> {
+    let is_asked_for = |member: &&str| match request.get(member) {
+        None | Some(Json::Bool(false)) => false,
+        Some(Json::List(elements)) => !elements.is_empty(),
+        Some(other) => other.as_text() != Some("DISABLED"),
+    };
+    let of_replicas = [
+        "ReplicaUpdates",
+        "MultiRegionConsistency",
+        "GlobalTableWitnessUpdates",
+        "GlobalTableSourceArn",
+        "GlobalTableSettingsReplicationMode",
+        "DisassociationProtectionEnabled",
+    ];
+    if let Some(member) = of_replicas.into_iter().find(is_asked_for) {
+        return Err(messages::replicas_refused(member));
+    }
+    if let Some(member) = ["VectorIndexes", "VectorIndexUpdates"].into_iter().find(is_asked_for) {
+        return Err(messages::vectors_refused(member));
+    }
+    match request.get("StreamSpecification") {
+        Some(stream) if stream.bool("StreamEnabled") == Some(true) => Err(messages::streams_refused()),
+        _ => Ok(()),
+    }
+}

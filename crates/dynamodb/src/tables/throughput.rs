@@ -1,0 +1,168 @@
+//! The billing mode and the throughputs of a table or a global index. They are checked, stored and shown as at AWS, and
+//! limit nothing. Each pair is for reads and for writes.
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::Result;
+use crate::json::Json;
+use crate::messages::tables as messages;
+use crate::reply::{Plain, Reply};
+use crate::tables::describe::date;
+
+const SIDES: [&str; 2] = ["Read", "Write"];
+pub(super) const UNITS_MAX: i64 = 1_000_000_000_000;
+/// The warm throughput that a table on demand begins with.
+const WARM_ON_DEMAND: [i64; 2] = [12_000, 4_000];
+/// A maximum of this is none.
+const UNLIMITED: i64 = -1;
+const DAY_MS: u64 = 86_400_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Billing {
+    #[default]
+    Provisioned,
+    OnDemand,
+}
+
+impl Billing {
+    pub(super) fn of(request: &Json<'_>) -> Option<Self> {
+        Some(match request.text("BillingMode")? {
+            "PAY_PER_REQUEST" => Self::OnDemand,
+            _ => Self::Provisioned,
+        })
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Provisioned => "PROVISIONED",
+            Self::OnDemand => "PAY_PER_REQUEST",
+        }
+    }
+}
+
+/// What a request asks for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Asked {
+    pub provisioned: Option<[i64; 2]>,
+    maximum: [Option<i64>; 2],
+    warm: [Option<i64>; 2],
+}
+
+impl Asked {
+    pub(super) fn of(request: &Json<'_>) -> Result<Self> {
+        let pair = |member: &str, names: [&str; 2]| names.map(|name| request.get(member)?.integer(name));
+        let [read, write] = pair("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"]);
+        let warm = pair("WarmThroughput", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"]);
+        if request.has("WarmThroughput") && warm == [None, None] {
+            return Err(messages::empty_warm_throughput());
+        }
+        Ok(Self {
+            provisioned: read.zip(write).map(Into::into),
+            maximum: pair("OnDemandThroughput", ["MaxReadRequestUnits", "MaxWriteRequestUnits"]),
+            warm,
+        })
+    }
+
+    pub(super) fn check_bounds(&self) -> Result<()> {
+        let mut provisioned = self.provisioned.into_iter().flatten().zip(SIDES);
+        match provisioned.find(|(units, _)| !(1..=UNITS_MAX).contains(units)) {
+            Some((units, side)) => Err(messages::units_out_of_bounds(units, side)),
+            None => Ok(()),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Throughput {
+    /// `None` on demand.
+    pub provisioned: Option<[i64; 2]>,
+    maximum: [Option<i64>; 2],
+    /// The most that was ever provisioned or asked for.
+    warm: [i64; 2],
+    increased_ms: Option<u64>,
+    decreased_ms: Option<u64>,
+    /// On the day of the last one.
+    decreases: u64,
+}
+
+impl Throughput {
+    /// Of a new table or index.
+    pub(super) fn new(asked: &Asked, billing: Billing, index: Option<&str>) -> Result<Self> {
+        let mut throughput = Self::default();
+        throughput.change(asked, billing, index, 0)?;
+        Ok(throughput)
+    }
+
+    /// `billing` is the mode from now on. The caller has checked that units are provisioned in that mode alone.
+    pub(super) fn change(&mut self, asked: &Asked, billing: Billing, index: Option<&str>, now_ms: u64) -> Result<()> {
+        if let Some(units) = asked.provisioned {
+            self.provision(units, index, now_ms)?;
+        }
+        match billing {
+            Billing::Provisioned => self.maximum = [None, None],
+            Billing::OnDemand => self.provisioned = None,
+        }
+        let floor = self.provisioned.unwrap_or(WARM_ON_DEMAND);
+        for (at, side) in SIDES.into_iter().enumerate() {
+            match asked.maximum[at] {
+                None => {}
+                Some(_) if billing == Billing::Provisioned => return Err(messages::maximum_when_provisioned(side)),
+                Some(units @ (UNLIMITED | 1..=UNITS_MAX)) => self.maximum[at] = Some(units),
+                Some(_) => return Err(messages::maximum_out_of_range(index, side)),
+            }
+            self.warm[at] = match (asked.warm[at], billing) {
+                (None, _) => self.warm[at].max(floor[at]),
+                (Some(units), _) if units >= self.warm[at].max(floor[at]) => units,
+                (Some(_), _) if self.warm[at] >= floor[at] => return Err(messages::warm_decreased(index, side)),
+                (Some(_), Billing::Provisioned) => return Err(messages::warm_below_provisioned(index, side)),
+                (Some(_), Billing::OnDemand) => return Err(messages::warm_below_on_demand(index, side)),
+            };
+        }
+        Ok(())
+    }
+
+    fn provision(&mut self, units: [i64; 2], index: Option<&str>, now_ms: u64) -> Result<()> {
+        let Some(old) = self.provisioned.replace(units) else {
+            return Ok(());
+        };
+        if old == units {
+            return Err(messages::throughput_unchanged(index, units));
+        }
+        if units[0] > old[0] || units[1] > old[1] {
+            self.increased_ms = Some(now_ms);
+        }
+        if units[0] < old[0] || units[1] < old[1] {
+            self.decreases = self.decreases_today(now_ms) + 1;
+            self.decreased_ms = Some(now_ms);
+        }
+        Ok(())
+    }
+
+    fn decreases_today(&self, now_ms: u64) -> u64 {
+        let is_today = self.decreased_ms.is_some_and(|ms| ms / DAY_MS == now_ms / DAY_MS);
+        if is_today { self.decreases } else { 0 }
+    }
+
+    /// Its members of a description. Terraform waits until the warm throughput's status is `ACTIVE`.
+    pub(super) fn describe(&self, warm_status: &str, now_ms: u64) -> Reply {
+        let [read, write] = self.provisioned.unwrap_or_default();
+        let provisioned = Reply::new()
+            .with_some("LastIncreaseDateTime", self.increased_ms.map(date))
+            .with_some("LastDecreaseDateTime", self.decreased_ms.map(date))
+            .with("NumberOfDecreasesToday", self.decreases_today(now_ms))
+            .with("ReadCapacityUnits", Plain(read))
+            .with("WriteCapacityUnits", Plain(write));
+        let maximum = Reply::new()
+            .with_some("MaxReadRequestUnits", self.maximum[0].map(Plain))
+            .with_some("MaxWriteRequestUnits", self.maximum[1].map(Plain));
+        let warm = Reply::new()
+            .with("ReadUnitsPerSecond", Plain(self.warm[0]))
+            .with("WriteUnitsPerSecond", Plain(self.warm[1]))
+            .with("Status", warm_status);
+        Reply::new()
+            .with("ProvisionedThroughput", provisioned)
+            .with_some("OnDemandThroughput", (self.maximum != [None, None]).then_some(maximum))
+            .with("WarmThroughput", warm)
+    }
+}

@@ -1,0 +1,63 @@
+//! UpdateTimeToLive. The change holds at once for writes; the sweep then goes over the older items.
+
+use serde::{Deserialize, Serialize};
+
+use crate::caller::{Access, Caller, Need};
+use crate::error::Result;
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::messages::tables as messages;
+use crate::operations::Compiled;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::sweep::chores;
+use crate::tables::definition::is_attribute_name;
+use crate::tables::{Request, existing, need, table_name};
+
+/// Every write looks for each of them in the old item.
+const FORMER_TTLS_MAX: usize = 8;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct UpdateTimeToLive {
+    table: String,
+    attribute: String,
+    is_enabled: bool,
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let asked = request.get("TimeToLiveSpecification").unwrap_or(&Json::Null);
+    let update = UpdateTimeToLive {
+        table: table_name(request)?,
+        attribute: asked.text("AttributeName").unwrap_or_default().into(),
+        is_enabled: asked.bool("Enabled") == Some(true),
+    };
+    Request::TimeToLive(update).compiled()
+}
+
+impl Task for UpdateTimeToLive {
+    fn needs(&self) -> Vec<Need> {
+        need(Access::Manage, &self.table)
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let mut table = existing(pool, &self.table).await?;
+        table.former_ttls.retain(|former| *former != self.attribute);
+        match (table.ttl.take(), self.is_enabled) {
+            _ if !is_attribute_name(&self.attribute) => return Err(messages::malformed()),
+            (Some(current), _) if current != self.attribute => return Err(messages::ttl_on_other_attribute(&current)),
+            (Some(_), true) => return Err(messages::ttl_already_enabled()),
+            (None, false) => return Err(messages::ttl_already_disabled()),
+            (None, true) if table.former_ttls.len() >= FORMER_TTLS_MAX => return Err(messages::ttl_changed_too_often()),
+            (None, true) => table.ttl = Some(self.attribute.clone()),
+            (Some(current), false) => table.former_ttls.push(current),
+        }
+        chores::backfill_expiries(pool, &mut table).await;
+        pool.put_schema(&table);
+        let asked = Reply::new().with("AttributeName", &self.attribute);
+        Ok(Reply::new().with("TimeToLiveSpecification", asked.with("Enabled", self.is_enabled)))
+    }
+}
