@@ -15,6 +15,7 @@ mod arn;
 mod caller;
 mod capacity;
 mod error;
+mod expression;
 mod items;
 mod job;
 mod json;

@@ -10,6 +10,23 @@ pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
 pub(crate) const ITEM_BYTES_MAX: usize = 400 << 10;
 /// Levels of values in an item, of which its attributes are the first.
 pub(crate) const NESTING_MAX: usize = 32;
+pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
+pub(crate) const EXPRESSION_BYTES_MAX: usize = 4_096;
+/// Operators and functions in one expression.
+pub(crate) const OPERATORS_MAX: usize = 300;
+pub(crate) const IN_OPERANDS_MAX: usize = 100;
+/// A `#name` or `:value` itself.
+pub(crate) const PLACEHOLDER_BYTES_MAX: usize = 255;
+/// All placeholders of a request, with what they stand for.
+pub(crate) const SUBSTITUTION_BYTES_MAX: usize = 2 << 20;
+/// Four attributes in each half of a global index's key.
+pub(crate) const KEY_CONDITIONS_MAX: usize = 8;
+/// Torc's own, for the parser's stack. A deeper expression has too many operators, or redundant parentheses.
+pub(crate) const PARENTHESES_MAX: usize = 400;
+/// Torc's own, for the leader's time. No expression is long enough to reach it, but a legacy filter may be.
+pub(crate) const CONDITION_OPERANDS_MAX: usize = 8_192;
+/// Torc's own, for the size of a job: what `#names` stand for, from their second use on.
+pub(crate) const REPEATED_NAME_BYTES_MAX: usize = 256 << 10;
 pub(crate) const PARTITION_KEY_BYTES_MAX: usize = 2_048;
 pub(crate) const SORT_KEY_BYTES_MAX: usize = 1_024;
 pub(crate) const TABLE_NAME_BYTES_MAX: usize = 255;

@@ -1,5 +1,6 @@
 //! The texts of all errors. Programs and test suites match on them, so they are AWS's own wherever AWS has the error.
 
+pub(crate) mod expressions;
 pub(crate) mod items;
 pub(crate) mod jobs;
 pub(crate) mod model;

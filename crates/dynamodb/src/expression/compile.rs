@@ -1,0 +1,318 @@
+//! From the text of one expression to what the leader evaluates. Errors come in AWS's order: size, syntax, reserved
+//! words; then the first that a walk meets which visits operands before their operator; overlaps; the operator count.
+
+use std::collections::BTreeMap;
+
+use super::condition::{self, Condition, Operand, Term, Test};
+use super::parser::{Node, Parser};
+use super::path::{Path, Step, check_disjoint};
+use super::placeholders::Placeholders;
+use super::projection::Projection;
+use super::reserved::is_reserved;
+use super::tokens::{Kind, Token};
+use super::update::{Action, Piece, Update};
+use super::{CONDITION, FILTER, KEY_CONDITION};
+use crate::error::Result;
+use crate::limits::{EXPRESSION_BYTES_MAX, IN_OPERANDS_MAX, NESTING_MAX, OPERATORS_MAX};
+use crate::messages::expressions as messages;
+use crate::value::Value;
+
+/// The functions that are conditions, and how many operands they take.
+const TESTS: [(Test, usize); 5] = [
+    (Test::Exists, 1),
+    (Test::NotExists, 1),
+    (Test::HasType, 2),
+    (Test::BeginsWith, 2),
+    (Test::Contains, 2),
+];
+const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
+
+pub(super) struct Compiler<'a, 'request> {
+    member: &'static str,
+    placeholders: &'a mut Placeholders<'request>,
+    constants: Vec<Value>,
+    /// Among the constants, by placeholder.
+    positions: BTreeMap<&'a str, usize>,
+}
+
+impl<'a, 'request> Compiler<'a, 'request> {
+    pub(super) fn new(member: &'static str, placeholders: &'a mut Placeholders<'request>) -> Self {
+        Self {
+            member,
+            placeholders,
+            constants: Vec::new(),
+            positions: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn projection(mut self, text: &'a str) -> Result<Projection> {
+        let mut paths = Vec::new();
+        for node in self.parse(text, Parser::projection)? {
+            if let Node::Path(elements) = node {
+                paths.push(self.path(&elements)?);
+            }
+        }
+        check_disjoint(paths.iter())?;
+        Ok(Projection::new(paths))
+    }
+
+    pub(super) fn condition(mut self, text: &'a str) -> Result<Condition> {
+        let nodes = self.parse(text, Parser::condition)?;
+        let operators = (nodes
+            .iter()
+            .filter(|node| !matches!(node, Node::Path(_) | Node::Value(_))))
+        .count();
+        let (mut stack, mut terms) = (Vec::new(), Vec::new());
+        for node in nodes {
+            match node {
+                Node::Path(elements) => stack.push(Operand::Path(self.path(&elements)?)),
+                Node::Value(placeholder) => stack.push(Operand::Constant(self.constant(placeholder)?)),
+                Node::Test(test, count) => terms.push(self.test(test, last(&mut stack, count))?),
+                Node::Call {
+                    name,
+                    operands,
+                    is_condition,
+                } => match condition_function(name, operands, is_condition)? {
+                    Some(test) => terms.push(self.test(test, last(&mut stack, operands))?),
+                    None => {
+                        let size = self.size(last(&mut stack, 1).remove(0))?;
+                        stack.push(size);
+                    }
+                },
+                Node::Logic(term) => terms.push(term),
+                Node::Action(_) | Node::EndOfSection(_) => {}
+            }
+        }
+        if operators > OPERATORS_MAX {
+            return Err(messages::too_many_operators(operators));
+        }
+        Condition::new(terms, self.constants)
+    }
+
+    pub(super) fn update(mut self, text: &'a str) -> Result<Update> {
+        let mut nodes = self.parse(text, Parser::update)?.into_iter().peekable();
+        let (mut stack, mut actions, mut sections) = (Vec::new(), Vec::new(), Vec::new());
+        while let Some(node) = nodes.next() {
+            match node {
+                Node::Path(elements) => stack.push(vec![Piece::Path(self.path(&elements)?)]),
+                Node::Value(placeholder) => stack.push(vec![Piece::Constant(self.constant(placeholder)?)]),
+                Node::Call { name, operands, .. } => {
+                    let is_nested = !matches!(nodes.peek(), Some(Node::Action(_)));
+                    let formula = self.formula(name, last(&mut stack, operands), is_nested)?;
+                    stack.push(formula);
+                }
+                Node::Action(section) => actions.push(self.action(section, std::mem::take(&mut stack))?),
+                Node::EndOfSection(section) if sections.contains(&section) => {
+                    return Err(messages::repeated_section(section));
+                }
+                Node::EndOfSection(section) => sections.push(section),
+                Node::Test(..) | Node::Logic(_) => {}
+            }
+        }
+        Update::new(actions, self.constants)
+    }
+
+    fn parse(&self, text: &'a str, grammar: fn(&mut Parser<'a>) -> Result<()>) -> Result<Vec<Node<'a>>> {
+        if text.is_empty() {
+            return Err(messages::empty_expression());
+        }
+        if text.len() > EXPRESSION_BYTES_MAX {
+            let size = Some(text.len()).filter(|_| matches!(self.member, CONDITION | FILTER));
+            return Err(messages::expression_too_long(size));
+        }
+        let nodes = Parser::parse(text, grammar)?;
+        for node in &nodes {
+            let Node::Path(elements) = node else { continue };
+            for element in elements {
+                match element.kind {
+                    Kind::Name if is_reserved(element.text) => return Err(messages::reserved_word(element.text)),
+                    Kind::Digits => drop(index(element)?),
+                    _ => {}
+                }
+            }
+        }
+        Ok(nodes)
+    }
+
+    fn path(&mut self, elements: &[Token<'_>]) -> Result<Path> {
+        let mut name = |element: &Token<'_>| match element.kind {
+            Kind::NamePlaceholder => self.placeholders.name(element.text).map(String::from),
+            _ => Ok(element.text.into()),
+        };
+        let mut path = Path::attribute(name(&elements[0])?);
+        for element in &elements[1..] {
+            path.steps.push(match element.kind {
+                Kind::Digits => Step::Index(index(element)?),
+                _ => Step::Key(name(element)?),
+            });
+        }
+        if path.levels() > NESTING_MAX {
+            return Err(messages::path_too_deep(path.levels()));
+        }
+        Ok(path)
+    }
+
+    fn constant(&mut self, placeholder: &'a str) -> Result<usize> {
+        let position = *self.positions.entry(placeholder).or_insert(self.constants.len());
+        if position == self.constants.len() {
+            self.constants.push(self.placeholders.value(placeholder)?.clone());
+        }
+        Ok(position)
+    }
+
+    fn value_of(&self, operand: &Operand) -> Option<&Value> {
+        match operand {
+            Operand::Constant(position) => Some(&self.constants[*position]),
+            _ => None,
+        }
+    }
+
+    /// An operand passes if only the item can tell its type.
+    fn check_types(&self, operator: &str, operands: &[Operand], allowed: &[&str]) -> Result<()> {
+        let mut types = operands.iter().filter_map(|operand| match operand {
+            Operand::Size(_) => Some("N"),
+            _ => self.value_of(operand).map(Value::type_name),
+        });
+        match types.find(|name| !allowed.contains(name)) {
+            Some(name) => Err(messages::operand_type(operator, name)),
+            None => Ok(()),
+        }
+    }
+
+    fn size(&mut self, operand: Operand) -> Result<Operand> {
+        if let Operand::Path(path) = operand {
+            return Ok(Operand::Size(path));
+        }
+        let value = self.value_of(&operand);
+        let wrong_type = || messages::operand_type("size", value.map_or("N", Value::type_name));
+        let size = value.and_then(condition::size).ok_or_else(wrong_type)?;
+        if self.member == KEY_CONDITION {
+            return Err(messages::nested_key_operation());
+        }
+        self.constants.push(size);
+        Ok(Operand::Constant(self.constants.len() - 1))
+    }
+
+    fn test(&self, test: Test, mut operands: Vec<Operand>) -> Result<Term> {
+        let (name, first, others) = (test.name(), &operands[0], &operands[1..]);
+        if others.len() > IN_OPERANDS_MAX {
+            return Err(messages::too_many_in_operands(others.len()));
+        }
+        match first {
+            Operand::Path(path) if others.contains(first) => return Err(messages::same_operand(name, path)),
+            Operand::Path(_) => {}
+            _ if matches!(test, Test::Exists | Test::NotExists) => return Err(messages::path_required(name)),
+            _ => {}
+        }
+        match test {
+            Test::Lt | Test::Le | Test::Gt | Test::Ge => self.check_types(name, &operands, &["S", "N", "B"])?,
+            Test::Between => {
+                self.check_types(name, &operands, &["S", "N", "B"])?;
+                if let (Some(low), Some(high)) = (self.value_of(&others[0]), self.value_of(&others[1])) {
+                    check_bounds(low, high)?;
+                }
+            }
+            Test::BeginsWith => self.check_types(name, &operands, &["S", "B"])?,
+            Test::HasType => {
+                self.check_types(name, others, &["S"])?;
+                match self.value_of(&others[0]) {
+                    Some(Value::S(wanted)) if TYPES.contains(&wanted.as_str()) => {}
+                    Some(Value::S(wanted)) => return Err(messages::unknown_type(wanted, self.member == CONDITION)),
+                    _ => return Err(messages::operand_type(name, messages::ANY_TYPE)),
+                }
+            }
+            // Otherwise one test could compare the same large values a hundred times.
+            Test::In => {
+                for candidate in operands.split_off(1) {
+                    if !operands[1..].contains(&candidate) {
+                        operands.push(candidate);
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(Term::Test(test, operands))
+    }
+
+    fn formula(&self, name: &str, operands: Vec<Vec<Piece>>, is_nested: bool) -> Result<Vec<Piece>> {
+        let (operator, wanted) = match name {
+            "+" => (Piece::Plus, Some("N")),
+            "-" => (Piece::Minus, Some("N")),
+            "if_not_exists" => (Piece::IfNotExists, None),
+            "list_append" if is_nested => return Err(messages::misplaced_function(name)),
+            "list_append" => (Piece::ListAppend, Some("L")),
+            _ if name == "size" || TESTS.iter().any(|(test, _)| test.name() == name) => {
+                return Err(messages::foreign_function("an update", name));
+            }
+            _ => return Err(messages::unknown_function(name)),
+        };
+        if operands.len() != 2 {
+            return Err(messages::operand_count(name, operands.len()));
+        }
+        if operator == Piece::IfNotExists && !matches!(operands[0][..], [Piece::Path(_)]) {
+            return Err(messages::path_required(name));
+        }
+        for operand in &operands {
+            if let (&[Piece::Constant(position)], Some(wanted)) = (operand.as_slice(), wanted) {
+                self.check_types(name, &[Operand::Constant(position)], &[wanted])?;
+            }
+        }
+        Ok(operands.into_iter().flatten().chain([operator]).collect())
+    }
+
+    /// The operands are the target and, unless it is `REMOVE`, a value.
+    fn action(&self, section: &str, operands: Vec<Vec<Piece>>) -> Result<(Path, Action)> {
+        let mut pieces = operands.into_iter().flatten();
+        let Some(Piece::Path(target)) = pieces.next() else {
+            unreachable!("the grammar begins an action with a path");
+        };
+        let formula: Vec<_> = pieces.collect();
+        let action = match (section, formula.as_slice()) {
+            ("ADD" | "DELETE", &[Piece::Constant(position)]) => match (section, &self.constants[position]) {
+                ("ADD", Value::N(_) | Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Add(position),
+                (_, Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Delete(position),
+                (_, value) => return Err(messages::action_type(section, value)),
+            },
+            (_, []) => Action::Remove,
+            _ => Action::Set(formula),
+        };
+        Ok((target, action))
+    }
+}
+
+/// The parser has put the operands of a node before it.
+fn last<T>(stack: &mut Vec<T>, count: usize) -> Vec<T> {
+    stack.split_off(stack.len() - count)
+}
+
+fn index(digits: &Token<'_>) -> Result<u32> {
+    let index = digits.text.parse().map(i32::unsigned_abs);
+    index.map_err(|_| messages::index_out_of_range(digits.text))
+}
+
+/// The test that a function is; `None` for `size`.
+fn condition_function(name: &str, operands: usize, is_condition: bool) -> Result<Option<Test>> {
+    let (test, wanted) = match TESTS.into_iter().find(|(test, _)| test.name() == name) {
+        Some((test, wanted)) => (Some(test), wanted),
+        None if name == "size" => (None, 1),
+        None if matches!(name, "if_not_exists" | "list_append") => {
+            return Err(messages::foreign_function("a condition", name));
+        }
+        None => return Err(messages::unknown_function(name)),
+    };
+    if is_condition != test.is_some() {
+        return Err(messages::misplaced_function(name));
+    }
+    if operands != wanted {
+        return Err(messages::operand_count(name, operands));
+    }
+    Ok(test)
+}
+
+fn check_bounds(low: &Value, high: &Value) -> Result<()> {
+    match low.compare(high) {
+        None => Err(messages::bounds_of_two_types(low, high)),
+        Some(order) if order.is_gt() => Err(messages::reversed_bounds(low, high)),
+        Some(_) => Ok(()),
+    }
+}

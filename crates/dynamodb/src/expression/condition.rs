@@ -1,0 +1,201 @@
+//! Conditions and filters in postfix form, and whether they hold for an item.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::path::Path;
+use crate::error::Result;
+use crate::limits::CONDITION_OPERANDS_MAX;
+use crate::messages::expressions as messages;
+use crate::value::{Item, Value};
+
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct Condition {
+    pub(super) terms: Vec<Term>,
+    /// Each is here once, however often it is used.
+    pub(super) constants: Vec<Value>,
+}
+
+/// A test pushes its outcome; the others replace the last one or two.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Term {
+    Test(Test, Vec<Operand>),
+    And,
+    Or,
+    Not,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Operand {
+    Path(Path),
+    /// Its position among the constants.
+    Constant(usize),
+    Size(Path),
+}
+
+/// The operands are in the order in which an expression has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Test {
+    Eq,
+    Ne,
+    Lt,
+    Le,
+    Gt,
+    Ge,
+    Between,
+    In,
+    Exists,
+    NotExists,
+    HasType,
+    BeginsWith,
+    Contains,
+}
+
+impl Test {
+    /// As an expression spells it.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Eq => "=",
+            Self::Ne => "<>",
+            Self::Lt => "<",
+            Self::Le => "<=",
+            Self::Gt => ">",
+            Self::Ge => ">=",
+            Self::Between => "BETWEEN",
+            Self::In => "IN",
+            Self::Exists => "attribute_exists",
+            Self::NotExists => "attribute_not_exists",
+            Self::HasType => "attribute_type",
+            Self::BeginsWith => "begins_with",
+            Self::Contains => "contains",
+        }
+    }
+}
+
+impl Condition {
+    /// Fails if it is too long. Terms that are not well formed make a condition that does not hold.
+    pub(crate) fn new(terms: Vec<Term>, constants: Vec<Value>) -> Result<Self> {
+        let condition = Self { terms, constants };
+        if condition.operands().count().max(condition.terms.len()) > CONDITION_OPERANDS_MAX {
+            return Err(messages::condition_too_long());
+        }
+        Ok(condition)
+    }
+
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
+        self.operands().filter_map(|operand| match operand {
+            Operand::Path(path) | Operand::Size(path) => Some(path),
+            Operand::Constant(_) => None,
+        })
+    }
+
+    /// About the microseconds that `holds` may take for an item of so many bytes: each test may read all of them.
+    pub(crate) fn work(&self, item_bytes: usize) -> usize {
+        self.operands().count() / 16 + self.terms.len() * item_bytes / 2_048
+    }
+
+    /// An absent item is an empty one.
+    pub(crate) fn holds(&self, item: &Item) -> bool {
+        self.evaluate(item) == Some(true)
+    }
+
+    fn operands(&self) -> impl Iterator<Item = &Operand> {
+        self.terms.iter().flat_map(|term| match term {
+            Term::Test(_, operands) => operands.as_slice(),
+            _ => &[],
+        })
+    }
+
+    fn evaluate(&self, item: &Item) -> Option<bool> {
+        if let [Term::Test(test, operands)] = self.terms.as_slice() {
+            return self.test(*test, operands, item);
+        }
+        let mut stack: Vec<bool> = Vec::new();
+        for term in &self.terms {
+            let outcome = match term {
+                Term::Test(test, operands) => self.test(*test, operands, item) == Some(true),
+                Term::And => stack.pop()? & stack.pop()?,
+                Term::Or => stack.pop()? | stack.pop()?,
+                Term::Not => !stack.pop()?,
+            };
+            stack.push(outcome);
+        }
+        stack.pop().filter(|_| stack.is_empty())
+    }
+
+    /// `None` is false too: an operand is missing, or of another type.
+    fn test(&self, test: Test, operands: &[Operand], item: &Item) -> Option<bool> {
+        let value = |position: usize| match operands.get(position)? {
+            Operand::Path(path) => path.get(item).map(Cow::Borrowed),
+            Operand::Constant(position) => self.constants.get(*position).map(Cow::Borrowed),
+            Operand::Size(path) => size(path.get(item)?).map(Cow::Owned),
+        };
+        let Some(first) = value(0) else {
+            return Some(matches!(test, Test::Ne | Test::NotExists));
+        };
+        let equals = |position| value(position).is_some_and(|other| other == first);
+        let order = |position| -> Option<Ordering> { first.compare(&*value(position)?) };
+        Some(match test {
+            Test::Eq => equals(1),
+            Test::Ne => !equals(1),
+            Test::Lt => order(1)?.is_lt(),
+            Test::Le => order(1)?.is_le(),
+            Test::Gt => order(1)?.is_gt(),
+            Test::Ge => order(1)?.is_ge(),
+            Test::Between => order(1)?.is_ge() && order(2)?.is_le(),
+            Test::In => (1..operands.len()).any(equals),
+            Test::Exists => true,
+            Test::NotExists => false,
+            Test::HasType => matches!(&*value(1)?, Value::S(name) if name == first.type_name()),
+            Test::BeginsWith => begins_with(&first, &*value(1)?),
+            Test::Contains => contains(&first, &*value(1)?),
+        })
+    }
+}
+
+impl<'a> Deserialize<'a> for Condition {
+    fn deserialize<From: Deserializer<'a>>(from: From) -> std::result::Result<Self, From::Error> {
+        let (terms, constants) = Deserialize::deserialize(from)?;
+        Self::new(terms, constants).map_err(|error| serde::de::Error::custom(error.message))
+    }
+}
+
+/// What the function `size` gives. AWS counts a string in UTF-16.
+pub(super) fn size(value: &Value) -> Option<Value> {
+    let size = match value {
+        Value::S(text) if text.is_ascii() => text.len(),
+        Value::S(text) => text.encode_utf16().count(),
+        Value::B(bytes) => bytes.len(),
+        Value::L(elements) => elements.len(),
+        Value::M(members) => members.len(),
+        Value::Ss(members) => members.len(),
+        Value::Ns(members) => members.len(),
+        Value::Bs(members) => members.len(),
+        Value::N(_) | Value::Bool(_) | Value::Null => return None,
+    };
+    Some(Value::N(size.into()))
+}
+
+fn begins_with(whole: &Value, prefix: &Value) -> bool {
+    match (whole, prefix) {
+        (Value::S(whole), Value::S(prefix)) => whole.starts_with(prefix),
+        (Value::B(whole), Value::B(prefix)) => whole.starts_with(prefix),
+        _ => false,
+    }
+}
+
+fn contains(whole: &Value, part: &Value) -> bool {
+    // The search in strings takes linear time; comparing every window of a slice would not.
+    let as_text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
+    match (whole, part) {
+        (Value::S(whole), Value::S(part)) => part.len() <= whole.len() && whole.contains(part),
+        (Value::B(whole), Value::B(part)) => part.len() <= whole.len() && as_text(whole).contains(&as_text(part)),
+        (Value::Ss(members), Value::S(member)) => members.contains(member),
+        (Value::Ns(members), Value::N(member)) => members.contains(member),
+        (Value::Bs(members), Value::B(member)) => members.contains(member),
+        (Value::L(elements), element) => elements.contains(element),
+        _ => false,
+    }
+}

@@ -1,0 +1,214 @@
+//! The parameters that came before expressions. They have their own checks, and their names are never paths.
+
+use std::collections::BTreeSet;
+
+use super::condition::{Condition, Operand, Term, Test};
+use super::key_condition::{KeyCondition, KeyTest};
+use super::path::Path;
+use super::projection::Projection;
+use super::update::{Action, Piece, Update};
+use super::{Expressions, Form};
+use crate::error::Result;
+use crate::json::Json;
+use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, KEY_CONDITIONS_MAX};
+use crate::messages::expressions as messages;
+use crate::messages::invalid_parameter;
+use crate::value::Value;
+
+/// One attribute's entry in `Expected`, a filter or `KeyConditions`.
+struct Comparison {
+    test: Test,
+    /// `NOT_CONTAINS`.
+    is_negated: bool,
+    values: Vec<Value>,
+}
+
+/// All but `KeyConditions`, which AWS checks last.
+pub(super) fn read(request: &Json<'_>, form: Form) -> Result<Expressions> {
+    let mut all = Expressions::default();
+    if form == Form::Update {
+        all.update = request.has("AttributeUpdates").then(|| update(request)).transpose()?;
+    }
+    if matches!(form, Form::Get | Form::Scan) {
+        all.projection = projection(request)?;
+    }
+    all.condition = match form {
+        Form::Get => None,
+        Form::Write | Form::Update => condition(request, "Expected", expectation)?,
+        Form::Query => condition(request, "QueryFilter", |_, json| comparison(json))?,
+        Form::Scan => condition(request, "ScanFilter", |_, json| comparison(json))?,
+    };
+    if form == Form::Query {
+        all.projection = projection(request)?;
+    }
+    Ok(all)
+}
+
+pub(super) fn key_condition(request: &Json<'_>) -> Result<KeyCondition> {
+    let comparisons = entries(request, "KeyConditions").into_iter();
+    let comparisons = comparisons.map(|(name, json)| Ok((name, comparison(json)?)));
+    let comparisons: Vec<_> = comparisons.collect::<Result<_>>()?;
+    if !(1..=KEY_CONDITIONS_MAX).contains(&comparisons.len()) {
+        return Err(messages::key_condition_count());
+    }
+    let tests = comparisons.iter().map(|(name, Comparison { test, values, .. })| {
+        let test = KeyTest::new(*test, &values.iter().collect::<Vec<_>>());
+        Ok((name.to_string(), test.ok_or_else(messages::not_indexable)?))
+    });
+    tests.collect::<Result<_>>().map(KeyCondition)
+}
+
+/// Without those that are null. Of two with one name the last counts, as everywhere in a request.
+fn entries<'a, 'body>(request: &'a Json<'body>, member: &str) -> Vec<(&'a str, &'a Json<'body>)> {
+    let mut seen = BTreeSet::new();
+    let all = request.map(member).unwrap_or_default().iter().rev();
+    let kept = all.filter(|(name, json)| seen.insert(name) && *json != Json::Null);
+    let mut entries: Vec<_> = kept.map(|(name, json)| (&**name, json)).collect();
+    entries.reverse();
+    entries
+}
+
+fn path(name: &str) -> Result<Path> {
+    match name.len() {
+        0 => Err(invalid_parameter(messages::empty_name().message)),
+        1..=ATTRIBUTE_NAME_BYTES_MAX => Ok(Path::attribute(name)),
+        _ => Err(invalid_parameter(messages::name_too_long().message)),
+    }
+}
+
+fn projection(request: &Json<'_>) -> Result<Option<Projection>> {
+    let Some(names) = request.list("AttributesToGet") else {
+        return Ok(None);
+    };
+    let (mut seen, mut paths) = (BTreeSet::new(), Vec::new());
+    for name in names.iter().filter_map(Json::as_text) {
+        if !seen.insert(name) {
+            return Err(messages::duplicate_attribute(name));
+        }
+        paths.push(path(name)?);
+    }
+    Ok(Some(Projection::new(paths)))
+}
+
+fn update(request: &Json<'_>) -> Result<Update> {
+    let (mut actions, mut constants) = (Vec::new(), Vec::new());
+    for (name, json) in entries(request, "AttributeUpdates") {
+        let value = json.get("Value").map(Value::from_json).transpose()?;
+        let is_set = matches!(value, Some(Value::Ss(_) | Value::Ns(_) | Value::Bs(_)));
+        let position = constants.len();
+        let action = match (json.text("Action").unwrap_or("PUT"), &value) {
+            ("DELETE", None) => Action::Remove,
+            (_, None) => return Err(messages::action_without_value()),
+            ("PUT", _) => Action::Set(vec![Piece::Constant(position)]),
+            ("DELETE", _) if is_set => Action::Delete(position),
+            ("DELETE", Some(value)) => return Err(messages::legacy_action_type("DELETE action with value", value)),
+            ("ADD", Some(value)) if is_set || matches!(value, Value::N(_) | Value::L(_)) => Action::Add(position),
+            (action, Some(value)) => return Err(messages::legacy_action_type(&format!("{action} action"), value)),
+        };
+        actions.push((path(name)?, action));
+        constants.extend(value);
+    }
+    Ok(Update::new(actions, constants)?.legacy(true))
+}
+
+fn condition(
+    request: &Json<'_>,
+    member: &str,
+    read: fn(&str, &Json<'_>) -> Result<Comparison>,
+) -> Result<Option<Condition>> {
+    let (entries, operator) = (entries(request, member), request.text("ConditionalOperator"));
+    let (mut terms, mut constants) = (Vec::new(), Vec::new());
+    for (count, (name, json)) in entries.iter().enumerate() {
+        let Comparison {
+            test,
+            is_negated,
+            values,
+        } = read(name, json)?;
+        let attribute = Operand::Path(path(name)?);
+        let positions = (constants.len()..constants.len() + values.len()).map(Operand::Constant);
+        terms.push(Term::Test(
+            test,
+            [attribute.clone()].into_iter().chain(positions).collect(),
+        ));
+        constants.extend(values);
+        // Unlike `NOT contains(…)`, NOT_CONTAINS is false for a missing attribute.
+        if is_negated {
+            terms.extend([Term::Not, Term::Test(Test::Exists, vec![attribute]), Term::And]);
+        }
+        if count > 0 {
+            terms.push(if operator == Some("OR") { Term::Or } else { Term::And });
+        }
+    }
+    match (entries.len(), operator) {
+        (0, None) => Ok(None),
+        (0, Some(_)) => Err(messages::operator_without_conditions()),
+        (1, Some(_)) => Err(messages::operator_with_one_condition()),
+        _ => Condition::new(terms, constants).map(Some),
+    }
+}
+
+/// An entry of `Expected` has a comparison, or else `Value` and `Exists`.
+fn expectation(name: &str, json: &Json<'_>) -> Result<Comparison> {
+    let (value, has_list, exists) = (json.get("Value"), json.has("AttributeValueList"), json.bool("Exists"));
+    if value.is_some() && has_list {
+        return Err(messages::expected_both("Value and AttributeValueList", name));
+    }
+    let operator = match (json.text("ComparisonOperator"), exists, value) {
+        (Some(_), Some(_), _) => return Err(messages::expected_both("Exists and ComparisonOperator", name)),
+        (Some(operator), None, None) if !has_list && !matches!(operator, "NULL" | "NOT_NULL") => {
+            return Err(messages::expected_operator_without_value(operator, name));
+        }
+        (Some(operator), None, _) => operator,
+        (None, ..) if has_list => return Err(messages::expected_list_without_operator(name)),
+        (None, Some(false), Some(_)) => return Err(messages::expected_absent_with_value(name)),
+        (None, Some(false), None) => "NULL",
+        (None, _, Some(_)) => "EQ",
+        (None, _, None) => return Err(messages::expected_without_value(exists.is_some(), name)),
+    };
+    let values = value.map(std::slice::from_ref).or(json.list("AttributeValueList"));
+    checked(operator, values.unwrap_or_default())
+}
+
+fn comparison(json: &Json<'_>) -> Result<Comparison> {
+    let operator = json.text("ComparisonOperator").unwrap_or("null");
+    checked(operator, json.list("AttributeValueList").unwrap_or_default())
+}
+
+fn checked(operator: &str, values: &[Json<'_>]) -> Result<Comparison> {
+    let values: Vec<_> = values.iter().map(Value::from_json).collect::<Result<_>>()?;
+    let (test, counts) = match operator {
+        "NULL" => (Test::NotExists, 0..=0),
+        "NOT_NULL" => (Test::Exists, 0..=0),
+        "EQ" => (Test::Eq, 1..=1),
+        "NE" => (Test::Ne, 1..=1),
+        "LT" => (Test::Lt, 1..=1),
+        "LE" => (Test::Le, 1..=1),
+        "GT" => (Test::Gt, 1..=1),
+        "GE" => (Test::Ge, 1..=1),
+        "CONTAINS" | "NOT_CONTAINS" => (Test::Contains, 1..=1),
+        "BEGINS_WITH" => (Test::BeginsWith, 1..=1),
+        "BETWEEN" => (Test::Between, 2..=2),
+        "IN" => (Test::In, 1..=usize::MAX),
+        _ => return Err(messages::unknown_comparison(operator)),
+    };
+    if !counts.contains(&values.len()) {
+        return Err(messages::argument_count(operator));
+    }
+    if values.windows(2).any(|pair| pair[0].type_name() != pair[1].type_name()) {
+        return Err(messages::arguments_of_two_types());
+    }
+    match (test, values.as_slice()) {
+        (Test::Eq | Test::Ne, _) => {}
+        (Test::BeginsWith, [first @ Value::N(_)]) => return Err(messages::argument_type(operator, first)),
+        (_, [first, ..]) if first.scalar().is_none() => return Err(messages::argument_type(operator, first)),
+        (Test::Between, [low, high]) if low.compare(high).is_some_and(|order| order.is_gt()) => {
+            return Err(messages::reversed_range());
+        }
+        _ => {}
+    }
+    Ok(Comparison {
+        test,
+        is_negated: operator == "NOT_CONTAINS",
+        values,
+    })
+}

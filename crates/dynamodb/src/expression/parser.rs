@@ -1,0 +1,306 @@
+//! The three grammars. They check syntax alone, as AWS reports that before anything else, and give nodes in postfix
+//! order.
+
+use super::condition::{Term, Test};
+use super::tokens::{Kind, Token, tokens};
+use crate::error::{Error, Result};
+use crate::limits::PARENTHESES_MAX;
+use crate::messages::expressions as messages;
+
+#[derive(Debug)]
+pub(super) enum Node<'a> {
+    /// Its names, placeholders and indexes.
+    Path(Vec<Token<'a>>),
+    Value(&'a str),
+    /// A function, or `+` or `-`.
+    Call {
+        name: &'a str,
+        operands: usize,
+        /// It stands where a condition does, and not for a value.
+        is_condition: bool,
+    },
+    /// With the number of its operands.
+    Test(Test, usize),
+    /// `AND`, `OR` or `NOT`.
+    Logic(Term),
+    /// It takes a path, and a value unless it is `REMOVE`.
+    Action(&'static str),
+    EndOfSection(&'static str),
+}
+
+/// What a pair of parentheses turns out to hold: `(a) = :v` begins like `(a = :v)`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    Operand,
+    /// A condition, or a sum.
+    Complete,
+}
+
+pub(super) struct Parser<'a> {
+    text: &'a str,
+    tokens: Vec<Token<'a>>,
+    /// The position of the next token.
+    at: usize,
+    /// Open parentheses.
+    depth: usize,
+    /// The first token of the group that was closed last, and the one after it.
+    last_group: (usize, usize),
+    nodes: Vec<Node<'a>>,
+}
+
+impl<'a> Parser<'a> {
+    pub(super) fn parse(text: &'a str, grammar: fn(&mut Self) -> Result<()>) -> Result<Vec<Node<'a>>> {
+        let mut parser = Self {
+            text,
+            tokens: tokens(text),
+            at: 0,
+            depth: 0,
+            last_group: (0, 0),
+            nodes: Vec::new(),
+        };
+        grammar(&mut parser)?;
+        if parser.peek() != Kind::End {
+            return Err(parser.unexpected());
+        }
+        Ok(parser.nodes)
+    }
+
+    pub(super) fn condition(&mut self) -> Result<()> {
+        self.disjunction(false).map(drop)
+    }
+
+    pub(super) fn projection(&mut self) -> Result<()> {
+        self.list(Self::path).map(drop)
+    }
+
+    pub(super) fn update(&mut self) -> Result<()> {
+        loop {
+            let Kind::Keyword(section @ ("SET" | "REMOVE" | "ADD" | "DELETE")) = self.peek() else {
+                return Err(self.unexpected());
+            };
+            self.at += 1;
+            self.list(|parser| parser.action(section))?;
+            self.nodes.push(Node::EndOfSection(section));
+            if self.peek() == Kind::End {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Right after a parenthesis it `may_be_operand`.
+    fn disjunction(&mut self, may_be_operand: bool) -> Result<Shape> {
+        let shape = self.conjunction(may_be_operand)?;
+        while self.accept(Kind::Keyword("OR")) {
+            self.conjunction(false)?;
+            self.nodes.push(Node::Logic(Term::Or));
+        }
+        Ok(shape)
+    }
+
+    fn conjunction(&mut self, may_be_operand: bool) -> Result<Shape> {
+        let shape = self.negation(may_be_operand)?;
+        while self.accept(Kind::Keyword("AND")) {
+            self.negation(false)?;
+            self.nodes.push(Node::Logic(Term::And));
+        }
+        Ok(shape)
+    }
+
+    fn negation(&mut self, may_be_operand: bool) -> Result<Shape> {
+        let mut nots = 0;
+        while self.accept(Kind::Keyword("NOT")) {
+            nots += 1;
+        }
+        let mut shape = match self.peek() {
+            Kind::Symbol('(') => self.group(|parser| parser.disjunction(true))?,
+            _ => self.operand()?,
+        };
+        if shape == Shape::Operand && !(may_be_operand && nots == 0 && self.peek() == Kind::Symbol(')')) {
+            self.rest_of_test()?;
+            shape = Shape::Complete;
+        }
+        self.nodes.extend((0..nots).map(|_| Node::Logic(Term::Not)));
+        Ok(shape)
+    }
+
+    /// What follows the first operand. Nothing need follow a function.
+    fn rest_of_test(&mut self) -> Result<()> {
+        let node = if let Kind::Comparator(test) = self.peek() {
+            self.at += 1;
+            self.operand()?;
+            Node::Test(test, 2)
+        } else if self.accept(Kind::Keyword("BETWEEN")) {
+            self.operand()?;
+            self.expect(Kind::Keyword("AND"))?;
+            self.operand()?;
+            Node::Test(Test::Between, 3)
+        } else if self.accept(Kind::Keyword("IN")) {
+            Node::Test(Test::In, 1 + self.operands()?)
+        } else if let Some(Node::Call { is_condition, .. }) = self.nodes.last_mut() {
+            *is_condition = true;
+            return Ok(());
+        } else {
+            return Err(self.unexpected());
+        };
+        self.nodes.push(node);
+        Ok(())
+    }
+
+    fn action(&mut self, section: &'static str) -> Result<()> {
+        self.path()?;
+        match section {
+            "SET" => {
+                self.expect(Kind::Comparator(Test::Eq))?;
+                self.sum()?;
+            }
+            "REMOVE" => {}
+            _ => self.value()?,
+        }
+        self.nodes.push(Node::Action(section));
+        Ok(())
+    }
+
+    fn sum(&mut self) -> Result<Shape> {
+        let shape = match self.peek() {
+            Kind::Symbol('(') => self.group(Self::sum)?,
+            _ => self.operand()?,
+        };
+        if shape == Shape::Complete || !matches!(self.peek(), Kind::Symbol('+' | '-')) {
+            return Ok(shape);
+        }
+        let name = self.advance().text;
+        self.operand()?;
+        self.push_call(name, 2);
+        Ok(Shape::Complete)
+    }
+
+    fn operand(&mut self) -> Result<Shape> {
+        match self.peek() {
+            Kind::Symbol('(') => return self.group(Self::operand),
+            Kind::ValuePlaceholder => self.value()?,
+            Kind::Name if self.tokens[self.at + 1].kind == Kind::Symbol('(') => {
+                let name = self.advance().text;
+                let operands = self.operands()?;
+                self.push_call(name, operands);
+            }
+            _ => self.path()?,
+        }
+        Ok(Shape::Operand)
+    }
+
+    fn push_call(&mut self, name: &'a str, operands: usize) {
+        self.nodes.push(Node::Call {
+            name,
+            operands,
+            is_condition: false,
+        });
+    }
+
+    /// Those of a function or of `IN`, with their parentheses.
+    fn operands(&mut self) -> Result<usize> {
+        self.open()?;
+        let count = self.list(|parser| parser.operand().map(drop))?;
+        self.close()?;
+        Ok(count)
+    }
+
+    fn value(&mut self) -> Result<()> {
+        let token = self.expect(Kind::ValuePlaceholder)?;
+        self.nodes.push(Node::Value(token.text));
+        Ok(())
+    }
+
+    fn path(&mut self) -> Result<()> {
+        let mut elements = vec![self.name()?];
+        loop {
+            if self.accept(Kind::Symbol('.')) {
+                elements.push(self.name()?);
+            } else if self.accept(Kind::Symbol('[')) {
+                elements.push(self.expect(Kind::Digits)?);
+                self.expect(Kind::Symbol(']'))?;
+            } else {
+                self.nodes.push(Node::Path(elements));
+                return Ok(());
+            }
+        }
+    }
+
+    fn name(&mut self) -> Result<Token<'a>> {
+        match self.peek() {
+            Kind::Name | Kind::NamePlaceholder => Ok(self.advance()),
+            _ => Err(self.unexpected()),
+        }
+    }
+
+    /// One or more, between commas.
+    fn list(&mut self, element: impl Fn(&mut Self) -> Result<()>) -> Result<usize> {
+        let mut count = 0;
+        while count == 0 || self.accept(Kind::Symbol(',')) {
+            element(self)?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    fn group(&mut self, content: fn(&mut Self) -> Result<Shape>) -> Result<Shape> {
+        let start = self.at;
+        self.open()?;
+        let shape = content(self)?;
+        self.close()?;
+        if self.last_group == (start + 1, self.at - 1) {
+            return Err(messages::redundant_parentheses());
+        }
+        self.last_group = (start, self.at);
+        Ok(shape)
+    }
+
+    /// All recursion passes through here.
+    fn open(&mut self) -> Result<()> {
+        self.expect(Kind::Symbol('('))?;
+        self.depth += 1;
+        if self.depth > PARENTHESES_MAX {
+            return Err(messages::too_many_parentheses());
+        }
+        Ok(())
+    }
+
+    fn close(&mut self) -> Result<()> {
+        self.depth -= 1;
+        self.expect(Kind::Symbol(')')).map(drop)
+    }
+
+    fn peek(&self) -> Kind {
+        self.tokens[self.at].kind
+    }
+
+    fn advance(&mut self) -> Token<'a> {
+        self.at += 1;
+        self.tokens[self.at - 1]
+    }
+
+    fn accept(&mut self, kind: Kind) -> bool {
+        let is_next = self.peek() == kind;
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    fn expect(&mut self, kind: Kind) -> Result<Token<'a>> {
+        if self.peek() == kind {
+            Ok(self.advance())
+        } else {
+            Err(self.unexpected())
+        }
+    }
+
+    /// AWS quotes the text from the token before to the one after.
+    fn unexpected(&self) -> Error {
+        let token = self.tokens[self.at];
+        let start = match (self.at, token.kind) {
+            (0, Kind::End) => 0,
+            _ => self.tokens[self.at.saturating_sub(1)].start,
+        };
+        let next = self.tokens.get(self.at + 1).unwrap_or(&token);
+        let name = if token.kind == Kind::End { "<EOF>" } else { token.text };
+        messages::syntax(name, &self.text[start..next.start + next.text.len()])
+    }
+}

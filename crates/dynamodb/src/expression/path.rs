@@ -1,0 +1,116 @@
+//! Document paths, such as `a.b[2]`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+use crate::messages::expressions as messages;
+use crate::value::{Item, Value};
+
+/// In their order, the paths into a value follow the path of that value.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Path {
+    pub attribute: String,
+    pub steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Step {
+    Key(String),
+    Index(u32),
+}
+
+impl Path {
+    pub(crate) fn attribute(name: impl Into<String>) -> Self {
+        let (attribute, steps) = (name.into(), Vec::new());
+        Self { attribute, steps }
+    }
+
+    pub(crate) fn get<'a>(&self, item: &'a Item) -> Option<&'a Value> {
+        let mut steps = self.steps.iter();
+        steps.try_fold(item.get(&self.attribute)?, |value, step| match (value, step) {
+            (Value::M(members), Step::Key(name)) => members.get(name),
+            (Value::L(elements), Step::Index(index)) => elements.get(*index as usize),
+            _ => None,
+        })
+    }
+
+    /// The name by which it leaves the map at this depth. The item is at depth 0.
+    pub(super) fn key_at(&self, depth: usize) -> Option<&str> {
+        let Some(step) = depth.checked_sub(1) else {
+            return Some(&self.attribute);
+        };
+        match self.steps.get(step)? {
+            Step::Key(name) => Some(name),
+            Step::Index(_) => None,
+        }
+    }
+
+    pub(super) fn index_at(&self, depth: usize) -> Option<usize> {
+        match self.steps.get(depth.checked_sub(1)?)? {
+            Step::Key(_) => None,
+            Step::Index(index) => Some(*index as usize),
+        }
+    }
+
+    pub(super) fn levels(&self) -> usize {
+        1 + self.steps.len()
+    }
+
+    /// Two paths overlap if one leads into the other, and conflict if they take one value for a map and for a list.
+    fn clash(&self, later: &Self) -> Option<Error> {
+        if self.attribute != later.attribute {
+            return None;
+        }
+        match self
+            .steps
+            .iter()
+            .zip(&later.steps)
+            .find(|(ours, theirs)| ours != theirs)
+        {
+            None => Some(messages::paths_clash("overlap", self, later)),
+            Some((Step::Key(_), Step::Key(_)) | (Step::Index(_), Step::Index(_))) => None,
+            Some(_) => Some(messages::paths_clash("conflict", self, later)),
+        }
+    }
+}
+
+/// Finds the first path that clashes with an earlier one.
+pub(super) fn check_disjoint<'a>(paths: impl Iterator<Item = &'a Path> + Clone) -> Result<()> {
+    let mut seen = BTreeSet::<&Path>::new();
+    for path in paths.clone() {
+        // If it clashes with any, it does with a neighbour.
+        let neighbours = [
+            seen.range::<&Path, _>(..path).next_back(),
+            seen.range::<&Path, _>(path..).next(),
+        ];
+        if neighbours
+            .into_iter()
+            .flatten()
+            .any(|other| other.clash(path).is_some())
+        {
+            return paths
+                .clone()
+                .find_map(|earlier| earlier.clash(path))
+                .map_or(Ok(()), Err);
+        }
+        seen.insert(path);
+    }
+    Ok(())
+}
+
+/// As errors show it: `[a, b, [2]]`.
+impl fmt::Display for Path {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "[{}", self.attribute)?;
+        for step in &self.steps {
+            match step {
+                Step::Key(name) => write!(out, ", {name}")?,
+                Step::Index(index) => write!(out, ", [{index}]")?,
+            }
+        }
+        out.write_str("]")
+    }
+}

@@ -1,0 +1,122 @@
+//! A request's `#names` and `:values`. Each must be defined, and used by one of its expressions.
+
+use std::collections::BTreeMap;
+
+use super::tokens::word_length;
+use crate::error::{ErrorKind, Result};
+use crate::json::Json;
+use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
+use crate::messages::expressions as messages;
+use crate::value::Value;
+
+pub(super) const NAMES: &str = "ExpressionAttributeNames";
+pub(super) const VALUES: &str = "ExpressionAttributeValues";
+
+struct Entry<T> {
+    content: T,
+    is_used: bool,
+}
+
+type Entries<'a, T> = BTreeMap<&'a str, Entry<T>>;
+
+#[derive(Default)]
+pub(super) struct Placeholders<'a> {
+    names: Entries<'a, &'a str>,
+    values: Entries<'a, Value>,
+    /// Every path has its own copy of its names.
+    repeated_name_bytes: usize,
+}
+
+impl<'a> Placeholders<'a> {
+    pub(super) fn read(request: &'a Json<'_>, has_values: bool) -> Result<Self> {
+        let mut all = Self::default();
+        all.names = entries(request, NAMES, '#', |json| match json.as_text().unwrap_or_default() {
+            "" => Err(messages::empty_name()),
+            name if name.len() > ATTRIBUTE_NAME_BYTES_MAX => Err(messages::name_too_long()),
+            name => Ok(name),
+        })?;
+        if has_values {
+            all.values = entries(request, VALUES, ':', Value::from_json)?;
+        }
+        let names = all.names.iter().map(|(key, name)| key.len() + name.content.len());
+        let values = all.values.iter().map(|(key, value)| key.len() + value.content.size());
+        match (names.sum::<usize>(), values.sum::<usize>()) {
+            (names, _) if names > SUBSTITUTION_BYTES_MAX => Err(messages::placeholders_too_large(&[NAMES])),
+            (_, values) if values > SUBSTITUTION_BYTES_MAX => Err(messages::placeholders_too_large(&[VALUES])),
+            (names, values) if names + values > SUBSTITUTION_BYTES_MAX => {
+                Err(messages::placeholders_too_large(&[NAMES, VALUES]))
+            }
+            _ => Ok(all),
+        }
+    }
+
+    pub(super) fn name(&mut self, placeholder: &str) -> Result<&'a str> {
+        let entry = (self.names.get_mut(placeholder)).ok_or_else(|| messages::undefined_name(placeholder))?;
+        if std::mem::replace(&mut entry.is_used, true) {
+            self.repeated_name_bytes += entry.content.len();
+        }
+        if self.repeated_name_bytes > REPEATED_NAME_BYTES_MAX {
+            return Err(messages::names_repeated_too_often());
+        }
+        Ok(entry.content)
+    }
+
+    pub(super) fn value(&mut self, placeholder: &str) -> Result<&Value> {
+        let entry = (self.values.get_mut(placeholder)).ok_or_else(|| messages::undefined_value(placeholder))?;
+        entry.is_used = true;
+        Ok(&entry.content)
+    }
+
+    pub(super) fn check_all_are_used(&self) -> Result<()> {
+        check_used(NAMES, &self.names)?;
+        check_used(VALUES, &self.values)
+    }
+}
+
+/// All keys are checked before any content.
+fn entries<'a, 'body, T>(
+    request: &'a Json<'body>,
+    member: &str,
+    sign: char,
+    read: impl Fn(&'a Json<'body>) -> Result<T>,
+) -> Result<Entries<'a, T>> {
+    let Some(members) = request.map(member) else {
+        return Ok(Entries::new());
+    };
+    if members.is_empty() {
+        return Err(messages::no_placeholders(member));
+    }
+    for (key, _) in members {
+        if key.len() > PLACEHOLDER_BYTES_MAX {
+            return Err(messages::placeholder_too_long(
+                member,
+                Some(key.len()).filter(|_| member == NAMES),
+            ));
+        }
+        if !(key.strip_prefix(sign)).is_some_and(|word| !word.is_empty() && word_length(word) == word.len()) {
+            return Err(messages::malformed_placeholder(member, key));
+        }
+    }
+    let entries = members.iter().map(|(key, json)| match read(json) {
+        Ok(content) => Ok((
+            &**key,
+            Entry {
+                content,
+                is_used: false,
+            },
+        )),
+        Err(error) if error.kind == ErrorKind::Validation => Err(messages::invalid_placeholder(member, key, &error)),
+        Err(error) => Err(error),
+    });
+    entries.collect()
+}
+
+fn check_used<T>(member: &str, entries: &Entries<'_, T>) -> Result<()> {
+    let unused = entries.iter().filter(|(_, entry)| !entry.is_used);
+    let keys: Vec<&str> = unused.map(|(key, _)| *key).collect();
+    if keys.is_empty() {
+        Ok(())
+    } else {
+        Err(messages::unused_placeholders(member, &keys))
+    }
+}

@@ -1,0 +1,282 @@
+//! Updates, and the items that they make. All that an update reads, also a position in a list, is of the old item.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::path::{Path, check_disjoint};
+use super::projection::Projection;
+use crate::error::{Error, Result};
+use crate::limits::{ITEM_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
+use crate::messages::expressions as messages;
+use crate::messages::values::nested_too_deeply;
+use crate::value::{Item, Value};
+
+/// No two targets overlap, so its cost is linear in its own size and the item's. The default changes nothing.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub(crate) struct Update {
+    actions: Vec<(Path, Action)>,
+    /// Each is here once, however often it is used.
+    constants: Vec<Value>,
+    /// `AttributeUpdates` has its own text for a value of the wrong type.
+    is_legacy: bool,
+}
+
+/// The numbers are positions among the constants.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    /// A formula in postfix form.
+    Set(Vec<Piece>),
+    Remove,
+    /// To a number or a set; also to a list, which only `AttributeUpdates` allows.
+    Add(usize),
+    /// From a set.
+    Delete(usize),
+}
+
+/// A path or a constant pushes a value; the others replace the last two.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Piece {
+    Path(Path),
+    Constant(usize),
+    IfNotExists,
+    ListAppend,
+    Plus,
+    Minus,
+}
+
+/// An action with its value.
+enum Change<'a> {
+    Set(Value),
+    Remove,
+    Add(&'a Value),
+    Delete(&'a Value),
+}
+
+/// The bytes that an update may still copy. All that it copies ends up in the new item, so one that would make that too
+/// large fails before it has allocated much.
+struct Room(usize);
+
+impl Room {
+    fn take(&mut self, bytes: usize) -> Result<()> {
+        self.0 = self.0.checked_sub(bytes).ok_or_else(messages::update_too_large)?;
+        Ok(())
+    }
+
+    /// `shared` of its bytes are not repeated in the result.
+    fn copy(&mut self, value: Cow<'_, Value>, shared: usize) -> Result<Value> {
+        if let Cow::Borrowed(value) = value {
+            self.take(value.size().saturating_sub(shared))?;
+        }
+        Ok(value.into_owned())
+    }
+}
+
+impl Update {
+    /// Fails if targets overlap or conflict, or if there are too many operators.
+    pub(crate) fn new(actions: Vec<(Path, Action)>, constants: Vec<Value>) -> Result<Self> {
+        check_disjoint(actions.iter().map(|(path, _)| path))?;
+        let pieces = actions.iter().flat_map(|(_, action)| match action {
+            Action::Set(pieces) => pieces.as_slice(),
+            _ => &[],
+        });
+        let operators = pieces.filter(|piece| !matches!(piece, Piece::Path(_) | Piece::Constant(_)));
+        match operators.count() {
+            ..=OPERATORS_MAX => Ok(Self {
+                actions,
+                constants,
+                is_legacy: false,
+            }),
+            count => Err(messages::too_many_operators(count)),
+        }
+    }
+
+    pub(super) fn legacy(self, is_legacy: bool) -> Self {
+        Self { is_legacy, ..self }
+    }
+
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &Path> {
+        self.actions.iter().map(|(path, _)| path)
+    }
+
+    /// The targets that are set to a constant, or to which one is added. Their types are known without the item.
+    pub(crate) fn constants(&self) -> impl Iterator<Item = (&Path, &Value)> {
+        self.actions.iter().filter_map(|(path, action)| {
+            let position = match action {
+                Action::Set(pieces) => match pieces[..] {
+                    [Piece::Constant(position)] => position,
+                    _ => return None,
+                },
+                Action::Add(position) => *position,
+                Action::Remove | Action::Delete(_) => return None,
+            };
+            Some((path, self.constants.get(position)?))
+        })
+    }
+
+    /// Such an update does not create an item.
+    pub(crate) fn only_removes(&self) -> bool {
+        let removes = |(_, action): &(Path, Action)| matches!(action, Action::Remove | Action::Delete(_));
+        !self.actions.is_empty() && self.actions.iter().all(removes)
+    }
+
+    /// What `UPDATED_OLD` returns of the old item, or `UPDATED_NEW` of the new one.
+    pub(crate) fn touched(&self, item: &Item, is_new: bool) -> Item {
+        let shown = (self.actions.iter()).filter(|(_, action)| !is_new || *action != Action::Remove);
+        Projection::new(shown.map(|(path, _)| path.clone()).collect()).of(item)
+    }
+
+    /// The new item. It is not nested too deeply, but may be up to twice as large as an item may be.
+    pub(crate) fn apply(&self, old: &Item) -> Result<Item> {
+        let mut room = Room(ITEM_BYTES_MAX);
+        let mut changes = Vec::with_capacity(self.actions.len());
+        for (path, action) in &self.actions {
+            let change = match action {
+                Action::Set(pieces) => Change::Set(self.compute(pieces, old, &mut room)?),
+                Action::Remove => Change::Remove,
+                Action::Add(position) => Change::Add(self.constant(*position)?),
+                Action::Delete(position) => Change::Delete(self.constant(*position)?),
+            };
+            if let Change::Add(value) = change {
+                room.take(value.size())?;
+            }
+            changes.push((path, change));
+        }
+        changes.sort_unstable_by_key(|(path, _)| *path);
+        let mut new = old.clone();
+        self.change_members(&mut new, &mut changes, 0)?;
+        Ok(new)
+    }
+
+    fn constant(&self, position: usize) -> Result<&Value> {
+        self.constants.get(position).ok_or_else(messages::missing_operand)
+    }
+
+    fn compute(&self, pieces: &[Piece], old: &Item, room: &mut Room) -> Result<Value> {
+        // A missing value is an error only once it is needed.
+        let mut stack: Vec<Option<Cow<'_, Value>>> = Vec::new();
+        for piece in pieces {
+            let value = match piece {
+                Piece::Path(path) => path.get(old).map(Cow::Borrowed),
+                Piece::Constant(position) => Some(Cow::Borrowed(self.constant(*position)?)),
+                _ => match (piece, stack.pop().flatten(), stack.pop().flatten()) {
+                    (Piece::IfNotExists, right, left) => left.or(right),
+                    (_, Some(right), Some(left)) => Some(Cow::Owned(combine(piece, left, right, room)?)),
+                    _ => return Err(messages::missing_operand()),
+                },
+            };
+            stack.push(value);
+        }
+        room.copy(stack.pop().flatten().ok_or_else(messages::missing_operand)?, 0)
+    }
+
+    /// The changes are sorted, and all lead into this map.
+    fn change_members(&self, members: &mut Item, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<()> {
+        for changes in changes.chunk_by_mut(|(one, _), (other, _)| one.key_at(depth) == other.key_at(depth)) {
+            let name = changes[0].0.key_at(depth).ok_or_else(messages::invalid_target)?;
+            let (name, old) =
+                (members.remove_entry(name)).map_or_else(|| (name.into(), None), |(name, old)| (name, Some(old)));
+            members.extend(self.changed(old, changes, depth + 1)?.map(|new| (name, new)));
+        }
+        Ok(())
+    }
+
+    /// What is set beyond the end is appended, in the order of its indexes.
+    fn change_list(&self, list: Vec<Value>, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<Vec<Value>> {
+        let mut new = Vec::with_capacity(list.len() + 1);
+        let (mut rest, mut next) = (list.into_iter(), 0);
+        for changes in changes.chunk_by_mut(|(one, _), (other, _)| one.index_at(depth) == other.index_at(depth)) {
+            let index = changes[0].0.index_at(depth).ok_or_else(messages::invalid_target)?;
+            new.extend(rest.by_ref().take(index - next));
+            new.extend(self.changed(rest.next(), changes, depth + 1)?);
+            next = index + 1;
+        }
+        new.extend(rest);
+        Ok(new)
+    }
+
+    /// Either one change is of this value, or all lead into it.
+    fn changed(&self, old: Option<Value>, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<Option<Value>> {
+        let (path, change) = &mut changes[0];
+        if path.levels() > depth {
+            return Ok(Some(match old {
+                Some(Value::M(mut members)) => {
+                    self.change_members(&mut members, changes, depth)?;
+                    Value::M(members)
+                }
+                Some(Value::L(list)) => Value::L(self.change_list(list, changes, depth)?),
+                _ => return Err(messages::invalid_target()),
+            }));
+        }
+        let new = match (std::mem::replace(change, Change::Remove), old) {
+            (Change::Set(value), _) => Some(value),
+            (Change::Remove, _) | (Change::Delete(_), None) => None,
+            (Change::Add(value), None) => Some(value.clone()),
+            (Change::Add(value), Some(old)) => Some(self.add(old, value)?),
+            (Change::Delete(value), Some(old)) => self.delete(old, value)?,
+        };
+        match new {
+            Some(value) if depth - 1 + value.levels() > NESTING_MAX => Err(nested_too_deeply()),
+            new => Ok(new),
+        }
+    }
+
+    fn add(&self, mut old: Value, more: &Value) -> Result<Value> {
+        match (&mut old, more) {
+            (Value::N(old), Value::N(more)) => *old = old.plus(*more)?,
+            (Value::Ss(old), Value::Ss(more)) => old.extend(more.iter().cloned()),
+            (Value::Ns(old), Value::Ns(more)) => old.extend(more),
+            (Value::Bs(old), Value::Bs(more)) => old.extend(more.iter().cloned()),
+            (Value::L(old), Value::L(more)) => old.extend_from_slice(more),
+            _ => return Err(self.wrong_type()),
+        }
+        Ok(old)
+    }
+
+    /// An emptied set goes away.
+    fn delete(&self, old: Value, unwanted: &Value) -> Result<Option<Value>> {
+        fn without<T: Ord>(mut set: BTreeSet<T>, unwanted: &BTreeSet<T>) -> Option<BTreeSet<T>> {
+            set.retain(|member| !unwanted.contains(member));
+            Some(set).filter(|set| !set.is_empty())
+        }
+        match (old, unwanted) {
+            (Value::Ss(old), Value::Ss(unwanted)) => Ok(without(old, unwanted).map(Value::Ss)),
+            (Value::Ns(old), Value::Ns(unwanted)) => Ok(without(old, unwanted).map(Value::Ns)),
+            (Value::Bs(old), Value::Bs(unwanted)) => Ok(without(old, unwanted).map(Value::Bs)),
+            _ => Err(self.wrong_type()),
+        }
+    }
+
+    fn wrong_type(&self) -> Error {
+        if self.is_legacy {
+            messages::legacy_type_mismatch()
+        } else {
+            messages::operand_of_wrong_type()
+        }
+    }
+}
+
+fn combine(operator: &Piece, left: Cow<'_, Value>, right: Cow<'_, Value>, room: &mut Room) -> Result<Value> {
+    match (operator, &*left, &*right) {
+        (Piece::Plus, Value::N(left), Value::N(right)) => left.plus(*right).map(Value::N),
+        (Piece::Minus, Value::N(left), Value::N(right)) => left.plus(right.negated()).map(Value::N),
+        (Piece::ListAppend, Value::L(_), Value::L(_)) => {
+            let empty = Value::L(Vec::new()).size();
+            let mut both = room.copy(left, empty)?;
+            if let (Value::L(left), Value::L(right)) = (&mut both, room.copy(right, empty)?) {
+                left.extend(right);
+            }
+            Ok(both)
+        }
+        _ => Err(messages::operand_of_wrong_type()),
+    }
+}
+
+impl<'a> Deserialize<'a> for Update {
+    fn deserialize<From: Deserializer<'a>>(from: From) -> std::result::Result<Self, From::Error> {
+        let (actions, constants, is_legacy) = Deserialize::deserialize(from)?;
+        let update = Self::new(actions, constants).map_err(|error| serde::de::Error::custom(error.message))?;
+        Ok(update.legacy(is_legacy))
+    }
+}
