@@ -29,6 +29,13 @@ impl Detail {
     }
 }
 
+/// What a transaction uses capacity for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Use {
+    Read,
+    Write,
+}
+
 pub(crate) fn read_units(bytes: usize, is_consistent: bool) -> f64 {
     bytes.div_ceil(READ_UNIT_BYTES).max(1) as f64 * if is_consistent { 1.0 } else { 0.5 }
 }
@@ -60,17 +67,27 @@ impl Consumed {
 
     /// The value of `ConsumedCapacity`, if it was asked for.
     pub(crate) fn reply(&self, table: &str, detail: Detail) -> Option<Reply> {
-        let units = |units: f64| Reply::new().with("CapacityUnits", units);
+        self.reply_as(table, detail, None)
+    }
+
+    /// A transaction costs twice the table's units, but not twice those of indexes, and names them by their use.
+    pub(crate) fn reply_as(&self, table: &str, detail: Detail, transaction: Option<Use>) -> Option<Reply> {
+        let units = |units: f64| match (Reply::new().with("CapacityUnits", units), transaction) {
+            (reply, None) => reply,
+            (reply, Some(Use::Read)) => reply.with("ReadCapacityUnits", units),
+            (reply, Some(Use::Write)) => reply.with("WriteCapacityUnits", units),
+        };
         let each = |indexes: &BTreeMap<String, f64>| {
             let add = |all: Reply, (name, own): (&String, &f64)| all.with(name, units(*own));
             (!indexes.is_empty()).then(|| indexes.iter().fold(Reply::new(), add))
         };
-        let total = || units(self.total()).with("TableName", table);
+        let surcharge = transaction.map_or(0.0, |_| self.table);
+        let total = || units(self.total() + surcharge).with("TableName", table);
         match detail {
             Detail::None => None,
             Detail::Total => Some(total()),
             Detail::Indexes => Some(
-                (total().with("Table", units(self.table)))
+                (total().with("Table", units(self.table + surcharge)))
                     .with_some("LocalSecondaryIndexes", each(&self.local))
                     .with_some("GlobalSecondaryIndexes", each(&self.global)),
             ),

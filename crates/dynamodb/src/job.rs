@@ -68,6 +68,7 @@ pub(crate) use tasks;
 tasks! {
     Request {
         Tables(crate::tables::Request),
+        Items(crate::items::Request),
     }
 }
 

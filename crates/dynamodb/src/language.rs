@@ -19,11 +19,17 @@ impl Language for DynamoDb {
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
-        let Envelope { attempt: _, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
+        let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
         let pool = Pool::new(tx);
-        let outcome = Outcome::from(&pool.tx.operation(request.run(&pool)).await);
+        let (status, body) = match attempt.filter(|_| job.may_write()) {
+            Some(attempt) => crate::retries::once(&pool, &request, attempt).await,
+            None => match pool.tx.operation(request.run(&pool)).await {
+                Ok(reply) => (200, reply),
+                Err(error) => (error.kind.status(), error.body()),
+            },
+        };
         pool.tx.reply(|out, _| {
-            out.extend_from_slice(&outcome.0);
+            body.write_outcome(status, out);
             true
         })
     }

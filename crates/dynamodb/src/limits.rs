@@ -10,7 +10,6 @@ pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
 pub(crate) const ITEM_BYTES_MAX: usize = 400 << 10;
 /// Levels of values in an item, of which its attributes are the first.
 pub(crate) const NESTING_MAX: usize = 32;
-pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
 pub(crate) const EXPRESSION_BYTES_MAX: usize = 4_096;
 /// Operators and functions in one expression.
 pub(crate) const OPERATORS_MAX: usize = 300;
@@ -42,3 +41,12 @@ pub(crate) const PROJECTED_ATTRIBUTES_MAX: usize = 100;
 pub(crate) const TABLES_MAX: usize = 10_000;
 pub(crate) const TAGS_MAX: usize = 50;
 pub(crate) const POLICY_BYTES_MAX: usize = 20 << 10;
+pub(crate) const BATCH_READS_MAX: usize = 100;
+/// The items in the reply to a batch of reads.
+pub(crate) const BATCH_READ_BYTES_MAX: usize = 16 << 20;
+pub(crate) const BATCH_WRITES_MAX: usize = 25;
+pub(crate) const TRANSACTION_ITEMS_MAX: usize = 100;
+/// The values in a transaction's request, and the items that one reads.
+pub(crate) const TRANSACTION_BYTES_MAX: usize = 4 << 20;
+/// What a batch leaves of a job's limits for all but items and their entries: keys, counts and expiry records.
+pub(crate) const JOB_MARGIN_BYTES: usize = 1 << 20;

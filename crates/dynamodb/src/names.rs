@@ -47,6 +47,8 @@ const OWNERS: u8 = b'O';
 pub(crate) const CHORES: u8 = b'W';
 /// Of the pool: each table's schema, by its name.
 pub(crate) const SCHEMAS: u8 = b'T';
+/// Of the pool: the replies to writes that may be sent again.
+pub(crate) const REPLIES: u8 = b'A';
 
 /// The hash of a partition key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -18,7 +18,7 @@ pub(crate) enum Compiled {
 pub(crate) type Compile = fn(&Json<'_>, &Caller<'_>) -> Result<Compiled>;
 
 /// Each part of the crate lists its operations by name.
-const PARTS: &[&[(&str, Compile)]] = &[crate::tables::OPERATIONS];
+const PARTS: &[&[(&str, Compile)]] = &[crate::tables::OPERATIONS, crate::items::OPERATIONS];
 
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {

@@ -34,6 +34,22 @@ impl Reply {
         Self::default()
     }
 
+    /// Its members as they are stored.
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    pub(crate) fn from_bytes(members: &[u8]) -> Self {
+        Self(members.into())
+    }
+
+    /// Appends it as the outcome of a job.
+    pub(crate) fn write_outcome(&self, status: u16, out: &mut Vec<u8>) {
+        out.reserve(4 + self.0.len());
+        put_number(out, status.into());
+        self.write(out);
+    }
+
     pub(crate) fn with(mut self, name: &str, value: impl Member) -> Self {
         self.0.extend((!self.0.is_empty()).then_some(b','));
         name.write(&mut self.0);
@@ -121,14 +137,10 @@ pub(crate) struct Outcome(pub Bytes);
 
 impl From<&Result<Reply>> for Outcome {
     fn from(result: &Result<Reply>) -> Self {
-        let mut out = Vec::with_capacity(4 + result.as_ref().map_or(0, |reply| reply.0.len()));
-        put_number(
-            &mut out,
-            result.as_ref().map_or_else(|error| error.kind.status(), |_| 200).into(),
-        );
+        let mut out = Vec::new();
         match result {
-            Ok(reply) => reply.write(&mut out),
-            Err(error) => error.body().write(&mut out),
+            Ok(reply) => reply.write_outcome(200, &mut out),
+            Err(error) => error.body().write_outcome(error.kind.status(), &mut out),
         }
         Self(out.into())
     }

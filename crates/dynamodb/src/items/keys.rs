@@ -42,6 +42,13 @@ pub(crate) fn name_of_key(table: &Table, key: &Item) -> Result<Name> {
 }
 
 /// The name of an item that is to be put.
+pub(super) fn name_of_new_item(table: &Table, item: &Item) -> Result<Name> {
+    let name = name_of_item(table, item)?;
+    check_indexes(&table.indexes, Source::Item, |name| item.get(name))?;
+    Ok(name)
+}
+
+/// The name of an item, whatever it has beside its key.
 pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
     for key in table.keys.all() {
         let value = item.get(&key.name).ok_or_else(|| messages::missing_key(key))?;

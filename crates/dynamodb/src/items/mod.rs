@@ -1,4 +1,50 @@
 //! Operations on items by their keys: singly, in batches and in transactions.
 
+mod action;
+mod batch_get;
+mod batch_write;
+mod get;
 pub(crate) mod keys;
+mod single;
+mod table_name;
+pub(crate) mod transact;
+mod usage;
 pub(crate) mod write;
+
+pub(crate) use action::{Action, Failure, Write, Written};
+pub(crate) use batch_write::Unprocessed;
+pub(crate) use get::Read;
+pub(crate) use table_name::TableName;
+pub(crate) use usage::Wanted;
+
+use crate::error::Result;
+use crate::job::{self, tasks};
+use crate::operations::{Compile, Compiled};
+
+pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
+    ("GetItem", get::compile),
+    ("PutItem", single::compile_put),
+    ("UpdateItem", single::compile_update),
+    ("DeleteItem", single::compile_delete),
+    ("BatchGetItem", batch_get::compile),
+    ("BatchWriteItem", batch_write::compile),
+    ("TransactGetItems", transact::compile_reads),
+    ("TransactWriteItems", transact::compile_writes),
+];
+
+tasks! {
+    Request {
+        Get(get::Get),
+        Write(single::SingleWrite),
+        BatchGet(batch_get::BatchGet),
+        BatchWrite(batch_write::BatchWrite),
+        TransactGet(transact::TransactGet),
+        TransactWrite(transact::TransactWrite),
+    }
+}
+
+impl Request {
+    fn compiled(self) -> Result<Compiled> {
+        Ok(Compiled::Request(job::Request::Items(self)))
+    }
+}

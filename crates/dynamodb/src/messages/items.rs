@@ -3,7 +3,7 @@
 use crate::error::{Error, ErrorKind};
 use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::messages::invalid_parameter;
-use crate::schema::{Index, KeyAttribute, Scope};
+use crate::schema::{Index, KeyAttribute};
 use crate::value::{Scalar, Value};
 
 const NOT_VALID: &str = "One or more parameter values are not valid.";
@@ -96,11 +96,9 @@ pub(crate) fn key_updated(key: &KeyAttribute) -> Error {
     ))
 }
 
-/// A path leads into a key of the table (`None`) or of an index.
-pub(crate) fn path_into_key(scope: Option<Scope>, name: &str) -> Error {
-    let of = if scope.is_some() { "IndexKey" } else { "Key" };
+pub(crate) fn path_into_index_key(name: &str) -> Error {
     Error::validation(format!(
-        "Key attributes must be scalars; list random access '[]' and map lookup '.' are not allowed: {of}: {name}"
+        "Key attributes must be scalars; list random access '[]' and map lookup '.' are not allowed: IndexKey: {name}"
     ))
 }
 
@@ -110,6 +108,14 @@ pub(crate) fn item_too_large() -> Error {
 
 pub(crate) fn updated_item_too_large() -> Error {
     Error::validation("Item size to update has exceeded the maximum allowed size")
+}
+
+/// PutItem, UpdateItem and DeleteItem report most faults of a request as they do those against the model.
+pub(crate) fn of_single_write(error: Error) -> Error {
+    match error.kind {
+        ErrorKind::Validation => crate::messages::model::detected(&[error.message]),
+        _ => error,
+    }
 }
 
 pub(crate) fn only_old_values() -> Error {

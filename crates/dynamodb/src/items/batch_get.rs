@@ -1,0 +1,151 @@
+//! BatchGetItem.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::caller::{Access, Caller, Need};
+use crate::capacity::{Detail, read_units};
+use crate::error::Result;
+use crate::expression::{Expressions, Form, Projection};
+use crate::items::get::{self, fetch};
+use crate::items::usage::Usage;
+use crate::items::{Request, TableName, keys};
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::limits::{BATCH_READ_BYTES_MAX, BATCH_READS_MAX, JOB_MARGIN_BYTES};
+use crate::messages::items as messages;
+use crate::operations::Compiled;
+use crate::pool::Pool;
+use crate::reply::{Plain, Reply};
+use crate::value::{Item, StoredItem, item_from_json};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct BatchGet {
+    parts: Vec<Part>,
+    capacity: Detail,
+}
+
+/// The reads of one table.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Part {
+    table: TableName,
+    keys: Vec<Item>,
+    projection: Option<Projection>,
+    given: Given,
+}
+
+/// The members beside `Keys`. Unprocessed keys come back with them, ready to be sent again.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Given {
+    is_consistent: Option<bool>,
+    expression: Option<String>,
+    names: Option<BTreeMap<String, String>>,
+    attributes: Option<Vec<String>>,
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let tables = request.map("RequestItems").unwrap_or_default().iter();
+    let parts = tables.map(|(table, reads)| Part::of(table, reads));
+    let batch = BatchGet {
+        parts: parts.collect::<Result<_>>()?,
+        capacity: Detail::of(request),
+    };
+    batch.check_length()?;
+    Request::BatchGet(batch).compiled()
+}
+
+impl Part {
+    fn of(table: &str, reads: &Json<'_>) -> Result<Self> {
+        let table = TableName::new(table)?;
+        Expressions::check_styles(reads, Form::Get)?;
+        let projection = Expressions::read(reads, Form::Get)?.projection;
+        let keys = reads.list("Keys").unwrap_or_default().iter().map(item_from_json);
+        let keys: Vec<Item> = keys.collect::<Result<_>>()?;
+        if BTreeSet::from_iter(keys.iter().map(|key| StoredItem::new(key).0)).len() < keys.len() {
+            return Err(messages::batch_repeats_key());
+        }
+        let text = |json: &Json<'_>| json.as_text().unwrap_or_default().to_owned();
+        let given = Given {
+            is_consistent: reads.bool("ConsistentRead"),
+            expression: reads.text("ProjectionExpression").map(String::from),
+            names: (reads.map("ExpressionAttributeNames")).map(|names| {
+                names
+                    .iter()
+                    .map(|(short, name)| (short.to_string(), text(name)))
+                    .collect()
+            }),
+            attributes: (reads.list("AttributesToGet")).map(|names| names.iter().map(text).collect()),
+        };
+        Ok(Self {
+            table,
+            keys,
+            projection,
+            given,
+        })
+    }
+
+    fn is_consistent(&self) -> bool {
+        self.given.is_consistent == Some(true)
+    }
+
+    /// A request for its keys from this position on.
+    fn rest(&self, from: usize) -> Reply {
+        (Reply::new().with("Keys", Vec::from_iter(&self.keys[from..])))
+            .with_some("ConsistentRead", self.given.is_consistent)
+            .with_some("ProjectionExpression", self.given.expression.as_ref())
+            .with_some("ExpressionAttributeNames", self.given.names.as_ref().map(Plain))
+            .with_some("AttributesToGet", self.given.attributes.as_ref())
+    }
+}
+
+impl BatchGet {
+    fn check_length(&self) -> Result<()> {
+        if self.parts.iter().map(|part| part.keys.len().max(1)).sum::<usize>() > BATCH_READS_MAX {
+            return Err(messages::batch_too_long("BatchGetItem"));
+        }
+        Ok(())
+    }
+}
+
+impl Task for BatchGet {
+    fn needs(&self) -> Vec<Need> {
+        self.parts.iter().map(|part| part.table.need(Access::Read)).collect()
+    }
+
+    fn mode(&self) -> Mode {
+        get::mode(self.parts.iter().any(Part::is_consistent))
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        self.check_length()?;
+        let mut names = Vec::new();
+        for part in &self.parts {
+            let table = pool.table(&part.table.name).await?;
+            let own = part.keys.iter().map(|key| keys::name_of_key(&table, key));
+            names.push(own.collect::<Result<Vec<_>>>()?);
+        }
+        // Items of many small values are longer as they are stored than as DynamoDB counts them.
+        let stored_max = pool.tx.moment().limits.replies_bytes.saturating_sub(JOB_MARGIN_BYTES);
+        let (mut bytes, mut stored, mut is_full) = (0, 0, false);
+        let (mut responses, mut unprocessed, mut usage) = (Reply::new(), Reply::new(), Usage::default());
+        for (part, names) in self.parts.iter().zip(&names) {
+            let (mut items, mut read) = (Vec::new(), 0);
+            while let Some(name) = names.get(read).filter(|_| !is_full) {
+                let (size, item) = fetch(pool, name, part.projection.as_ref()).await?;
+                bytes += item.as_ref().map_or(0, StoredItem::size);
+                stored += item.as_ref().map_or(0, |item| item.0.len());
+                is_full = bytes > BATCH_READ_BYTES_MAX || stored > stored_max;
+                if !is_full {
+                    (usage.consumed(&part.table)).add(None, read_units(size, part.is_consistent()));
+                    items.extend(item);
+                    read += 1;
+                }
+            }
+            responses = responses.with(part.table.as_given(), items);
+            unprocessed = unprocessed.with_some(part.table.as_given(), (read < names.len()).then(|| part.rest(read)));
+        }
+        let reply = usage.reply(self.capacity, None).with("Responses", responses);
+        Ok(reply.with("UnprocessedKeys", unprocessed))
+    }
+}

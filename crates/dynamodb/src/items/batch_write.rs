@@ -1,0 +1,198 @@
+//! BatchWriteItem. A batch is one job. It leaves writes unprocessed only if they would not fit that job with their index
+//! entries, or if they are puts and the disk is full.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+use torc_txn::Name;
+
+use crate::caller::{Access, Caller, Need};
+use crate::error::Result;
+use crate::items::action::{check_size, packed};
+use crate::items::keys::{self, Source};
+use crate::items::usage::Usage;
+use crate::items::write::{Change, Image, needs_old_attributes};
+use crate::items::{Request, TableName, Wanted};
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::limits::{BATCH_WRITES_MAX, JOB_MARGIN_BYTES};
+use crate::messages::items as messages;
+use crate::messages::values::Wording;
+use crate::names::Place;
+use crate::operations::Compiled;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::schema::Table;
+use crate::value::{Item, StoredItem, item_from_json_in};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct BatchWrite {
+    parts: Vec<(TableName, Vec<WriteRequest>)>,
+    wanted: Wanted,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct WriteRequest {
+    is_put: bool,
+    /// The item of a put, or the key of a deletion.
+    #[serde(with = "packed")]
+    attributes: Item,
+}
+
+/// A bit for each write that was not applied, from the lowest on in the order of the request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unprocessed(pub u32);
+
+/// A write that fits its table's schema.
+struct Checked<'a> {
+    table_name: &'a TableName,
+    table: Rc<Table>,
+    name: Name,
+    attributes: &'a Item,
+    new: Option<StoredItem>,
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let mut parts = Vec::new();
+    for (table, writes) in request.map("RequestItems").unwrap_or_default() {
+        let writes = writes.as_list().unwrap_or_default().iter().map(WriteRequest::of);
+        parts.push((TableName::new(table)?, writes.collect::<Result<_>>()?));
+    }
+    let wanted = Wanted::of(request);
+    let batch = BatchWrite { parts, wanted };
+    batch.check_length()?;
+    Request::BatchWrite(batch).compiled()
+}
+
+impl WriteRequest {
+    fn of(request: &Json<'_>) -> Result<Self> {
+        let (is_put, attributes) = match (request.get("PutRequest"), request.get("DeleteRequest")) {
+            (Some(put), None) => (true, put.get("Item")),
+            (None, Some(delete)) => (false, delete.get("Key")),
+            _ => return Err(messages::not_one_write()),
+        };
+        let attributes = item_from_json_in(attributes.unwrap_or(&Json::Null), Wording::Older)?;
+        if is_put {
+            check_size(&attributes)?;
+        }
+        Ok(Self { is_put, attributes })
+    }
+
+    fn reply(&self) -> Reply {
+        let (request, member) = if self.is_put {
+            ("PutRequest", "Item")
+        } else {
+            ("DeleteRequest", "Key")
+        };
+        Reply::new().with(request, Reply::new().with(member, &self.attributes))
+    }
+}
+
+impl BatchWrite {
+    fn check_length(&self) -> Result<()> {
+        if self.parts.iter().map(|(_, writes)| writes.len().max(1)).sum::<usize>() > BATCH_WRITES_MAX {
+            return Err(messages::batch_too_long("BatchWriteItem"));
+        }
+        Ok(())
+    }
+
+    async fn check(&self, pool: &Pool) -> Result<Vec<Checked<'_>>> {
+        self.check_length()?;
+        let (mut all, mut names) = (Vec::new(), BTreeSet::new());
+        for (table_name, writes) in &self.parts {
+            let table = pool.table(&table_name.name).await?;
+            for WriteRequest { is_put, attributes } in writes {
+                let name = if *is_put {
+                    keys::name_of_new_item(&table, attributes)?
+                } else {
+                    keys::name_of_key(&table, attributes)?
+                };
+                if !names.insert(name.clone()) {
+                    return Err(messages::batch_repeats_key());
+                }
+                all.push(Checked {
+                    table_name,
+                    table: table.clone(),
+                    name,
+                    attributes,
+                    new: is_put.then(|| StoredItem::new(attributes)),
+                });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Applies at least one write. The reply lacks what [`Self::reply`] adds.
+    pub(crate) async fn apply(&self, pool: &Pool) -> Result<(Reply, Unprocessed)> {
+        let (writes, moment) = (self.check(pool).await?, pool.tx.moment());
+        if writes.iter().all(|write| write.new.is_some()) {
+            pool.check_space()?;
+        }
+        let echo_bytes = |write: &Checked<'_>| write.new.as_ref().map_or(0, |new| new.0.len());
+        // The job's writes and its reply, which repeats the unprocessed items, have a common limit too.
+        let (mut written, mut echoed) = (JOB_MARGIN_BYTES, writes.iter().map(echo_bytes).sum::<usize>());
+        let (mut usage, mut unprocessed, mut is_first) = (Usage::default(), Unprocessed::default(), true);
+        for (position, write) in writes.iter().enumerate() {
+            let old = pool.tx.get(&write.name).await.map(StoredItem);
+            let before = old.as_ref().filter(|_| needs_old_attributes(&write.table));
+            let before = before.map(StoredItem::decode).transpose()?.unwrap_or_default();
+            let (old, new) = (
+                Image::of(&old, Some(&before)),
+                Image::of(&write.new, Some(write.attributes)),
+            );
+            let change = Change::new(&write.table, &write.name, old, new, Source::Item)?;
+            let (with_it, without_it) = (written + change.bytes(), echoed - echo_bytes(write));
+            let fits = with_it <= moment.limits.writes_bytes && with_it + without_it <= moment.limits.done_bytes;
+            if (moment.is_full && new.is_some()) || !(fits || is_first) {
+                unprocessed.0 |= 1 << position;
+                continue;
+            }
+            (written, echoed, is_first) = (with_it, without_it, false);
+            change.apply(pool, usage.consumed(write.table_name)).await;
+            let metrics = self.wanted.metrics(pool, &write.table, write.attributes).await;
+            usage.add_metrics(write.table_name, metrics);
+        }
+        Ok((usage.reply(self.wanted.capacity, None), unprocessed))
+    }
+
+    /// Adds `UnprocessedItems`.
+    pub(crate) fn reply(&self, reply: Reply, Unprocessed(mut bits): Unprocessed) -> Reply {
+        let mut tables = Reply::new();
+        for (table, writes) in &self.parts {
+            let mut left = Vec::new();
+            for write in writes {
+                left.extend((bits & 1 == 1).then(|| write.reply()));
+                bits >>= 1;
+            }
+            tables = tables.with_some(table.as_given(), Some(left).filter(|left| !left.is_empty()));
+        }
+        reply.with("UnprocessedItems", tables)
+    }
+}
+
+impl Task for BatchWrite {
+    fn needs(&self) -> Vec<Need> {
+        self.parts.iter().map(|(table, _)| table.need(Access::Write)).collect()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn place(&self, pool: &Pool) -> Place {
+        match self
+            .parts
+            .first()
+            .and_then(|(table, writes)| Some((table, writes.first()?)))
+        {
+            Some((table, write)) => keys::place(pool, &table.name, &write.attributes).await,
+            None => Place::default(),
+        }
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let (reply, unprocessed) = self.apply(pool).await?;
+        Ok(self.reply(reply, unprocessed))
+    }
+}

@@ -1,0 +1,143 @@
+//! PutItem, UpdateItem and DeleteItem.
+
+use serde::{Deserialize, Serialize};
+
+use crate::caller::{Caller, Need};
+use crate::capacity::Consumed;
+use crate::error::Result;
+use crate::expression::{Expressions, Form};
+use crate::items::action::attributes;
+use crate::items::{Action, Request, TableName, Wanted, Write, Written};
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::messages::items as messages;
+use crate::names::Place;
+use crate::operations::Compiled;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::value::StoredItem;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SingleWrite {
+    write: Write,
+    returns: Returns,
+    wanted: Wanted,
+}
+
+/// `ReturnValues`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Returns {
+    None,
+    AllOld,
+    AllNew,
+    UpdatedOld,
+    UpdatedNew,
+}
+
+/// The actions that the API has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verb {
+    Put,
+    Update,
+    Delete,
+    Check,
+}
+
+pub(super) fn compile_put(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    compile(request, Verb::Put)
+}
+
+pub(super) fn compile_update(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    compile(request, Verb::Update)
+}
+
+pub(super) fn compile_delete(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    compile(request, Verb::Delete)
+}
+
+fn compile(request: &Json<'_>, verb: Verb) -> Result<Compiled> {
+    let returns = match request.text("ReturnValues") {
+        Some("ALL_OLD") => Returns::AllOld,
+        Some("ALL_NEW") => Returns::AllNew,
+        Some("UPDATED_OLD") => Returns::UpdatedOld,
+        Some("UPDATED_NEW") => Returns::UpdatedNew,
+        _ => Returns::None,
+    };
+    let write = verb.read(request, returns).map_err(messages::of_single_write)?;
+    write.action.check_size()?;
+    let wanted = Wanted::of(request);
+    Request::Write(SingleWrite { write, returns, wanted }).compiled()
+}
+
+impl Verb {
+    /// Reads one action of a transaction.
+    pub(super) fn read_action(self, request: &Json<'_>) -> Result<Write> {
+        let write = self.read(request, Returns::None)?;
+        write.action.check_size().map(|()| write)
+    }
+
+    fn read(self, request: &Json<'_>, returns: Returns) -> Result<Write> {
+        let table = TableName::of(request)?;
+        let form = if self == Self::Update {
+            Form::Update
+        } else {
+            Form::Write
+        };
+        Expressions::check_styles(request, form)?;
+        let item = attributes(request, if self == Self::Put { "Item" } else { "Key" })?;
+        if self != Self::Update && !matches!(returns, Returns::None | Returns::AllOld) {
+            return Err(messages::only_old_values());
+        }
+        let Expressions { condition, update, .. } = Expressions::read(request, form)?;
+        let action = match self {
+            Self::Put => Action::Put(item),
+            Self::Update => Action::Update(item, update.unwrap_or_default()),
+            Self::Delete => Action::Delete(item),
+            Self::Check => Action::Check(item),
+        };
+        Ok(Write {
+            table,
+            action,
+            condition,
+            shows_old: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
+        })
+    }
+}
+
+impl SingleWrite {
+    fn returned(&self, Written { old, new, updated }: Written) -> Option<StoredItem> {
+        let touched = match (self.returns, &self.write.action, updated) {
+            (Returns::AllOld, ..) => return old,
+            (Returns::AllNew, ..) => return new,
+            (Returns::UpdatedOld, Action::Update(_, update), Some((old, _))) => update.touched(&old, false),
+            (Returns::UpdatedNew, Action::Update(_, update), Some((_, new))) => update.touched(&new, true),
+            _ => return None,
+        };
+        (!touched.is_empty()).then(|| StoredItem::new(&touched))
+    }
+}
+
+impl Task for SingleWrite {
+    fn needs(&self) -> Vec<Need> {
+        vec![self.write.need()]
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn place(&self, pool: &Pool) -> Place {
+        self.write.place(pool).await
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let (write, mut consumed) = (&self.write, Consumed::default());
+        let written = write.perform(pool, &mut consumed).await?;
+        let table = pool.table(&write.table.name).await?;
+        let metrics = self.wanted.metrics(pool, &table, write.action.attributes()).await;
+        let capacity = consumed.reply(write.table.as_given(), self.wanted.capacity);
+        Ok((Reply::new().with_some("Attributes", self.returned(written)))
+            .with_some("ConsumedCapacity", capacity)
+            .with_some("ItemCollectionMetrics", metrics))
+    }
+}

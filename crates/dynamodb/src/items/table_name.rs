@@ -1,0 +1,37 @@
+//! A table as a request names it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::arn;
+use crate::caller::{Access, Need};
+use crate::error::Result;
+use crate::json::Json;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TableName {
+    pub name: String,
+    /// The reply repeats it.
+    arn: Option<String>,
+}
+
+impl TableName {
+    /// Of a name or an ARN.
+    pub(crate) fn new(text: &str) -> Result<Self> {
+        let name = arn::table_name(text)?.to_owned();
+        let arn = (name != text).then(|| text.into());
+        Ok(Self { name, arn })
+    }
+
+    pub(super) fn of(request: &Json<'_>) -> Result<Self> {
+        Self::new(request.text("TableName").unwrap_or_default())
+    }
+
+    pub(crate) fn as_given(&self) -> &str {
+        self.arn.as_ref().unwrap_or(&self.name)
+    }
+
+    pub(super) fn need(&self, access: Access) -> Need {
+        let table = self.name.clone();
+        Need { access, table }
+    }
+}

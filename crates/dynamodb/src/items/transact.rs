@@ -1,0 +1,221 @@
+//! TransactGetItems and TransactWriteItems. A transaction is one job, and jobs run one after the other, so none is ever
+//! cancelled for a conflict.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+use torc_txn::Name;
+
+use crate::caller::{Access, Caller, Need};
+use crate::capacity::{Detail, Use, read_units};
+use crate::error::{Error, ErrorKind, Result};
+use crate::items::get::fetch;
+use crate::items::single::Verb;
+use crate::items::usage::Usage;
+use crate::items::{Action, Failure, Read, Request, Wanted, Write, keys};
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
+use crate::messages::items as messages;
+use crate::names::Place;
+use crate::operations::Compiled;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::retries::Token;
+use crate::schema::Table;
+use crate::value::{StoredItem, item_from_json, item_size};
+
+const VERBS: [(&str, Verb); 4] = [
+    ("Put", Verb::Put),
+    ("Update", Verb::Update),
+    ("Delete", Verb::Delete),
+    ("ConditionCheck", Verb::Check),
+];
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TransactGet {
+    reads: Vec<Read>,
+    capacity: Detail,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TransactWrite {
+    writes: Vec<Write>,
+    wanted: Wanted,
+    token: Option<Token>,
+}
+
+pub(super) fn compile_reads(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let actions = request.list("TransactItems").unwrap_or_default().iter();
+    let reads = actions.map(|action| Read::of(action.get("Get").unwrap_or(&Json::Null)));
+    let (reads, capacity) = (reads.collect::<Result<_>>()?, Detail::of(request));
+    Request::TransactGet(TransactGet { reads, capacity }).compiled()
+}
+
+pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+    let (mut writes, mut bytes) = (Vec::new(), 0);
+    for action in request.list("TransactItems").unwrap_or_default() {
+        let mut given = VERBS.iter().filter_map(|(name, verb)| Some((action.get(name)?, verb)));
+        let (action, verb) = given.next().ok_or_else(messages::no_action)?;
+        if given.next().is_some() {
+            return Err(messages::several_actions());
+        }
+        let write = verb.read_action(action)?;
+        // AWS measures the request, and not the items that result from it.
+        let values = action
+            .get("ExpressionAttributeValues")
+            .map(item_from_json)
+            .transpose()?;
+        bytes += item_size(write.action.attributes()) + values.as_ref().map_or(0, item_size);
+        writes.push(write);
+    }
+    if bytes > TRANSACTION_BYTES_MAX {
+        return Err(messages::transaction_too_large(bytes));
+    }
+    let wanted = Wanted::of(request);
+    let token = Token::of(request, caller, &(&writes, wanted));
+    Request::TransactWrite(TransactWrite { writes, wanted, token }).compiled()
+}
+
+/// Each read's item, and `ConsumedCapacity`.
+pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail) -> Result<Reply> {
+    let tables = tables(pool, reads.iter().map(|read| &*read.table.name)).await?;
+    let names = (reads.iter().zip(&tables)).map(|(read, table)| keys::name_of_key(table, &read.key));
+    let names = distinct(names.collect())?;
+    let (mut responses, mut usage, mut bytes) = (Vec::new(), Usage::default(), 0);
+    for (read, name) in reads.iter().zip(&names) {
+        let (size, item) = fetch(pool, name, read.projection.as_ref()).await?;
+        usage.consumed(&read.table).add(None, read_units(size, true));
+        bytes += item.as_ref().map_or(0, StoredItem::size);
+        if bytes > TRANSACTION_BYTES_MAX {
+            return Err(messages::transaction_reads_too_much());
+        }
+        // Unlike GetItem, it leaves out an item of which the projection leaves nothing.
+        responses.push(Reply::new().with_some("Item", item.filter(|item| item.size() > 0)));
+    }
+    Ok(usage.reply(capacity, Some(Use::Read)).with("Responses", responses))
+}
+
+/// Its caller must take all writes back after an error, as a task's does.
+pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, wanted: Wanted) -> Result<Reply> {
+    if let Some(token) = token
+        && let Some(reply) = token.recall(pool).await?
+    {
+        return Ok(reply);
+    }
+    let tables = tables(pool, writes.iter().map(|write| &*write.table.name)).await?;
+    let names: Vec<_> = writes
+        .iter()
+        .zip(&tables)
+        .map(|(write, table)| write.check(table))
+        .collect();
+    let mut errors = names.iter().filter_map(|name| name.as_ref().err());
+    if let Some(error) = errors.find(|error| messages::is_of_empty_key(error)) {
+        return Err(error.clone());
+    }
+    let names = distinct(names)?;
+    // A repeat under the same token is charged for reading the items.
+    let (mut usage, mut repeat, mut failures) = (Usage::default(), Usage::default(), Vec::new());
+    for ((write, table), name) in writes.iter().zip(&tables).zip(&names) {
+        let written = match write.apply(pool, table, name, usage.consumed(&write.table)).await {
+            Ok(written) => written,
+            Err(failure) if failure.error.kind == ErrorKind::ServiceUnavailable => return Err(failure.error),
+            Err(failure) => {
+                failures.push(Some(failure));
+                continue;
+            }
+        };
+        failures.push(None);
+        let size = written.old.iter().chain(&written.new).map(StoredItem::size).max();
+        (repeat.consumed(&write.table)).add(None, read_units(size.unwrap_or(0), true));
+        if !matches!(write.action, Action::Check(_)) {
+            let metrics = wanted.metrics(pool, table, write.action.attributes()).await;
+            usage.add_metrics(&write.table, metrics);
+        }
+    }
+    if failures.iter().any(Option::is_some) {
+        return Err(cancelled(&failures));
+    }
+    if let Some(token) = token {
+        token.remember(pool, &repeat.reply(wanted.capacity, Some(Use::Read)));
+    }
+    Ok(usage.reply(wanted.capacity, Some(Use::Write)))
+}
+
+/// The error of a transaction, with a reason for each action.
+pub(crate) fn cancelled(failures: &[Option<Failure>]) -> Error {
+    let code = |failure: &Option<Failure>| match failure.as_ref().map(|failure| failure.error.kind) {
+        None => "None",
+        Some(ErrorKind::ConditionalCheckFailed) => "ConditionalCheckFailed",
+        Some(ErrorKind::DuplicateItem) => "DuplicateItem",
+        Some(ErrorKind::ResourceNotFound) => "ResourceNotFound",
+        Some(_) => "ValidationError",
+    };
+    let reason = |failure: &Option<Failure>| {
+        (Reply::new().with("Code", code(failure)))
+            .with_some("Item", failure.as_ref().and_then(|failure| failure.item.as_ref()))
+            .with_some("Message", failure.as_ref().map(|failure| &failure.error.message))
+    };
+    let reasons = Reply::new().with("CancellationReasons", Vec::from_iter(failures.iter().map(reason)));
+    messages::transaction_cancelled(&Vec::from_iter(failures.iter().map(code))).with(reasons)
+}
+
+async fn tables(pool: &Pool, names: impl ExactSizeIterator<Item = &str>) -> Result<Vec<Rc<Table>>> {
+    if names.len() > TRANSACTION_ITEMS_MAX {
+        return Err(messages::batch_too_long("transaction"));
+    }
+    let mut tables = Vec::new();
+    for name in names {
+        tables.push(pool.table(name).await?);
+    }
+    Ok(tables)
+}
+
+/// The names of the actions' items, if each has one of its own.
+fn distinct(names: Vec<Result<Name>>) -> Result<Vec<Name>> {
+    if names.iter().any(Result::is_err) {
+        let failures = names.into_iter().map(|name| name.err().map(Failure::from));
+        return Err(cancelled(&Vec::from_iter(failures)));
+    }
+    let names = Vec::from_iter(names.into_iter().flatten());
+    if BTreeSet::from_iter(&names).len() < names.len() {
+        return Err(messages::transaction_repeats_item());
+    }
+    Ok(names)
+}
+
+impl Task for TransactGet {
+    fn needs(&self) -> Vec<Need> {
+        self.reads.iter().map(|read| read.table.need(Access::Read)).collect()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::ConsistentRead
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        read(pool, &self.reads, self.capacity).await
+    }
+}
+
+impl Task for TransactWrite {
+    fn needs(&self) -> Vec<Need> {
+        self.writes.iter().map(Write::need).collect()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn place(&self, pool: &Pool) -> Place {
+        match self.writes.first() {
+            Some(write) => write.place(pool).await,
+            None => Place::default(),
+        }
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        write(pool, &self.writes, self.token.as_ref(), self.wanted).await
+    }
+}

@@ -1,0 +1,79 @@
+//! `ConsumedCapacity` and `ItemCollectionMetrics` in the replies of operations on items.
+
+use serde::{Deserialize, Serialize};
+
+use crate::capacity::{Consumed, Detail, Use};
+use crate::items::TableName;
+use crate::json::Json;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::schema::{Scope, Table};
+use crate::value::Item;
+
+/// What a write is to report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Wanted {
+    pub capacity: Detail,
+    pub has_metrics: bool,
+}
+
+impl Wanted {
+    pub(crate) fn of(request: &Json<'_>) -> Self {
+        Self {
+            capacity: Detail::of(request),
+            has_metrics: request.text("ReturnItemCollectionMetrics") == Some("SIZE"),
+        }
+    }
+
+    /// The metrics of the collection of an item that has been written. Only tables with a local index have them.
+    /// Collections are not counted one by one, so the upper bound is the size of them all.
+    pub(super) async fn metrics(self, pool: &Pool, table: &Table, item: &Item) -> Option<Reply> {
+        if !self.has_metrics || !table.indexes.iter().any(|index| matches!(index.scope, Scope::Local(_))) {
+            return None;
+        }
+        let counts = pool.counts(table).await.0;
+        let own = counts
+            .iter()
+            .filter(|(scope, _)| !matches!(scope, Some(Scope::Global(_))));
+        let gigabytes = 1 + (own.map(|(_, count)| count.bytes).sum::<u64>() >> 30);
+        let key =
+            (table.keys.partition.iter()).filter_map(|key| Some((key.name.clone(), item.get(&key.name)?.clone())));
+        let metrics = Reply::new().with("ItemCollectionKey", key.collect::<Item>());
+        Some(metrics.with("SizeEstimateRangeGB", vec![0.0, gigabytes as f64]))
+    }
+}
+
+/// What a batch or a transaction has used of each table, in the order of the request.
+#[derive(Default)]
+pub(super) struct Usage<'a>(Vec<(&'a TableName, Consumed, Vec<Reply>)>);
+
+impl<'a> Usage<'a> {
+    pub(super) fn consumed(&mut self, table: &'a TableName) -> &mut Consumed {
+        &mut self.of(table).1
+    }
+
+    pub(super) fn add_metrics(&mut self, table: &'a TableName, metrics: Option<Reply>) {
+        let known = &mut self.of(table).2;
+        known.extend(metrics.filter(|metrics| !known.contains(metrics)));
+    }
+
+    fn of(&mut self, table: &'a TableName) -> &mut (&'a TableName, Consumed, Vec<Reply>) {
+        let known = self.0.iter().position(|(known, ..)| known.name == table.name);
+        let at = known.unwrap_or_else(|| {
+            self.0.push((table, Consumed::default(), Vec::new()));
+            self.0.len() - 1
+        });
+        &mut self.0[at]
+    }
+
+    /// A transaction says what it has used the units for.
+    pub(super) fn reply(&self, detail: Detail, transaction: Option<Use>) -> Reply {
+        let each = (self.0.iter()).map(|(table, consumed, _)| consumed.reply_as(table.as_given(), detail, transaction));
+        let capacity: Option<Vec<Reply>> = each.collect();
+        let measured = self.0.iter().filter(|(.., metrics)| !metrics.is_empty());
+        let metrics = measured.fold(None, |all: Option<Reply>, (table, _, metrics)| {
+            Some(all.unwrap_or_default().with(table.as_given(), metrics))
+        });
+        (Reply::new().with_some("ConsumedCapacity", capacity)).with_some("ItemCollectionMetrics", metrics)
+    }
+}

@@ -1,0 +1,168 @@
+//! Writes that an SDK sends again, and the sweep of their stored replies.
+
+use serde_json::{Value, json};
+use torc_dynamodb::{Attempt, Caller};
+use torc_txn::Ending;
+
+use crate::harness::{CALLER, Db};
+use crate::items::{db, get, increment, key, put, with};
+use crate::items_batches::{deleting, putting, wide};
+
+fn attempt(id: u32, number: u32) -> Caller<'static> {
+    let attempt = Some(Attempt::new("key", &id.to_be_bytes(), "", b"", number));
+    Caller { attempt, ..CALLER }
+}
+
+/// The records of replies.
+fn stored(db: &Db) -> Vec<(torc_txn::Name, bytes::Bytes)> {
+    let all = db.records().into_iter();
+    all.filter(|(name, _)| name.starts_with(b"\0\x01A")).collect()
+}
+
+fn add(db: &mut Db, id: u32, number: u32) -> Value {
+    let request = with(increment("a"), json!({"ReturnValues": "UPDATED_NEW"}));
+    db.send("UpdateItem", &request, &attempt(id, number)).1["Attributes"]["n"]["N"].take()
+}
+
+#[test]
+fn other_attempts_get_the_reply_of_the_one_that_came_first_at_any_leader() {
+    let mut db = db();
+    assert_eq!([add(&mut db, 1, 1), add(&mut db, 2, 3)], ["1", "2"]);
+    db.pool.0.change_leader();
+    db.pool.0.moment.is_full = true;
+    assert_eq!([add(&mut db, 1, 2), add(&mut db, 1, 3)], ["1", "1"]);
+    assert_eq!([add(&mut db, 2, 2), add(&mut db, 2, 1)], ["2", "2"]);
+    assert_eq!(get(&mut db, "a")["n"]["N"], "2");
+}
+
+#[test]
+fn the_same_number_again_is_a_new_request() {
+    let mut db = db();
+    assert_eq!([1, 1, 2].map(|number| add(&mut db, 1, number)), ["1", "2", "2"]);
+
+    // The clone has lost the lock, whatever became of its first reply.
+    let lock = json!({"TableName": "plain", "Item": key("lock"), "ConditionExpression": "attribute_not_exists(pk)"});
+    let statuses = [1, 1, 2].map(|number| db.send("PutItem", &lock, &attempt(2, number)).0);
+    assert_eq!(statuses, [200, 400, 400]);
+}
+
+#[test]
+fn a_first_attempt_does_not_apply_after_a_retry_was_refused() {
+    let mut db = db();
+    let request = with(increment("a"), json!({"ConditionExpression": "attribute_exists(pk)"}));
+    assert_eq!(db.send("UpdateItem", &request, &attempt(1, 1)).0, 400);
+    assert_eq!(stored(&db), []);
+    let refusal = db.send("UpdateItem", &request, &attempt(2, 2));
+    put(&mut db, key("a"));
+    assert_eq!(db.send("UpdateItem", &request, &attempt(2, 1)), refusal);
+    assert_eq!(get(&mut db, "a"), key("a"));
+}
+
+#[test]
+fn a_refusal_that_may_pass_is_not_stored() {
+    let mut db = db();
+    db.pool.0.moment.is_full = true;
+    assert_eq!(add(&mut db, 1, 2), Value::Null);
+    db.pool.0.moment.is_full = false;
+    assert!(db.send_with_aborts("UpdateItem", &increment("a"), &attempt(1, 3)) > 2);
+    db.send("UpdateItem", &increment("a"), &attempt(1, 4));
+    assert_eq!(get(&mut db, "a")["n"]["N"], "1");
+}
+
+#[test]
+fn batches_transactions_and_operations_on_tables_apply_once_too() {
+    let mut db = db();
+    let batch = json!({"RequestItems": {"plain": [deleting("a"), putting(key("b"))]}});
+    let transaction = json!({"TransactItems": [{"Update": increment("a")}]});
+    let requests = [
+        ("BatchWriteItem", batch),
+        ("TransactWriteItems", transaction),
+        ("DeleteTable", json!({"TableName": "indexed"})),
+    ];
+    let mut send_all = |number| {
+        let each = (0..).zip(&requests);
+        Vec::from_iter(each.map(|(id, (operation, request))| db.send(operation, request, &attempt(id, number))))
+    };
+    let first = send_all(1);
+    assert!(first.iter().all(|(status, _)| *status == 200));
+    assert_eq!(send_all(2), first);
+    assert_eq!(get(&mut db, "a")["n"]["N"], "1");
+}
+
+#[test]
+fn a_retried_batch_names_the_same_unprocessed_items_without_storing_them() {
+    let (mut db, request) = wide();
+    let first = db.send("BatchWriteItem", &request, &attempt(1, 1));
+    assert_eq!(first.1["UnprocessedItems"]["wide"].as_array().unwrap().len(), 3);
+    db.pool.0.moment.limits = torc_txn::JobLimits::LARGE;
+    assert!(db.send("BatchWriteItem", &request, &attempt(1, 2)) == first);
+    assert_eq!(stored(&db)[0].1, b"\xe8\x07\x01\x1c\xc8\x01"[..]);
+}
+
+#[test]
+fn the_record_of_a_plain_write_has_its_items_place_a_time_and_a_number() {
+    let mut db = db();
+    let before = db.records();
+    db.send("UpdateItem", &increment("a"), &attempt(1, 2));
+    let [(name, record)] = &stored(&db)[..] else {
+        panic!("one record");
+    };
+    let is_item = |record: &&(torc_txn::Name, _)| record.0[2] == b'I' && !before.contains(record);
+    assert_eq!(name[3..8], db.records().iter().find(is_item).unwrap().0[3..8]);
+    assert_eq!((name.len(), &record[..]), (24, &b"\xe8\x07\x02"[..]));
+}
+
+#[test]
+fn the_sweep_deletes_old_replies_despite_short_pages_aborts_and_new_leaders() {
+    let mut db = db();
+    (0..20).for_each(|id| drop(add(&mut db, id, 1)));
+    db.pool.0.pass(400_000);
+    add(&mut db, 20, 1);
+    db.pool.0.pass(200_000);
+    db.pool.0.page_records_max = 3;
+    for round in 0..40 {
+        if round == 9 {
+            db.pool.0.change_leader();
+        }
+        db.pool.0.abort_after = Some(round % 8);
+        db.pool.0.sweep_once();
+    }
+    assert_eq!((stored(&db).len(), add(&mut db, 20, 2)), (1, json!("21")));
+    db.pool.0.pass(400_000);
+    db.pool.0.sweep();
+    assert_eq!(stored(&db), []);
+}
+
+#[test]
+fn the_sweep_reads_no_replies_while_none_is_old() {
+    let reads_in_9_minutes = |writes: u32| {
+        let mut db = db();
+        db.pool.0.sweep();
+        (0..writes).for_each(|id| drop(add(&mut db, id, 1)));
+        // Each reply that is read would be a read more.
+        db.pool.0.page_records_max = 1;
+        let before = db.pool.0.reads;
+        for _ in 0..54 {
+            db.pool.0.pass(10_000);
+            db.pool.0.sweep();
+        }
+        db.pool.0.reads - before
+    };
+    assert_eq!(reads_in_9_minutes(20), reads_in_9_minutes(0));
+}
+
+#[test]
+fn the_sweep_goes_on_at_once_only_to_keep_up_with_the_writers() {
+    let (mut db, request) = (db(), json!({"TableName": "plain", "Key": key("a")}));
+    let write = |db: &mut Db, ids: std::ops::Range<u32>| {
+        ids.for_each(|id| assert_eq!(db.send("DeleteItem", &request, &attempt(id, 1)).0, 200));
+    };
+    db.pool.0.sweep();
+    write(&mut db, 0..5_000);
+    db.pool.0.pass(600_000);
+    assert_eq!(db.pool.0.sweep_once().ending, Ending::Swept { is_more: false });
+    assert_eq!(stored(&db).len(), 4_000);
+    write(&mut db, 5_000..6_500);
+    db.pool.0.sweep();
+    assert!(stored(&db).len() < 4_000);
+}
