@@ -10,7 +10,6 @@ structs! {
     Access { revision authorities secret users }
     Authority { certificate key }
     User { grants keys }
-    Key { id hash created_ms }
     KeyId { 0 }
 }
 
@@ -25,6 +24,29 @@ enums! {
         7 FinishRotation { }
     }
     Rights { 1 Stranger { } 2 Open { } 3 Anonymous { } 4 Granted { 0 grants } }
+}
+
+/// In a key's date: its secret follows. So a key without one has the bytes that nodes without tables read.
+const SECRET_FOLLOWS: u64 = 1 << 63;
+
+impl Packed for Key {
+    fn pack(&self, out: &mut Vec<u8>) {
+        self.id.pack(out);
+        self.hash.pack(out);
+        let mark = if self.secret.is_some() { SECRET_FOLLOWS } else { 0 };
+        ((self.created_ms & !SECRET_FOLLOWS) | mark).pack(out);
+        self.secret.iter().for_each(|secret| secret.pack(out));
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let (id, hash, date): (KeyId, KeyHash, u64) = Packed::unpack(from)?;
+        Ok(Self {
+            id,
+            hash,
+            created_ms: date & !SECRET_FOLLOWS,
+            secret: (date & SECRET_FOLLOWS != 0).then(|| Secret::unpack(from)).transpose()?,
+        })
+    }
 }
 
 /// As its text, so what is read has passed the same checks as what an operator types.

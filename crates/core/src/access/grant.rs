@@ -6,6 +6,9 @@ use std::sync::Arc;
 
 /// As long as the name of a bucket.
 const BUCKET_BYTES_MAX: usize = 64;
+/// To users, the DynamoDB table `Orders` is the bucket `ddb.Orders`.
+pub const TABLE_PREFIX: &str = "ddb.";
+pub(super) const TABLE_BUCKET_BYTES_MAX: usize = TABLE_PREFIX.len() + 255;
 const CHANNEL_BYTES_MAX: usize = 200;
 
 /// One thing that a user may do. Of the first three, each includes those before it.
@@ -38,8 +41,8 @@ pub enum BadGrant {
     #[error("a grant is read:BUCKET, write:BUCKET, admin:BUCKET, channels:NAME, monitor or admin")]
     Kind,
     #[error(
-        "a grant names a bucket with 1 to {BUCKET_BYTES_MAX} lower-case letters, digits, dots, hyphens or underscores; \
-         a `*` at the end makes it a prefix. There are no grants on keys"
+        "a grant names a bucket with 1 to {BUCKET_BYTES_MAX} lower-case letters, digits, dots, hyphens or underscores, \
+         or a DynamoDB table as ddb.NAME; a `*` at the end makes it a prefix. There are no grants on keys"
     )]
     Bucket,
     #[error(
@@ -68,6 +71,13 @@ impl Names {
         }
     }
 
+    /// Those of them that begin with `prefix`, without it: the rest of a name, and whether that is a prefix.
+    pub(super) fn below(&self, prefix: &str) -> Option<(&str, bool)> {
+        let rest = self.text.strip_prefix(prefix);
+        let rest = rest.or_else(|| self.include(prefix.as_bytes()).then_some(""));
+        rest.map(|rest| (rest, self.is_prefix))
+    }
+
     /// True if every name that matches this glob pattern is one of them.
     pub(super) fn include_matches_of(&self, pattern: &[u8]) -> bool {
         match pattern.iter().position(|byte| b"*?[\\".contains(byte)) {
@@ -77,13 +87,37 @@ impl Names {
     }
 }
 
+fn is_of_buckets(c: char) -> bool {
+    c.is_ascii_lowercase() || c.is_ascii_digit() || "._-".contains(c)
+}
+
+impl Grant {
+    /// The buckets that it is about.
+    pub(super) fn buckets(&self) -> Option<&Names> {
+        match self {
+            Self::Read(names) | Self::Write(names) | Self::Manage(names) => Some(names),
+            Self::Channels(_) | Self::Monitor | Self::Admin => None,
+        }
+    }
+
+    /// True if only a table can have its name, so that a node without tables can't read it.
+    pub(super) fn needs_tables(&self) -> bool {
+        let is_of_table =
+            |Names { text, .. }: &Names| text.len() > BUCKET_BYTES_MAX || !text.chars().all(is_of_buckets);
+        self.buckets().is_some_and(is_of_table)
+    }
+}
+
 impl FromStr for Grant {
     type Err = BadGrant;
 
     fn from_str(text: &str) -> Result<Self, BadGrant> {
-        let buckets = |name| {
-            let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "._-".contains(c);
-            Names::parse(name, BUCKET_BYTES_MAX, is_plain).ok_or(BadGrant::Bucket)
+        let buckets = |name: &str| {
+            let names = match name.starts_with(TABLE_PREFIX) {
+                true => Names::parse(name, TABLE_BUCKET_BYTES_MAX, |c| is_of_buckets(c.to_ascii_lowercase())),
+                false => Names::parse(name, BUCKET_BYTES_MAX, is_of_buckets),
+            };
+            names.ok_or(BadGrant::Bucket)
         };
         match text.split_once(':') {
             Some(("read", name)) => buckets(name).map(Self::Read),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::access::{Access, Grant, KeyHash, KeyId, Rights};
+use crate::access::{Access, Grant, KeyHash, KeyId, Rights, Secret};
 
 /// The user of a node's password file. Clients that know only a password send this name, so it fits any key.
 pub const DEFAULT_USER: &str = "default";
@@ -57,13 +57,15 @@ impl Identity {
 pub struct Keyring {
     /// Looked up by hash, so the time that a lookup takes says nothing about a key.
     keys: BTreeMap<KeyHash, Identity>,
+    /// The keys that can sign, by access key id.
+    signers: BTreeMap<String, Vec<(Secret, Identity)>>,
 }
 
 impl Keyring {
     /// Of the cluster's users, and of this node's passwords. A password that is also a user's key is that user's.
     #[must_use]
     pub fn new(access: Option<&Access>, passwords: &[KeyHash]) -> Self {
-        let mut keys = BTreeMap::new();
+        let (mut keys, mut signers) = (BTreeMap::new(), BTreeMap::new());
         let default = Rights::Granted(DEFAULT_GRANTS.iter().filter_map(|grant| grant.parse().ok()).collect());
         for &hash in passwords {
             let identity = Identity {
@@ -80,10 +82,28 @@ impl Keyring {
                     credential: Credential::Key(key.id, key.hash),
                     rights: rights.clone(),
                 };
+                if let Some(secret) = &key.secret {
+                    signers.insert(key.id.to_string(), vec![(secret.clone(), identity.clone())]);
+                }
                 keys.insert(key.hash, identity);
             }
         }
-        Self { keys }
+        Self { keys, signers }
+    }
+
+    /// Lets one of this node's passwords sign, under the access key id `default`.
+    pub fn let_sign(&mut self, hash: KeyHash, password: Secret) {
+        if let Some(identity) = self.keys.get(&hash) {
+            let signers = self.signers.entry(DEFAULT_USER.into()).or_default();
+            signers.push((password, identity.clone()));
+        }
+    }
+
+    /// The secrets that a signature with this access key id may rest on, and whose they are. A user's key has its own
+    /// id for that.
+    #[must_use]
+    pub fn signers(&self, access_key: &str) -> &[(Secret, Identity)] {
+        self.signers.get(access_key).map_or(&[], Vec::as_slice)
     }
 
     /// Whose key this is. If the client names a user, it must be that one's.

@@ -11,7 +11,7 @@ mod secret;
 pub(crate) mod tests;
 mod users;
 
-pub use grant::{BadGrant, Grant, Names};
+pub use grant::{BadGrant, Grant, Names, TABLE_PREFIX};
 pub use keyring::{Credential, DEFAULT_USER, Identity, Keyring};
 pub use rights::{Denied, Need, Permit, Rights, allows, is_sentinel_channel};
 pub use secret::Secret;

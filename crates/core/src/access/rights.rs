@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::access::Grant;
+use crate::access::grant::TABLE_BUCKET_BYTES_MAX;
+use crate::access::{Grant, TABLE_PREFIX};
 
-/// How much of a channel's name an error repeats.
-const SHOWN_CHARS_MAX: usize = 200;
+/// How much of a name an error repeats: the longest that a grant can have.
+const SHOWN_CHARS_MAX: usize = TABLE_BUCKET_BYTES_MAX;
 
 /// What a client may do.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -127,5 +128,20 @@ impl Rights {
     #[must_use]
     pub fn may_see(&self, bucket: &str) -> bool {
         allows(self, Need::Read(bucket)).is_ok() || allows(self, Need::Monitor).is_ok()
+    }
+
+    /// The tables of which [`Self::may_see`] is true: each a name, and whether that is a prefix. `None` for all.
+    #[must_use]
+    pub fn visible_tables(&self) -> Option<Vec<(&str, bool)>> {
+        if allows(self, Need::Monitor).is_ok() {
+            return None;
+        }
+        let grants = if let Self::Granted(grants) = self {
+            &grants[..]
+        } else {
+            &[]
+        };
+        let tables = grants.iter().filter_map(|grant| grant.buckets()?.below(TABLE_PREFIX));
+        Some(tables.collect())
     }
 }

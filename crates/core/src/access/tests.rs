@@ -17,7 +17,13 @@ pub(crate) fn key(number: u8) -> Key {
         id: KeyId(number.into()),
         hash: KeyHash([number; 32]),
         created_ms: 5,
+        secret: None,
     }
+}
+
+pub(crate) fn signing_key(number: u8) -> Key {
+    let secret = Some(Secret::new([number; 3]));
+    Key { secret, ..key(number) }
 }
 
 pub(crate) fn authority(number: u8) -> Authority {
@@ -106,6 +112,8 @@ fn a_text_that_is_no_grant_is_told_why() {
         ("read:", BadGrant::Bucket),
         ("read:Carts", BadGrant::Bucket),
         ("write:carts/user:*", BadGrant::Bucket),
+        ("read:ddb.Orders/by-date", BadGrant::Bucket),
+        (&format!("read:ddb.{}", "A".repeat(256)), BadGrant::Bucket),
         ("read:*a", BadGrant::Bucket),
         ("channels:a*b", BadGrant::Channel),
         ("channels:a\nb", BadGrant::Channel),
@@ -176,6 +184,39 @@ fn a_key_fits_its_user_and_the_name_default() {
 }
 
 #[test]
+fn only_keys_that_keep_their_secret_and_passwords_can_sign() {
+    let access = with_shop().after(Change::AddKey("shop".into(), signing_key(2)));
+    let mut keyring = Keyring::new(Some(&access.expect("added")), &[key(9).hash]);
+    keyring.let_sign(key(9).hash, Secret::new([9]));
+    let signers = |id: &str| {
+        let found = keyring.signers(id).iter();
+        Vec::from_iter(found.map(|(secret, who)| (secret.expose()[0], &*who.user)))
+    };
+    assert_eq!(signers("0000000000000001"), []);
+    assert_eq!(signers("0000000000000002"), [(2, "shop")]);
+    assert_eq!(signers("default"), [(9, "default")]);
+}
+
+#[test]
+fn a_listing_shows_the_tables_that_a_grant_names() {
+    let longest = format!("write:ddb.{}", "A".repeat(255));
+    assert!(granted(&[&longest]).may_see(&longest["write:".len()..]));
+    let some = granted(&[
+        "read:ddb.Orders",
+        "admin:ddb.shop.*",
+        "write:carts",
+        "read:dd",
+        "channels:*",
+    ]);
+    assert_eq!(some.visible_tables(), Some(vec![("Orders", false), ("shop.", true)]));
+    for all in ["read:*", "read:dd*", "read:ddb.*"] {
+        assert_eq!(granted(&[all]).visible_tables(), Some(vec![("", true)]));
+    }
+    assert_eq!(granted(&["monitor"]).visible_tables(), None);
+    assert_eq!(Rights::Stranger.visible_tables(), Some(Vec::new()));
+}
+
+#[test]
 fn a_connection_gains_new_grants_and_ends_with_a_revoked_one() {
     let access = with_shop();
     let old = Keyring::new(Some(&access), &[])
@@ -208,7 +249,10 @@ fn a_connection_gains_new_grants_and_ends_with_a_revoked_one() {
 #[test]
 fn nothing_secret_is_printed() {
     let access = Access::new(1, authority(201), Some(Secret::new([202])));
-    let printed = format!("{:?}", access.after(create("shop", &[], 203)));
+    let printed = format!(
+        "{:?}",
+        access.after(Change::CreateUser("shop".into(), Vec::new(), signing_key(203)))
+    );
     assert!(
         !printed.contains("201, 201") && !printed.contains("202") && !printed.contains("203, 203"),
         "{printed}"

@@ -12,6 +12,7 @@ use crate::access::{DEFAULT_USER, Grant, Secret};
 pub const USERS_MAX: usize = 1_024;
 pub const KEYS_PER_USER_MAX: usize = 4;
 pub const GRANTS_PER_USER_MAX: usize = 64;
+const SECRET_BYTES_MAX: usize = 1_024;
 /// A certificate or a private key of P-256 takes less than a kibibyte.
 const AUTHORITY_BYTES_MAX: usize = 8 << 10;
 
@@ -42,12 +43,14 @@ pub struct User {
     pub keys: Vec<Key>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Key {
     pub id: KeyId,
     pub hash: KeyHash,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+    /// The key itself, if it is for SigV4: a signature can't be checked against a hash.
+    pub secret: Option<Secret>,
 }
 
 /// Names a key in lists and logs. It is drawn at random, so it says nothing about the key.
@@ -114,6 +117,22 @@ pub enum Refusal {
     NotRotating,
     #[error("the certificate authority is not a sound one")]
     BadAuthority,
+    #[error("a key for SigV4 has 1 to {SECRET_BYTES_MAX} bytes")]
+    BadSecret,
+    #[error("keys for SigV4 and grants on tables need a release with DynamoDB tables on all nodes; upgrade the others")]
+    NoTables,
+}
+
+impl Change {
+    /// True if a node without [`crate::base::features::TABLES`] could not read it.
+    pub(crate) fn needs_tables(&self) -> bool {
+        match self {
+            Self::CreateUser(_, grants, key) => key.secret.is_some() || grants.iter().any(Grant::needs_tables),
+            Self::AddKey(_, key) => key.secret.is_some(),
+            Self::Grants { add, remove, .. } => add.iter().chain(remove).any(Grant::needs_tables),
+            Self::DropUser(_) | Self::RevokeKey(..) | Self::AddAuthority(_) | Self::FinishRotation => false,
+        }
+    }
 }
 
 /// True if a user can have this name. It goes into paths of the API, and into the audit log.
@@ -202,7 +221,10 @@ impl Access {
     /// Whether it satisfies the invariants that changes keep.
     pub(crate) fn is_sound(&self) -> bool {
         let is_sound = |(name, user): (&Arc<str>, &User)| {
-            is_user_name(name) && user.keys.len() <= KEYS_PER_USER_MAX && user.grants.len() <= GRANTS_PER_USER_MAX
+            is_user_name(name)
+                && user.keys.len() <= KEYS_PER_USER_MAX
+                && user.keys.iter().all(Key::is_sound)
+                && user.grants.len() <= GRANTS_PER_USER_MAX
         };
         (1..=2).contains(&self.authorities.len())
             && self.authorities.iter().all(Authority::is_sound)
@@ -240,6 +262,8 @@ impl Access {
             return Err(Refusal::KeyTaken);
         } else if keys.len() >= KEYS_PER_USER_MAX {
             return Err(Refusal::TooManyKeys);
+        } else if !key.is_sound() {
+            return Err(Refusal::BadSecret);
         }
         keys.push(key);
         Ok(())
@@ -260,6 +284,12 @@ impl User {
             return Err(Refusal::TooManyGrants);
         }
         Ok(())
+    }
+}
+
+impl Key {
+    fn is_sound(&self) -> bool {
+        (self.secret.iter()).all(|secret| (1..=SECRET_BYTES_MAX).contains(&secret.expose().len()))
     }
 }
 

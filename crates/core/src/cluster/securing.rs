@@ -91,9 +91,17 @@ impl Cluster {
     /// Why the group would refuse it. Nodes that are not secured yet must not even see it.
     pub fn changing(&self, change: access::Change) -> Result<Command, access::Refusal> {
         let access = self.access.as_ref().ok_or(access::Refusal::NotSecured)?;
+        self.check_readable(&change)?;
         access.after(change.clone())?;
         let expected = access.revision();
         Ok(Command::Access { expected, change })
+    }
+
+    fn check_readable(&self, change: &access::Change) -> Result<(), access::Refusal> {
+        match change.needs_tables() && !self.has_feature(features::TABLES) {
+            true => Err(access::Refusal::NoTables),
+            false => Ok(()),
+        }
     }
 
     pub(super) fn secure(&mut self, index: u64, expected: u64, authority: Authority) -> Result<Answer, Refusal> {
@@ -123,6 +131,7 @@ impl Cluster {
         if access.revision() != expected {
             return Err(Refusal::Stale);
         }
+        self.check_readable(&change)?;
         let mut next = access.after(change)?;
         next.revision = index;
         (self.access, self.epoch) = (Some(Arc::new(next)), index);
@@ -133,7 +142,7 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::tests::{authority, create};
+    use crate::access::tests::{authority, create, signing_key};
     use crate::cluster::Member;
     use crate::cluster::handshake::tests::joiner;
     use crate::model::bucket::Bucket;
@@ -187,6 +196,33 @@ mod tests {
         cluster.apply(3, dropping).expect("dropped");
         assert_eq!(cluster.apply(4, creation), Err(Refusal::Stale));
         assert_eq!((cluster.epoch(), cluster.expect(1)), (3, Ok(())));
+    }
+
+    #[test]
+    fn what_a_node_without_tables_can_not_read_waits_until_all_have_them() {
+        let signing = access::Change::CreateUser("ana".into(), Vec::new(), signing_key(2));
+        let long = format!("read:ddb.{}", "a".repeat(61));
+        let mut cluster = three().secured(authority(1), None);
+        cluster.features = features::ACCESS;
+        assert!(cluster.changing(create("ana", &["read:ddb.a*", "admin:*"], 2)).is_ok());
+        for change in [signing, create("ana", &["read:ddb.A"], 2), create("ana", &[&long], 2)] {
+            assert_eq!(cluster.changing(change.clone()), Err(access::Refusal::NoTables));
+            let mut upgraded = cluster.clone();
+            upgraded.features |= features::TABLES;
+            let command = upgraded.changing(change).expect("all can read it");
+            assert_eq!(Command::from_bytes(&command.to_bytes()), Some(command.clone()));
+            assert_eq!(cluster.apply(2, command.clone()), Err(access::Refusal::NoTables.into()));
+            assert_eq!(upgraded.apply(2, command), Ok(Answer::Done));
+        }
+    }
+
+    #[test]
+    fn a_key_that_keeps_its_secret_has_these_bytes_for_ever() {
+        let change = access::Change::AddKey("a".into(), signing_key(2));
+        let bytes = Command::Access { expected: 0, change }.to_bytes();
+        let date = [0x85, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
+        let key = [&[2; 33][..], &date, &[3, 2, 2, 2]].concat();
+        assert_eq!(bytes, [&[1, 16, 0, 3, 1, b'a'], &key[..]].concat());
     }
 
     #[test]

@@ -16,6 +16,7 @@ pub(super) fn key(number: u64) -> Key {
         id: KeyId(number),
         hash: KeyHash(text(number).as_bytes().try_into().expect("as long as a hash")),
         created_ms: 0,
+        secret: None,
     }
 }
 
