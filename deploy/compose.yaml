@@ -54,7 +54,7 @@ services:
       TORC_NAME: n1
       TORC_ADVERTISE: n1
       TORC_CLIENT_ADVERTISE: 127.0.0.1:7010
-    ports: ["127.0.0.1:7012:7002", "127.0.0.1:7013:7003"]
+    ports: ["127.0.0.1:7012:7002", "127.0.0.1:7013:7003", "127.0.0.1:7014:7004"]
     volumes: ["n1:/var/lib/torc", "secrets:/etc/torc:ro"]
 
   n2:
@@ -64,7 +64,7 @@ services:
       TORC_NAME: n2
       TORC_ADVERTISE: n2
       TORC_CLIENT_ADVERTISE: 127.0.0.1:7020
-    ports: ["127.0.0.1:7022:7002", "127.0.0.1:7023:7003"]
+    ports: ["127.0.0.1:7022:7002", "127.0.0.1:7023:7003", "127.0.0.1:7024:7004"]
     volumes: ["n2:/var/lib/torc", "secrets:/etc/torc:ro"]
 
   n3:
@@ -74,7 +74,7 @@ services:
       TORC_NAME: n3
       TORC_ADVERTISE: n3
       TORC_CLIENT_ADVERTISE: 127.0.0.1:7030
-    ports: ["127.0.0.1:7032:7002", "127.0.0.1:7033:7003"]
+    ports: ["127.0.0.1:7032:7002", "127.0.0.1:7033:7003", "127.0.0.1:7034:7004"]
     volumes: ["n3:/var/lib/torc", "secrets:/etc/torc:ro"]
 
 volumes:

@@ -58,6 +58,7 @@ fn check_request(data: &[u8], rights: &Rights) {
             assert!(*rights != *READER || is_for_the_reader(&planned.command));
         }
         Route::Node(request) => assert!(is_admitted && may_ask(rights, &request), "{request:?}"),
+        Route::DynamoDb(..) => assert!(is_admitted),
         Route::Answer(reply) => {
             assert!(is_admitted || reply.status.is_client_error());
             assert!(method.as_str() == "HEAD" || reply.body.first() == Some(&b'{'));

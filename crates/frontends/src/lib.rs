@@ -1,6 +1,7 @@
 //! Client protocols: bytes and values in, commands out; outcomes in, bytes out. No sockets, no clocks, no async.
 
 #![warn(unreachable_pub)]
+pub mod dynamodb;
 pub mod http;
 pub mod resp;
 

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: torc
-description: A distributed key-value store that speaks HTTP and the Redis protocol
+description: A distributed key-value store that speaks HTTP and the protocols of Redis and DynamoDB
 type: application
 version: 0.3.0
 appVersion: 0.3.0

@@ -1,5 +1,5 @@
-//! What the process tests use: redis-cli, redis-benchmark, curl, openssl, strace, faketime, and redis-py in a virtual
-//! environment.
+//! What the process tests use: redis-cli, redis-benchmark, curl, openssl, strace, faketime, and redis-py and boto3
+//! in a virtual environment.
 //!
 //! A missing client would fail a test, not skip it, so they are made ready first. Tests find the Python at
 //! `target/clients/bin/python3`.
@@ -11,6 +11,7 @@ use crate::packages::{Program, ensure, from_pypi};
 
 /// redis-py; this version speaks RESP3 unless asked for `protocol=2`.
 const REDIS_PY: &str = "redis==8.1.0";
+const BOTO3: &str = "boto3==1.45.8";
 
 const PROGRAMS: &[Program] = &[
     Program {
@@ -50,7 +51,7 @@ const PROGRAMS: &[Program] = &[
 /// Makes the clients ready and says which they are.
 pub fn prepare(root: &Path) -> anyhow::Result<String> {
     ensure(PROGRAMS)?;
-    from_pypi(&root.join("target/clients"), REDIS_PY)?;
+    from_pypi(&root.join("target/clients"), &format!("{REDIS_PY}\n{BOTO3}"))?;
     let redis = children::ask("redis-cli", &["--version"]).unwrap_or_default();
-    Ok(format!(": {redis}, {REDIS_PY}"))
+    Ok(format!(": {redis}, {REDIS_PY}, {BOTO3}"))
 }

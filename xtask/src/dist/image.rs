@@ -77,7 +77,7 @@ fn configuration(release: &Release, layer_sha256: &str) -> anyhow::Result<Value>
                 "TORC_REDIS=consistent",
                 "TORC_ADDR=unix:/var/lib/torc/admin.sock",
             ],
-            "ExposedPorts": {"7001/tcp": {}, "7002/tcp": {}, "7003/tcp": {}},
+            "ExposedPorts": {"7001/tcp": {}, "7002/tcp": {}, "7003/tcp": {}, "7004/tcp": {}},
             "Volumes": {"/var/lib/torc": {}},
             "Labels": {
                 "org.opencontainers.image.title": "Torc",

@@ -31,7 +31,7 @@ const INDEPENDENT: &[(&str, &[&str])] = &[
         ],
     ),
     (CORE, &["recovery::boot", "recovery::rebuild", "recovery::scrub"]),
-    ("crates/frontends/src/", &["http", "resp"]),
+    ("crates/frontends/src/", &["dynamodb", "http", "resp"]),
 ];
 
 /// Checks every Rust file.

@@ -107,6 +107,8 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::Healthz | E::Readyz if !query.split('&').any(|pair| pair.starts_with("node")) => Need::Nothing,
         // A batch is checked operation by operation, and the list shows only what is granted.
         E::Batch | E::ListBuckets | E::InspectContext | E::OpenApi | E::ShowAuthorities => Need::Key,
+        // The body names the tables, and is checked as at the DynamoDB port.
+        E::DynamoDb => Need::Key,
         E::ShowBucket if allows(rights, Need::Monitor).is_ok() => Need::Monitor,
         E::ShowBucket | E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect => Need::Read(bucket),
         E::ExportRecords | E::ExportRecord => Need::Read(bucket),

@@ -49,5 +49,5 @@ pub use query::Parameter;
 pub use raw::parse as parse_raw;
 pub use reply::HttpReply;
 pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
-pub use security::SecurityRequest;
+pub use security::{SecurityRequest, WantedKey};
 pub use warnings::with_warning;

@@ -37,6 +37,8 @@ pub enum Route {
     Command(Planned),
     /// Something that this node answers by itself. Its reply goes through [`HttpReply::for_method`].
     Node(NodeRequest),
+    /// An operation of DynamoDB's API, by its name and its body.
+    DynamoDb(String, Bytes),
     /// An answer at once.
     Answer(HttpReply),
 }
@@ -137,6 +139,7 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
         Some((Endpoint::PutValue, bucket)) => {
             bucket_of(bucket, catalog).map_or(UNUSED_BODY_BYTES_MAX, |bucket| bucket.value_bytes_max as usize)
         }
+        Some((Endpoint::DynamoDb, _)) => torc_dynamodb::limits::REQUEST_BYTES_MAX,
         Some((Endpoint::Batch, _)) => BATCH_BYTES_MAX,
         Some((Endpoint::ImportRecord, bucket)) => match bucket_of(bucket, catalog).map(|bucket| bucket.mode) {
             // The job holds the key and the command's name too.
@@ -277,6 +280,7 @@ fn dispatch(
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
             return Err(plan::needs_agreement("a lock", &*request.bucket(bucket)?));
         }
+        Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {
             Some(context) => Route::Node(NodeRequest::InspectContext(context)),

@@ -16,9 +16,9 @@ pub enum SecurityRequest {
     /// `api::Users`.
     ListUsers,
     /// A user with its grants, and with a password or a key that the node draws: `api::UserChanged`.
-    CreateUser(Arc<str>, Vec<Grant>, Option<Secret>),
+    CreateUser(Arc<str>, Vec<Grant>, WantedKey),
     /// A password, or a key that the node draws: `api::UserChanged`.
-    AddKey(Arc<str>, Option<Secret>),
+    AddKey(Arc<str>, WantedKey),
     /// Any other change of this user: `api::UserChanged`.
     ChangeUser(Arc<str>, access::Change),
     /// The authorities that clients are to trust, as PEM.
@@ -31,6 +31,21 @@ pub enum SecurityRequest {
     Secure(SecureRequest),
     /// `api::NodeSecurity`.
     ShowNode,
+}
+
+/// A user's new key.
+#[derive(Clone, PartialEq, Debug)]
+pub struct WantedKey {
+    /// Without one the node draws a key.
+    pub password: Option<Secret>,
+    pub is_sigv4: bool,
+}
+
+impl WantedKey {
+    fn new(key: Option<SecretText>, is_sigv4: bool) -> Self {
+        let password = key.map(|text| Secret::new(text.0));
+        Self { password, is_sigv4 }
+    }
 }
 
 impl SecurityRequest {
@@ -51,13 +66,13 @@ impl SecurityRequest {
         Ok(Self::CreateUser(
             user.name.into(),
             grants(&user.grants)?,
-            user.key.map(secret),
+            WantedKey::new(user.key, user.sigv4),
         ))
     }
 
     pub(crate) fn add_key(user: &str, body: &[u8]) -> Result<Self, Problem> {
         let new: NewKey = with_key(if body.is_empty() { b"{}" } else { body }, "{}")?;
-        Ok(Self::AddKey(name(user)?, new.key.map(secret)))
+        Ok(Self::AddKey(name(user)?, WantedKey::new(new.key, new.sigv4)))
     }
 
     pub(crate) fn drop_user(user: &str) -> Result<Self, Problem> {
@@ -91,14 +106,10 @@ impl SecurityRequest {
 fn with_key<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Problem> {
     object::parse(body).map_err(|_| {
         Problem::bad_request(format!(
-            "the body is not JSON in UTF-8 like {example}, with \"key\":\"PASSWORD\" if you bring one, and no other \
-             field"
+            "the body is not JSON in UTF-8 like {example}, with \"key\":\"PASSWORD\" if you bring one, \
+             \"sigv4\":true for DynamoDB, and no other field"
         ))
     })
-}
-
-fn secret(text: SecretText) -> Secret {
-    Secret::new(text.0)
 }
 
 fn name(encoded: &str) -> Result<Arc<str>, Problem> {
@@ -120,6 +131,7 @@ impl User {
         let key = |key: &access::Key| UserKey {
             id: key.id.to_string(),
             created: rfc3339(Wall(key.created_ms)),
+            sigv4: key.secret.is_some(),
         };
         Self {
             name: name.to_owned(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
-use torc_core::model::bucket::{Bucket, Catalog, Mode};
+use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL, POOL_ID};
 use torc_core::model::command::{Options, Target};
 
 use bytes::Bytes;
@@ -131,6 +131,11 @@ impl Choice {
     pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
         let name: &str = match self {
             Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
+            Self::Named(name) if name == POOL => {
+                return Err(Refused::of(format!(
+                    "WRONGMODE bucket '{POOL}' holds DynamoDB's tables; use the DynamoDB port, or another bucket"
+                )));
+            }
             Self::Named(name) => name,
         };
         catalog.named(name).ok_or_else(|| Refused::no_bucket(name))
@@ -285,7 +290,9 @@ impl Session {
             Ok(bucket) => &bucket.name,
             Err(refused) => return refused,
         };
-        let is_consistent = |bucket: &&Arc<Bucket>| bucket.mode == Mode::Consistent && rights.may_see(&bucket.name);
+        let is_consistent = |bucket: &&Arc<Bucket>| {
+            bucket.mode == Mode::Consistent && bucket.id != POOL_ID && rights.may_see(&bucket.name)
+        };
         let mut databases = catalog.databases().iter();
         let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));
         let advice = match (numbered, catalog.iter().find(is_consistent)) {

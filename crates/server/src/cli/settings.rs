@@ -8,7 +8,7 @@ use std::path::Path;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use torc_core::model::bucket::Bucket;
+use torc_core::model::bucket::{Bucket, POOL};
 use torc_frontends::http::api::Databases;
 
 use super::Session;
@@ -39,7 +39,11 @@ pub struct Settings {
 impl Settings {
     /// Those that the cluster has now.
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
-        let buckets = session.json_of("/v1/buckets")?["buckets"].take();
+        let mut buckets = session.json_of("/v1/buckets")?["buckets"].take();
+        if let Some(all) = buckets.as_array_mut() {
+            // Its records are reached only through DynamoDB's operations.
+            all.retain(|bucket| bucket["name"] != POOL);
+        }
         let databases = session
             .cluster_if_granted()?
             .map(|cluster| cluster.databases)

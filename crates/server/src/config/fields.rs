@@ -1,9 +1,7 @@
 //! Every configuration field, with its type, default and description. A test checks the tables of
 //! `docs/reference/configuration.md` against this list.
 
-use torc_core::base::limits::{
-    PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
-};
+use torc_core::base::limits::{PARTITIONS_MAX, PARTITIONS_MIN};
 use torc_core::cluster::handshake::BASE_PORT_MAX;
 
 use super::Allow;
@@ -33,6 +31,8 @@ pub enum Kind {
     Choices(&'static [&'static str]),
     /// A list of what a certificate can name: host names, perhaps with a wildcard, and IP addresses.
     Subjects,
+    /// A list of the origins of web pages.
+    Origins,
 }
 
 /// One field.
@@ -56,7 +56,7 @@ pub struct Field {
     pub meaning: &'static str,
 }
 
-const fn field(name: &'static str, kind: Kind, default: &'static str, meaning: &'static str) -> Field {
+pub(super) const fn field(name: &'static str, kind: Kind, default: &'static str, meaning: &'static str) -> Field {
     Field {
         name,
         kind,
@@ -65,8 +65,8 @@ const fn field(name: &'static str, kind: Kind, default: &'static str, meaning: &
     }
 }
 
-const PORT: Kind = Kind::Number(1, BASE_PORT_MAX as i64);
-const CAPACITY: Kind = Kind::Number(1, 1_000_000);
+pub(super) const PORT: Kind = Kind::Number(1, BASE_PORT_MAX as i64);
+pub(super) const CAPACITY: Kind = Kind::Number(1, 1_000_000);
 const GIB: u64 = 1 << 30;
 
 /// The fields that the file and the environment can both set, in the manual's order.
@@ -107,7 +107,7 @@ pub const FIELDS: &[Field] = &[
         "base_port",
         PORT,
         "7000",
-        "Peers connect to this port + 1, HTTP clients to + 2, Redis clients to + 3",
+        "Peers connect to this port + 1, HTTP clients to + 2, Redis clients to + 3, DynamoDB clients to + 4",
     ),
     field(
         "http_hosts",
@@ -305,6 +305,37 @@ pub const FIELDS: &[Field] = &[
         "The DNS name that both ends of such a link must have in their certificates",
     ),
     field(
+        "dynamodb.enabled",
+        Kind::Flag,
+        "true",
+        "Serve the DynamoDB port. With `insecure` or `anonymous` the default is `false`",
+    ),
+    field(
+        "dynamodb.lenient",
+        Kind::Flag,
+        "false",
+        "Store and show point-in-time recovery, encryption and resource policies, which have no effect, instead of \
+         refusing them",
+    ),
+    field(
+        "dynamodb.retry_once",
+        Kind::Flag,
+        "true",
+        "Apply a write once however often its SDK retries it, at the cost of a record that is kept for ten minutes",
+    ),
+    field(
+        "dynamodb.stale_reads",
+        Kind::Flag,
+        "false",
+        "Answer reads without `ConsistentRead` from this node's own replica, without asking the leader first",
+    ),
+    field(
+        "dynamodb.cors_origins",
+        Kind::Origins,
+        "[]",
+        "Web pages that may use the port although no key is needed, such as `http://localhost:3000`, or `*` for all",
+    ),
+    field(
         "clock.offset_ms",
         Kind::Number(-86_400_000, 86_400_000),
         "0",
@@ -429,89 +460,6 @@ pub const FIELDS: &[Field] = &[
     ),
 ];
 
-/// The fields of `[[members]]` and `[[buckets]]` entries, which only the file can set.
-pub const LISTED_FIELDS: &[Field] = &[
-    field("members.name", Kind::Text, "", "The node's name"),
-    field(
-        "members.host",
-        Kind::Text,
-        "127.0.0.1",
-        "The address that it binds and advertises",
-    ),
-    field("members.base_port", PORT, "7000", "Its base port"),
-    field("members.dc", Kind::Text, "dc1", "Its data centre"),
-    field("members.rack", Kind::Text, "rack1", "Its rack"),
-    field("members.capacity", CAPACITY, "1", "Its share of the data when it joins"),
-    field("buckets.name", Kind::Text, "", "1 to 64 of `a-z 0-9 _ -`"),
-    field(
-        "buckets.id",
-        Kind::Number(16, u32::MAX as i64),
-        "",
-        "The bucket's number, if the cluster is founded with it; by default 16 for the first entry, 17 for the second, \
-         and so on",
-    ),
-    field(
-        "buckets.mode",
-        Kind::Choice(&["available", "consistent"]),
-        "available",
-        "Or `consistent`, which uses only `n`, `ttl_seconds` and `value_bytes_max` of the fields below",
-    ),
-    field(
-        "buckets.n",
-        Kind::Number(1, REPLICAS_MAX as i64),
-        "3",
-        "The number of replicas",
-    ),
-    field(
-        "buckets.r",
-        Kind::Quorum,
-        "quorum",
-        "Replies that a read waits for: a number, or the name of a [quorum](http.md#parameters)",
-    ),
-    field(
-        "buckets.w",
-        Kind::Quorum,
-        "quorum",
-        "Acknowledgements that a write waits for",
-    ),
-    field(
-        "buckets.conflict",
-        Kind::Choice(&["siblings", "lww"]),
-        "siblings",
-        "Keep all concurrent writes, or with `lww` let the last one win",
-    ),
-    field(
-        "buckets.durability",
-        Kind::Choice(&["synced", "buffered"]),
-        "synced",
-        "A replica acknowledges a write once it is synced to disk, or with `buffered` once it is applied",
-    ),
-    field(
-        "buckets.storage",
-        Kind::Choice(&["disk", "memory"]),
-        "disk",
-        "Where records live; a bucket in `memory` is `buffered`",
-    ),
-    field(
-        "buckets.ttl_seconds",
-        Kind::Number(1, TTL_SECONDS_MAX as i64),
-        "",
-        "The TTL of writes that specify none",
-    ),
-    field(
-        "buckets.value_bytes_max",
-        Kind::Number(1, VALUE_BYTES_MAX_MAX as i64),
-        "1048576",
-        "The maximum size of a value",
-    ),
-    field(
-        "buckets.siblings_max",
-        Kind::Number(1, SIBLINGS_MAX_MAX as i64),
-        "100",
-        "The maximum number of siblings that a client's put may leave",
-    ),
-];
-
 /// The environment variable of a field: `limits.connections_max` is `TORC_LIMITS_CONNECTIONS_MAX`.
 pub fn variable(field: &Field) -> String {
     format!("TORC_{}", field.name.replace('.', "_").to_uppercase())
@@ -526,6 +474,7 @@ pub fn find(name: &str) -> Option<&'static Field> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::listed_fields::LISTED_FIELDS;
 
     #[test]
     fn the_page_names_every_field_with_its_default_and_meaning() {

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use toml::{Table, Value};
 use torc_core::model::quorum::QuorumSize;
 
-use super::fields::{FIELDS, Field, Kind, LISTED_FIELDS, variable};
+use super::dynamodb::is_origin;
+use super::fields::{FIELDS, Field, Kind, variable};
+use super::listed_fields::LISTED_FIELDS;
 use super::problem::Problem;
 use super::size::ByteSize;
 use super::split_address;
@@ -66,7 +68,7 @@ impl Layers {
         for (name, value) in table {
             match (name.as_str(), value) {
                 ("members" | "buckets", value) => self.set_list(&name, value, &origin),
-                ("clock" | "limits" | "scaling" | "tls", Value::Table(inner)) => {
+                ("clock" | "dynamodb" | "limits" | "scaling" | "tls", Value::Table(inner)) => {
                     for (inner_name, value) in inner {
                         self.set(&format!("{name}.{inner_name}"), value, &origin);
                     }
@@ -236,6 +238,11 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             "a list of host names or IP addresses, without scheme or port,",
             "[\"kv.example.com\", \"10.0.0.9\"] in a file, and kv.example.com,10.0.0.9 elsewhere",
         )),
+        (Kind::Origins, Value::Array(items)) if items.iter().all(|item| item.as_str().is_some_and(is_origin)) => Ok(()),
+        (Kind::Origins, _) => Err(kind(
+            "a list of origins, each with its scheme and without a path,",
+            "[\"http://localhost:3000\"] in a file, and http://localhost:3000 elsewhere",
+        )),
         (Kind::Names, _) => Err(kind(
             "a list of names of letters, digits, dots, hyphens and underscores",
             "[\"mymaster\", \"jobs\"] in a file, and mymaster,jobs elsewhere",
@@ -282,7 +289,7 @@ fn from_text(field: &Field, text: &str) -> Value {
             _ => as_text(),
         },
         Kind::Text | Kind::Size(..) | Kind::Choice(_) | Kind::Quorum => as_text(),
-        Kind::Addresses | Kind::Hosts | Kind::Names | Kind::Choices(_) | Kind::Subjects => list(text),
+        Kind::Addresses | Kind::Hosts | Kind::Names | Kind::Choices(_) | Kind::Subjects | Kind::Origins => list(text),
     }
 }
 

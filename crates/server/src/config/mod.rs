@@ -4,9 +4,11 @@ mod alone;
 mod buckets;
 mod cluster;
 mod directory;
+mod dynamodb;
 mod fields;
 pub mod home;
 mod layers;
+mod listed_fields;
 mod members;
 pub mod memory;
 mod migration;
@@ -34,6 +36,7 @@ pub use alone::PEERS_FILE;
 use buckets::BucketConfig;
 pub use cluster::peer_address;
 pub use directory::why_not_opened;
+use dynamodb::DynamoDbConfig;
 pub use layers::{Layers, list};
 use members::MemberConfig;
 pub use migration::{migration_command, needs_migration};
@@ -51,6 +54,8 @@ pub const PEER_PORT: u16 = 1;
 pub const HTTP_PORT: u16 = 2;
 /// The Redis port's offset from the base port.
 pub const RESP_PORT: u16 = 3;
+/// The DynamoDB port's offset from the base port.
+pub const DYNAMODB_PORT: u16 = 4;
 
 /// The configuration of one node; `fields.rs` says what each field is for.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -92,6 +97,7 @@ pub struct Config {
     pub admin_socket: PathBuf,
     pub allow: Vec<Allow>,
     pub tls: TlsConfig,
+    pub dynamodb: DynamoDbConfig,
     pub clock: ClockConfig,
     pub limits: LimitsConfig,
     pub scaling: ScalingConfig,
@@ -195,6 +201,7 @@ impl Default for Config {
             admin_socket: PathBuf::new(),
             allow: Vec::new(),
             tls: TlsConfig::default(),
+            dynamodb: DynamoDbConfig::default(),
             clock: ClockConfig::default(),
             limits: LimitsConfig::default(),
             scaling: ScalingConfig::default(),
@@ -257,6 +264,7 @@ impl Config {
         config.resolve_dir(&mut problems);
         config.resolve_security_files(&mut problems);
         config.adopt_members(&origins, &mut problems);
+        config.resolve_dynamodb(&origins);
         config.validate(&mut problems);
         if problems.is_empty() {
             Ok(config)

@@ -6,7 +6,7 @@ use comfy_table::{Table, TableStyle};
 use serde::{Deserialize, Serialize};
 
 use super::plan::NodePlan;
-use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::config::{DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RESP_PORT};
 use crate::http_client::Endpoint;
 
 /// One node of the file.
@@ -19,6 +19,9 @@ pub struct Entry {
     peer: String,
     pub http: String,
     pub resp: String,
+    /// Only if the node is to serve it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dynamodb: Option<String>,
     /// Only in a secured cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     admin_socket: Option<String>,
@@ -39,6 +42,7 @@ impl Entry {
             peer: node.address(PEER_PORT),
             http: node.address(HTTP_PORT),
             resp: node.address(RESP_PORT),
+            dynamodb: node.serves_dynamodb().then(|| node.address(DYNAMODB_PORT)),
             admin_socket: node.admin_socket().map(|path| path.display().to_string()),
         }
     }
@@ -74,9 +78,10 @@ pub fn print(nodes: &[Entry]) {
     let mut table = Table::new();
     table
         .load_style(TableStyle::new())
-        .set_header(["node", "pid", "HTTP", "Redis", "directory"]);
+        .set_header(["node", "pid", "HTTP", "Redis", "DynamoDB", "directory"]);
     for node in nodes {
-        table.add_row([&node.name, &node.pid.to_string(), &node.http, &node.resp, &node.dir]);
+        let (pid, dynamodb) = (node.pid.to_string(), node.dynamodb.as_deref().unwrap_or("-"));
+        table.add_row([&*node.name, &pid, &node.http, &node.resp, dynamodb, &node.dir]);
     }
     println!("{}", table.trim_fmt());
 }

@@ -80,6 +80,15 @@ impl NodePlan {
         self.dir.join("torc.toml")
     }
 
+    /// False if its file, or for lack of a setting `--insecure`, keeps the DynamoDB port closed.
+    pub fn serves_dynamodb(&self) -> bool {
+        let file = fs::read_to_string(self.config())
+            .ok()
+            .and_then(|text| text.parse::<Table>().ok());
+        let enabled = file.and_then(|file| file.get("dynamodb")?.get("enabled")?.as_bool());
+        enabled.unwrap_or(!self.flags.contains(&"--insecure"))
+    }
+
     /// Its entry in `[[members]]`.
     fn as_member(&self) -> Value {
         let name = ("name".to_owned(), Value::String(self.name.clone()));
@@ -322,6 +331,7 @@ impl Plan {
         } else {
             let join = self.nodes.iter().map(|member| text(&member.address(PEER_PORT)));
             table.insert("join".into(), Value::Array(join.collect()));
+            table.entry("dynamodb").or_insert_with(|| turned_on(&["lenient"]));
         }
         scale::configure(&mut table, self.scale, self.base_port)?;
         // By rename: the node may be reading the file right now.
@@ -337,6 +347,7 @@ impl Plan {
             "memory_max".into(),
             Value::String(format!("{}MiB", self.memory_share_mib())),
         );
+        table.insert("dynamodb".into(), turned_on(&["enabled", "lenient"]));
         if self.is_in_memory {
             table.insert("storage".into(), Value::String("memory".into()));
         }
@@ -363,6 +374,11 @@ impl Plan {
 
 fn name(number: u16) -> String {
     format!("n{number}")
+}
+
+/// A section in which these settings are true.
+fn turned_on(names: &[&str]) -> Value {
+    Value::Table(names.iter().map(|&name| (name.to_owned(), true.into())).collect())
 }
 
 fn serve_flags(args: &DevArgs, is_secured: bool) -> anyhow::Result<Vec<&'static str>> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::Method;
 use serde::Serialize;
 use serde_json::json;
-use torc_frontends::http::api::{NewUser, SecretText, Users};
+use torc_frontends::http::api::{NewUser, SecretText, User, Users};
 
 use super::cluster_file::Entry;
 use crate::cli::{Client, shell_word};
@@ -63,6 +63,9 @@ pub struct Login {
     profile: PathBuf,
     key_file: PathBuf,
     ca_file: PathBuf,
+    /// With it, the key signs for DynamoDB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access_key_id: Option<String>,
 }
 
 impl Login {
@@ -71,14 +74,17 @@ impl Login {
     /// # Errors
     /// The node refuses, or the directory can't be written to.
     pub async fn make(dir: &Path, node: &Entry, nodes: &[Entry]) -> anyhow::Result<Self> {
-        let login = Self {
+        let mut login = Self {
             user: USER,
             profile: dir.join("profile.toml"),
             key_file: dir.join("key"),
             ca_file: dir.join("ca.pem"),
+            access_key_id: None,
         };
         let created = create_user(node, &login.key_file).await;
         created.with_context(|| format!("cannot create the user '{USER}' with {}", login.key_file.display()))?;
+        let keys = user(node).await?.map(|user| user.keys).unwrap_or_default();
+        login.access_key_id = keys.into_iter().next().filter(|key| key.sigv4).map(|key| key.id);
         let ca = call(node, Method::GET, "/v1/tls/ca", String::new()).await?;
         let addresses = toml::Value::from(Vec::from_iter(nodes.iter().map(|node| node.http.as_str())));
         let profile = format!("addr = {addresses}\nca_file = \"ca.pem\"\nkey_file = \"key\"\n");
@@ -99,12 +105,20 @@ impl Login {
             "  curl --cacert {ca} --oauth2-bearer \"$(cat {key})\" https://{}/v1/buckets",
             node.http
         );
+        if let (Some(id), Some(address)) = (&self.access_key_id, &node.dynamodb) {
+            println!("  export AWS_ENDPOINT_URL_DYNAMODB=https://{address} AWS_CA_BUNDLE={ca}");
+            println!("  export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY=$(cat {key})");
+        }
     }
 }
 
-async fn create_user(node: &Entry, key_file: &Path) -> anyhow::Result<()> {
+async fn user(node: &Entry) -> anyhow::Result<Option<User>> {
     let Users { users } = serde_json::from_slice(&call(node, Method::GET, "/v1/users", String::new()).await?)?;
-    if users.iter().any(|user| user.name == USER) {
+    Ok(users.into_iter().find(|user| user.name == USER))
+}
+
+async fn create_user(node: &Entry, key_file: &Path) -> anyhow::Result<()> {
+    if user(node).await?.is_some() {
         if key_file.exists() {
             return Ok(());
         }
@@ -118,6 +132,7 @@ async fn create_user(node: &Entry, key_file: &Path) -> anyhow::Result<()> {
         name: USER.into(),
         grants: vec!["admin".into()],
         key: Some(SecretText(key)),
+        sigv4: true,
     };
     call(node, Method::POST, "/v1/users", json!(user).to_string()).await?;
     Ok(())

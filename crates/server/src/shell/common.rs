@@ -14,6 +14,7 @@ use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 
 use crate::config::Config;
 use crate::shell::engine::clock::Clock;
+use crate::shell::metrics::dynamodb::DynamoDbMeasures;
 use crate::shell::net::clients::Clients;
 use crate::shell::security::Security;
 
@@ -53,6 +54,7 @@ pub struct Common {
     pub hash_cursors: HashCursors,
     /// The key counts that INFO has reported.
     pub key_counts: KeyCounts,
+    pub dynamodb: DynamoDbMeasures,
     /// The node's host names, if only its own machine can reach it.
     pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
@@ -90,6 +92,7 @@ impl Common {
                 config.redis_cluster_stale_reads,
             ))),
             key_counts: KeyCounts::default(),
+            dynamodb: DynamoDbMeasures::default(),
             hash_cursors: HashCursors::default(),
             local_names: facts.is_local.then(|| {
                 [config.host.clone()]

@@ -9,6 +9,7 @@ mod engine;
 #[cfg(target_os = "linux")]
 mod huge_pages;
 mod metrics;
+mod neighbours;
 mod net;
 mod peers;
 mod ports;
@@ -158,7 +159,8 @@ fn assemble(
     let redis = torc_redis::Redis {
         interpreter: Some(Rc::new(torc_scripts::Lua::default())),
     };
-    let mut node = Node::new(seed(), boot, redis.into(), clock.now(), &mut out);
+    let languages = torc_txn::Languages::from(redis).with(torc_dynamodb::DynamoDb);
+    let mut node = Node::new(seed(), boot, languages, clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
     node.set_group_budget(torc_core::consistent::Budget::of(config.memory_max.0));
@@ -201,8 +203,9 @@ fn assemble(
 }
 
 async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::Stop) -> anyhow::Result<ExitCode> {
-    let Ports { peers, clients } = ports;
+    let Ports { peers, mut clients } = ports;
     let config = &shell.common.config;
+    let dynamodb = clients.open_dynamodb(config, shell.common.ring().cluster());
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
     tokio::task::spawn_local(crate::shell::net::presence::tell_peers(Rc::clone(shell)));
@@ -219,6 +222,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     tracing::info!(
         http = config.address(HTTP_PORT),
         redis = config.address(RESP_PORT),
+        dynamodb,
         shards = config.shards,
         "the node serves"
     );

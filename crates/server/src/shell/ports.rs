@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
+use torc_core::cluster::Cluster;
 
-use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::config::{Config, DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::shell::neighbours;
 use crate::shell::stream::Stream;
 
 /// Connections that wait to be accepted.
@@ -27,9 +29,12 @@ pub enum Protocol {
     Http,
     /// The Redis protocol.
     Resp,
+    /// DynamoDB's API, over HTTP/1.1.
+    DynamoDb,
 }
 
-/// The ports for clients: each one's offset from the base port, and what is spoken there, with TLS or without.
+/// The client ports without which a node does not start: each one's offset from the base port, and what is spoken
+/// there, with TLS or without.
 const CLIENT_PORTS: [(u16, Protocol); 2] = [(HTTP_PORT, Protocol::Http), (RESP_PORT, Protocol::Resp)];
 
 pub struct Ports {
@@ -82,6 +87,30 @@ impl Listeners {
         let open = |(offset, protocol)| Ok((bind(config, offset)?, protocol));
         self.ports = CLIENT_PORTS.into_iter().map(open).collect::<anyhow::Result<_>>()?;
         Ok(())
+    }
+
+    /// Opens the DynamoDB port too, and gives its address. Its being taken must not keep an upgraded node from serving.
+    /// It comes last, because only the cluster's state says which ports the other members need.
+    pub fn open_dynamodb(&mut self, config: &Config, cluster: &Cluster) -> Option<String> {
+        if !config.dynamodb.enabled {
+            return None;
+        }
+        let address = config.address(DYNAMODB_PORT);
+        let opened = match neighbours::owner_of(config.base_port + DYNAMODB_PORT, config, cluster) {
+            Some(other) => Err(anyhow::anyhow!(
+                "{address} belongs to the node {other}; choose base ports that are 10 apart"
+            )),
+            None => bind(config, DYNAMODB_PORT),
+        };
+        let warn = |error: &anyhow::Error| {
+            let why = format!("{error:#}");
+            tracing::warn!(
+                why,
+                "DynamoDB is not served; `dynamodb.enabled = false` ends this warning"
+            );
+        };
+        self.ports.push((opened.inspect_err(warn).ok()?, Protocol::DynamoDb));
+        Some(address)
     }
 
     /// Closes them. The admin socket stays.
@@ -139,7 +168,7 @@ impl Listeners {
                 protocol: Protocol::Http,
             }));
         }
-        let first = self.first.replace((self.first.get() + 1) % CLIENT_PORTS.len());
+        let first = self.first.replace((self.first.get() + 1) % self.ports.len().max(1));
         for (port, protocol) in self.ports.iter().cycle().skip(first).take(self.ports.len()) {
             if let Poll::Ready(accepted) = port.poll_accept(context) {
                 return Poll::Ready(accepted.map(|(socket, address)| Arrival {
@@ -199,5 +228,13 @@ fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
         socket.listen(BACKLOG)?;
         Ok(TcpListener::from_std(socket.into())?)
     };
-    listen().with_context(|| format!("cannot listen on {text}; free the port or choose another --base-port"))
+    listen().with_context(|| {
+        let hint = match port {
+            PEER_PORT => {
+                " (a node whose base port is 3 lower serves DynamoDB there, unless `dynamodb.enabled = false`)"
+            }
+            _ => "",
+        };
+        format!("cannot listen on {text}; free the port or choose another --base-port{hint}")
+    })
 }

@@ -41,6 +41,7 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
         assert_eq!(node["peer"], format!("127.0.0.1:{}", base + 1));
         assert_eq!(node["http"], format!("127.0.0.1:{}", base + 2));
         assert_eq!(node["resp"], format!("127.0.0.1:{}", base + 3));
+        assert_eq!(node["dynamodb"], format!("127.0.0.1:{}", base + 4));
         assert!(table.contains(dev.text(at, "http")), "{table}");
         assert!(Path::new(dev.text(at, "dir")).join("torc.toml").exists());
     }

@@ -15,6 +15,7 @@ mod departures;
 mod dev;
 mod directories;
 mod durability;
+mod dynamodb;
 mod exports;
 mod greedy;
 mod hints;

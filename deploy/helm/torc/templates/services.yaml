@@ -9,6 +9,7 @@ spec:
   ports:
     - {name: http, port: 7002, targetPort: http}
     - {name: redis, port: 7003, targetPort: redis}
+    - {name: dynamodb, port: 7004, targetPort: dynamodb}
 ---
 # Gives each node its DNS name. No node is ready before it has found the others by theirs.
 apiVersion: v1
@@ -28,3 +29,4 @@ spec:
     - {name: peer, port: 7001, targetPort: peer}
     - {name: http, port: 7002, targetPort: http}
     - {name: redis, port: 7003, targetPort: redis}
+    - {name: dynamodb, port: 7004, targetPort: dynamodb}

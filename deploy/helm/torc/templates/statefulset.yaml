@@ -77,6 +77,7 @@ spec:
             - {name: peer, containerPort: 7001}
             - {name: http, containerPort: 7002}
             - {name: redis, containerPort: 7003}
+            - {name: dynamodb, containerPort: 7004}
           # /healthz depends on no other node. A restart does not cure a slow disk, so both probes are patient.
           startupProbe:
             httpGet: {path: /healthz, port: http}

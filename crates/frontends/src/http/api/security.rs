@@ -37,6 +37,9 @@ pub struct UserKey {
     pub id: String,
     /// RFC 3339.
     pub created: String,
+    /// It can sign for DynamoDB, with its id as the access key id.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sigv4: bool,
 }
 
 /// `POST /v1/users`.
@@ -49,6 +52,9 @@ pub struct NewUser {
     /// A password that the user has already. Without it the node draws a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<SecretText>,
+    /// The cluster keeps the key itself, so that it can sign for DynamoDB.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sigv4: bool,
 }
 
 /// `POST /v1/users/{user}/keys`.
@@ -58,6 +64,9 @@ pub struct NewKey {
     /// A password that the user has already. Without it the node draws a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<SecretText>,
+    /// The cluster keeps the key itself, so that it can sign for DynamoDB.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sigv4: bool,
 }
 
 /// `POST /v1/users/{user}/grants`.
@@ -77,6 +86,9 @@ pub struct UserChanged {
     /// The id of the key that was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_id: Option<String>,
+    /// The same, if the key can sign for DynamoDB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_key_id: Option<String>,
     /// That key, if the node drew it. It is never shown again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<SecretText>,

@@ -79,6 +79,7 @@ fn of_operation(resource: &Resource, operation: &Operation) -> Value {
             parameters.push(in_path("key", "The key, percent-encoded; 1 to 2,048 bytes."));
         }
         Tail::User(_) => parameters.push(in_path("user", "The user's name.")),
+        Tail::Operation => parameters.push(in_path("operation", "Such as GetItem.")),
         Tail::UserAndKey => {
             parameters.push(in_path("user", "The user's name."));
             parameters.push(in_path("id", "The key's id."));

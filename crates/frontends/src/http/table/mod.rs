@@ -2,6 +2,7 @@
 //! OpenAPI document is generated from it, so the two can't disagree.
 
 mod cluster;
+mod dynamodb;
 mod errors;
 mod locks;
 mod resources;
@@ -36,6 +37,8 @@ pub(crate) enum Endpoint {
     RenewLock,
     /// Gives it back.
     ReleaseLock,
+    /// An operation of DynamoDB's API.
+    DynamoDb,
     /// What each replica holds for a key.
     Inspect,
     /// The whole records of a bucket.
@@ -128,6 +131,7 @@ impl Endpoint {
             Self::AcquireLock => "acquireLock",
             Self::RenewLock => "renewLock",
             Self::ReleaseLock => "releaseLock",
+            Self::DynamoDb => "dynamoDb",
             Self::Inspect => "inspect",
             Self::ExportRecords => "exportRecords",
             Self::ExportRecord => "exportRecord",
@@ -191,6 +195,8 @@ pub(crate) enum Tail {
     User(&'static str),
     /// A user's name, `/keys/`, and the id of a key.
     UserAndKey,
+    /// The name of one of DynamoDB's operations.
+    Operation,
 }
 
 /// A path and what can be asked of it.
@@ -308,6 +314,7 @@ impl Resource {
             Tail::BucketAndKey => "{bucket}/{key}",
             Tail::User(end) => &format!("{{user}}{end}"),
             Tail::UserAndKey => "{user}/keys/{id}",
+            Tail::Operation => "{operation}",
         };
         format!("{}{tail}", self.prefix)
     }
@@ -343,14 +350,14 @@ pub(crate) fn find(path: &str) -> Option<(&'static Resource, &str, &str)> {
         };
         match (resource.tail, rest.split_once('/')) {
             (Tail::Nothing, _) if rest.is_empty() => return Some((resource, "", "")),
-            (Tail::Bucket, None) => return Some((resource, rest, "")),
+            (Tail::Bucket | Tail::Operation, None) => return Some((resource, rest, "")),
             (Tail::BucketAndKey, Some((bucket, key))) => return Some((resource, bucket, key)),
             (Tail::User(""), None) => return Some((resource, rest, "")),
             (Tail::User(end), Some((user, _))) if rest[user.len()..] == *end => return Some((resource, user, "")),
             (Tail::UserAndKey, Some((user, key))) if key.starts_with("keys/") => {
                 return Some((resource, user, &key["keys/".len()..]));
             }
-            (Tail::Nothing | Tail::Bucket | Tail::BucketAndKey | Tail::User(_) | Tail::UserAndKey, _) => {}
+            _ => {}
         }
     }
     None

@@ -211,6 +211,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
         }],
     },
     locks::LOCK,
+    super::dynamodb::OPERATION,
     Resource {
         prefix: "/v1/inspect/",
         tail: Tail::BucketAndKey,

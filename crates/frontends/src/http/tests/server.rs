@@ -125,7 +125,7 @@ impl Server {
         let reply = match self.route(&method, target, pairs, body) {
             Route::Answer(reply) => reply,
             Route::Command(planned) => self.run(planned),
-            Route::Node(request) => panic!("{method} {target} asks the shell: {request:?}"),
+            route @ (Route::Node(_) | Route::DynamoDb(..)) => panic!("{method} {target} asks the shell: {route:?}"),
         };
         hold(&method, target, &reply);
         reply

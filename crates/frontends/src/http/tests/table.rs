@@ -41,6 +41,7 @@ fn path(resource: &Resource) -> String {
         Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),
         Tail::BucketAndKey => format!("{}default/some/key", resource.prefix),
         Tail::User(end) => format!("{}shop{end}", resource.prefix),
+        Tail::Operation => format!("{}GetItem", resource.prefix),
         Tail::UserAndKey => format!("{}shop/keys/0123456789abcdef", resource.prefix),
     }
 }
@@ -127,7 +128,7 @@ fn every_row_is_routed_to_what_it_says() {
             let target = format!("{path}?{}", needed(operation, ""));
             let context = [("torc-context", &nothing_seen(&server, &target)[..])];
             let route = server.route(&operation.method, &target, &context, &body_of(operation));
-            let is_planned = matches!(route, Route::Command(_) | Route::Node(_));
+            let is_planned = matches!(route, Route::Command(_) | Route::Node(_) | Route::DynamoDb(..));
             match operation.endpoint {
                 Endpoint::OpenApi => assert!(matches!(route, Route::Answer(reply) if reply.status == 200)),
                 Endpoint::SetPace(work) => {

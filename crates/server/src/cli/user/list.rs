@@ -5,7 +5,7 @@ use std::time::Duration;
 use comfy_table::{Table, TableStyle};
 use indicatif::HumanDuration;
 use serde_json::json;
-use torc_frontends::http::api::{Lacking, NodeSecurity, User, Users};
+use torc_frontends::http::api::{Lacking, NodeSecurity, User, UserKey, Users};
 
 use super::USERS;
 use crate::cli::failure::Failure;
@@ -49,7 +49,8 @@ fn table(users: &[User]) -> String {
         .load_style(TableStyle::new())
         .set_header(["user", "grants", "key ids", "created"]);
     for user in users {
-        let ids = Vec::from_iter(user.keys.iter().map(|key| key.id.as_str()));
+        let id = |key: &UserKey| format!("{}{}", key.id, if key.sigv4 { " (sigv4)" } else { "" });
+        let ids = Vec::from_iter(user.keys.iter().map(id));
         let dates = Vec::from_iter(user.keys.iter().map(|key| key.created.as_str()));
         table.add_row([
             user.name.clone(),

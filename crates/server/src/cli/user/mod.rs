@@ -78,17 +78,19 @@ pub fn run(command: &UserCommand, session: &mut Session) -> Result<(), Failure> 
     match command {
         UserCommand::Create { name, grants, key } => {
             let (user, grants) = (name.clone(), texts(grants));
-            let request = |key| {
+            let request = |key, sigv4| {
                 json!(NewUser {
                     name: user,
                     grants,
-                    key
+                    key,
+                    sigv4
                 })
             };
             new_key::add(key, name, USERS, request, session)
         }
         UserCommand::Key(KeyCommand::Add { name, key }) => {
-            new_key::add(key, name, &path(name, "/keys"), |key| json!(NewKey { key }), session)
+            let request = |key, sigv4| json!(NewKey { key, sigv4 });
+            new_key::add(key, name, &path(name, "/keys"), request, session)
         }
         UserCommand::List => list::run(session),
         UserCommand::Grant { name, grants } => {

@@ -27,6 +27,11 @@ pub struct KeyArgs {
     /// Instead of printing the key, write it into a new file for --profile, with the nodes' addresses and their CA
     #[arg(long, value_name = "FILE", value_parser = home::parser())]
     save_profile: Option<PathBuf>,
+
+    /// Let the key sign for DynamoDB too: its id is the access key id. The cluster then keeps the key, not only its
+    /// hash
+    #[arg(long)]
+    sigv4: bool,
 }
 
 /// Posts the request that gives `user` a key. Standard output gets the key alone, so that a script can take it.
@@ -34,7 +39,7 @@ pub(super) fn add(
     args: &KeyArgs,
     user: &str,
     target: &str,
-    request: impl FnOnce(Option<SecretText>) -> Value,
+    request: impl FnOnce(Option<SecretText>, bool) -> Value,
     session: &mut Session,
 ) -> Result<(), Failure> {
     let mut key = args.key_file.as_deref().map(read).transpose()?;
@@ -44,7 +49,7 @@ pub(super) fn add(
         save(path, key.insert(own), session)?;
     }
     let key = key.map(|key| SecretText(String::from_utf8_lossy(key.expose()).into_owned()));
-    let answer = session.send(Intent::Change, Method::POST, target, &[], &request(key));
+    let answer = session.send(Intent::Change, Method::POST, target, &[], &request(key, args.sigv4));
     let mut answer = answer.map_err(|failure| match &args.save_profile {
         Some(path) if failure.code == UNKNOWN => failure.with_advice(&format!("{} is kept", path.display())),
         Some(path) => {
@@ -62,7 +67,10 @@ pub(super) fn add(
         return Ok(());
     }
     let (grants, id) = (grants_of(&changed), changed.key_id.as_deref().unwrap_or_default());
-    let done = format!("User '{user}' has {grants}, and a new key with the id {id}.");
+    let mut done = format!("User '{user}' has {grants}, and a new key with the id {id}.");
+    if args.sigv4 {
+        done += &format!(" For DynamoDB, set AWS_ACCESS_KEY_ID={id}, and AWS_SECRET_ACCESS_KEY to the key.");
+    }
     if let Some(SecretText(key)) = &changed.key {
         note(&format!("{done} The key is shown only now:"));
         print_line(key);

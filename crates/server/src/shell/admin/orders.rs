@@ -8,6 +8,7 @@ use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Survey};
+use torc_core::model::bucket::POOL_ID;
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
@@ -37,10 +38,10 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
         Order::DropBucket(id) => {
             let make = move |cluster: &Cluster, _: &Survey| match cluster.to_create_unused(id) {
-                Some(_) => Err(Problem::bad_request(
+                Some(_) if id != POOL_ID => Err(Problem::bad_request(
                     "this database was never used, so there is nothing to drop",
                 )),
-                None => Ok((Command::Drop(id), ())),
+                Some(_) | None => Ok((Command::Drop(id), ())),
             };
             change(shell, make).await.map(done)
         }

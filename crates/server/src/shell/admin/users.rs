@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
-use torc_core::access::{self, Access, Change, Key, KeyId, Rights, Secret};
+use torc_core::access::{self, Access, Change, Key, KeyId, Rights};
 use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
-use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest};
+use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest, WantedKey};
 
 use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority, undecided};
 use crate::shell::admin::securing;
@@ -27,14 +27,14 @@ pub async fn answer(shell: &Shell, request: SecurityRequest, rights: &Rights) ->
             let users = access.users().iter().map(|(name, user)| User::of(name, user)).collect();
             Ok(HttpReply::document(&Users { users }))
         }
-        SecurityRequest::CreateUser(name, grants, password) => {
-            with_new_key(shell, &name, password, |key| {
+        SecurityRequest::CreateUser(name, grants, wanted) => {
+            with_new_key(shell, &name, wanted, |key| {
                 Change::CreateUser(Arc::clone(&name), grants, key)
             })
             .await
         }
-        SecurityRequest::AddKey(name, password) => {
-            with_new_key(shell, &name, password, |key| Change::AddKey(Arc::clone(&name), key)).await
+        SecurityRequest::AddKey(name, wanted) => {
+            with_new_key(shell, &name, wanted, |key| Change::AddKey(Arc::clone(&name), key)).await
         }
         SecurityRequest::ChangeUser(name, change) => Ok(HttpReply::document(&change_user(shell, &name, change).await?)),
         SecurityRequest::ShowAuthorities => {
@@ -73,7 +73,7 @@ fn access(shell: &Shell) -> Result<Arc<Access>, access::Refusal> {
 async fn with_new_key(
     shell: &Shell,
     name: &str,
-    password: Option<Secret>,
+    WantedKey { password, is_sigv4 }: WantedKey,
     change: impl FnOnce(Key) -> Change,
 ) -> Result<HttpReply, Problem> {
     let is_drawn = password.is_none();
@@ -87,6 +87,7 @@ async fn with_new_key(
         id: KeyId(seed()),
         hash: secrets::hash(secret.expose()),
         created_ms: shell.common.clock.now().wall.0,
+        secret: is_sigv4.then(|| secret.clone()),
     };
     // The cluster does not know of the password file.
     if shell.common.security.keyring().authenticate(None, key.hash).is_some() {
@@ -94,6 +95,7 @@ async fn with_new_key(
     }
     let changed = UserChanged {
         key_id: Some(key.id.to_string()),
+        access_key_id: is_sigv4.then(|| key.id.to_string()),
         key: is_drawn.then(|| SecretText(String::from_utf8_lossy(secret.expose()).into_owned())),
         ..change_user(shell, name, change(key)).await?
     };
@@ -107,6 +109,7 @@ async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserCh
     Ok(UserChanged {
         user: access(shell)?.users().get(name).map(|user| User::of(name, user)),
         key_id: None,
+        access_key_id: None,
         key: None,
         unaware,
     })

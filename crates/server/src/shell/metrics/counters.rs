@@ -160,7 +160,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    fn add(&mut self, took_us: u64) {
+    pub(super) fn add(&mut self, took_us: u64) {
         let bucket = LATENCY_BOUNDS_US.partition_point(|&bound| bound < took_us);
         self.counts[bucket] += 1;
         self.sum_us += took_us;

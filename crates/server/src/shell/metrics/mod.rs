@@ -4,6 +4,7 @@ mod background;
 mod cluster;
 mod coordination;
 pub mod counters;
+pub mod dynamodb;
 pub mod exposition;
 mod groups;
 pub mod hot_keys;
@@ -22,6 +23,7 @@ pub fn text(shell: &Shell) -> String {
     let mut exposition = Exposition::default();
     let engine = shell.engine.borrow();
     requests(&engine.measures, &mut exposition);
+    shell.common.dynamodb.expose(engine.now().time, &mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);
     cluster::cluster(engine.node(), &mut exposition);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use rustls::pki_types::ServerName;
-use torc_core::access::{KeyHash, Secret};
+use torc_core::access::Secret;
 
 use crate::config::{Allow, Config, given};
 use crate::secrets;
@@ -28,7 +28,7 @@ pub struct PeerTrust {
 /// What the files hold. Of a broken one, `peers` has what it held before, and the other fields have `None`.
 pub struct Files {
     pub(super) peers: PeerTrust,
-    pub(super) passwords: Option<Vec<KeyHash>>,
+    pub(super) passwords: Option<Vec<Secret>>,
     pub(super) certificate: Option<ClientCertificate>,
     pub(super) names: Vec<String>,
     /// Each names its setting and its file.
@@ -149,7 +149,7 @@ pub fn hide_store(config: &Config) {
     }
 }
 
-fn read_passwords(config: &Config, peers: &PeerTrust) -> anyhow::Result<Vec<KeyHash>> {
+fn read_passwords(config: &Config, peers: &PeerTrust) -> anyhow::Result<Vec<Secret>> {
     let Some(path) = given(&config.password_file) else {
         return Ok(Vec::new());
     };
@@ -160,7 +160,7 @@ fn read_passwords(config: &Config, peers: &PeerTrust) -> anyhow::Result<Vec<KeyH
          of its own",
         path.display()
     );
-    Ok(keys.iter().map(|key| secrets::hash(key.expose())).collect())
+    Ok(keys)
 }
 
 fn read_certificate(config: &Config) -> anyhow::Result<Option<ClientCertificate>> {

@@ -14,9 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use torc_core::access::{Access, Identity, KeyHash, Keyring, Rights};
+use torc_core::access::{Access, Identity, Keyring, Rights, Secret};
 
 use crate::config::{Allow, Config};
+use crate::secrets;
 use crate::shell::security::audit::Audit;
 use crate::shell::security::handshakes::Handshakes;
 use crate::shell::security::lacking::Lacking;
@@ -48,7 +49,7 @@ pub struct Security {
 #[derive(Debug, Default)]
 struct Sources {
     access: Option<Arc<Access>>,
-    passwords: Vec<KeyHash>,
+    passwords: Vec<Secret>,
     /// Host names and addresses of this machine.
     names: Vec<String>,
     certificate: Option<ClientCertificate>,
@@ -174,7 +175,11 @@ impl Security {
     }
 
     fn publish_keys(&self, sources: &Sources) {
-        let keyring = Keyring::new(sources.access.as_deref(), &sources.passwords);
+        let hashes = Vec::from_iter(sources.passwords.iter().map(|it| secrets::hash(it.expose())));
+        let mut keyring = Keyring::new(sources.access.as_deref(), &hashes);
+        for (hash, password) in hashes.into_iter().zip(&sources.passwords) {
+            keyring.let_sign(hash, password.clone());
+        }
         self.keyring.send_replace(Arc::new(keyring));
     }
 

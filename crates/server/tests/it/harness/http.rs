@@ -84,11 +84,16 @@ impl Http {
         request.push_str("\r\n");
         let mut bytes = request.into_bytes();
         bytes.extend_from_slice(body);
-        self.stream.get_mut().write_all(&bytes)?;
+        self.write(&bytes)?;
         self.answer(method == "HEAD")
     }
 
-    fn answer(&mut self, without_body: bool) -> Result<Answer> {
+    /// Sends any bytes, for a request that comes in parts.
+    pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        self.stream.get_mut().write_all(bytes)
+    }
+
+    pub fn answer(&mut self, without_body: bool) -> Result<Answer> {
         let line = self.line()?;
         let status = line.split(' ').nth(1).and_then(|text| text.parse().ok());
         let status = status.ok_or_else(|| Error::new(ErrorKind::InvalidData, format!("no status line: {line}")))?;

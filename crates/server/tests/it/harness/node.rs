@@ -112,6 +112,10 @@ impl Node {
         format!("127.0.0.1:{}", self.base_port + 3)
     }
 
+    pub fn dynamodb_address(&self) -> String {
+        format!("127.0.0.1:{}", self.base_port + 4)
+    }
+
     pub fn peer_address(&self) -> String {
         format!("127.0.0.1:{}", self.base_port + 1)
     }

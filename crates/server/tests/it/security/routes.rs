@@ -22,7 +22,10 @@ const USERS: [(char, &[&str]); 8] = [
 /// Who may make each request about the bucket `carts`. An operation of the OpenAPI document without a row fails.
 const TABLE: [(&str, &str); 9] = [
     ("-nocrwbma", "healthz readyz"),
-    ("nocrwbma", "batch listBuckets inspectContext openapi showAuthorities"),
+    (
+        "nocrwbma",
+        "batch dynamoDb listBuckets inspectContext openapi showAuthorities",
+    ),
     ("rwbma", "showBucket"),
     (
         "rwba",
@@ -59,6 +62,7 @@ fn operations(node: &Node) -> Vec<(String, String, String)> {
     for (template, methods) in document["paths"].as_object().expect("paths") {
         let path = template.replace("{bucket}", "carts").replace("{key}", "k");
         let path = path.replace("{user}", "nobody").replace("{id}", "0123456789abcdef");
+        let path = path.replace("{operation}", "ListTables");
         for (method, operation) in methods.as_object().expect("methods") {
             let id = operation["operationId"].as_str().expect("an id");
             all.push((id.to_owned(), method.to_uppercase(), path.clone()));

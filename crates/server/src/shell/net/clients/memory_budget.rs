@@ -27,6 +27,8 @@ pub struct MemoryBudget {
     /// The memory that the rest of the node leaves.
     spare: AtomicUsize,
     taken: AtomicUsize,
+    /// The part of it that holds bodies whose signature is not verified yet.
+    unverified: AtomicUsize,
     refused: AtomicU64,
 }
 
@@ -36,6 +38,7 @@ impl MemoryBudget {
             max,
             spare: AtomicUsize::new(usize::MAX),
             taken: AtomicUsize::new(0),
+            unverified: AtomicUsize::new(0),
             refused: AtomicU64::new(0),
         }
     }
@@ -72,6 +75,43 @@ impl MemoryBudget {
     /// Bytes that may still be taken.
     pub fn left(&self) -> usize {
         self.max().saturating_sub(self.taken())
+    }
+
+    /// Begins to count a body that has to be read before its sender is known.
+    pub fn unverified(&self) -> Unverified<'_> {
+        Unverified {
+            budget: self,
+            taken: Cell::new(0),
+        }
+    }
+}
+
+/// One body of those that share a quarter of the budget, so that strangers can't take all of it.
+#[derive(Debug)]
+pub struct Unverified<'a> {
+    budget: &'a MemoryBudget,
+    taken: Cell<usize>,
+}
+
+impl Unverified<'_> {
+    /// Sets its length, unless that exceeds the quarter.
+    pub fn grow_to(&self, bytes: usize) -> bool {
+        let more = bytes.saturating_sub(OWN_BYTES + self.taken.get());
+        let grow = |all: usize| Some(all + more).filter(|all| *all <= self.budget.max() / 4);
+        let all = &self.budget.unverified;
+        let fits = more == 0 || all.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
+        if fits {
+            self.taken.update(|taken| taken + more);
+        }
+        fits
+    }
+}
+
+impl Drop for Unverified<'_> {
+    fn drop(&mut self) {
+        if self.taken.get() > 0 {
+            self.budget.unverified.fetch_sub(self.taken.get(), Ordering::Relaxed);
+        }
     }
 }
 

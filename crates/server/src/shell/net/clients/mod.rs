@@ -18,7 +18,7 @@ use torc_frontends::resp::Channels;
 
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
-pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share};
+pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share, Unverified};
 pub use stream::Watched;
 pub use timeouts::{ROUND, Timeouts};
 pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};

@@ -1,46 +1,48 @@
-//! HTTP connections: hyper reads and writes, the frontend parses and renders, the engine runs the commands.
+//! HTTP connections: hyper reads and writes, the frontend parses and renders, the engine runs the commands. The
+//! HTTP port and the DynamoDB port differ only in how a request is answered.
 
+mod body;
+mod dynamodb;
 mod guard;
 
 use std::convert::Infallible;
 use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Poll;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http::request::Parts;
-use http::{HeaderValue, Request, Response, header};
-use http_body_util::{BodyExt, Full};
+use http::{Request, Response};
+use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use torc_core::access::{Identity, Rights};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
+use torc_frontends::dynamodb::Refused;
 use torc_frontends::http as frontend;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
 use torc_frontends::resp::Ticket;
 
 use crate::shell::engine::waiters::Waiter;
-use crate::shell::net::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, State, Watched};
+use crate::shell::net::clients::{Client, Ending, State, Watched};
+use crate::shell::net::http::body::{Unread, Why, read, refuse};
 use crate::shell::net::shards::Shard;
+use crate::shell::ports::Protocol;
 use crate::shell::security::audit::{Begun, Refusal};
 use crate::shell::stream::Stream;
 
 /// What hyper reads at once; a head can't be longer. Every connection may hold as much.
 const READ_BYTES_MAX: usize = 32 << 10;
-/// The most time that a client may go on sending a body that is refused.
-const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
 /// When a client that was refused for lack of memory should retry, in milliseconds.
 const RETRY_AFTER_MS: u32 = 100;
 
 /// Serves an HTTP client until its connection ends.
-pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>) {
+pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, protocol: Protocol) {
     let service = service_fn(|request| {
         let (shard, client) = (Rc::clone(shard), Rc::clone(client));
-        async move { Ok::<_, Infallible>(answer(&shard, &client, request).await) }
+        async move { Ok::<_, Infallible>(answer(&shard, &client, request, protocol).await) }
     });
     let connection = http1::Builder::new()
         // `Client` enforces the timeouts.
@@ -76,7 +78,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>) {
 }
 
 /// Refuses a client over the connection limit.
-pub async fn turn_away(mut stream: Stream) {
+pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
     use tokio::io::AsyncWriteExt;
     let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at \
         another node";
@@ -84,7 +86,13 @@ pub async fn turn_away(mut stream: Stream) {
         retry_after_ms: Some(1_000),
         ..Problem::new(Code::Busy, text)
     };
-    let HttpReply { status, headers, body } = busy.reply();
+    let HttpReply { status, headers, body } = match protocol {
+        Protocol::DynamoDb => {
+            let error = torc_dynamodb::Error::from(Refused::TooManyConnections);
+            dynamodb::reply(error.into(), crate::shell::seed)
+        }
+        Protocol::Http | Protocol::Resp => busy.reply(),
+    };
     let mut answer = BytesMut::new();
     let length = body.len();
     answer.extend_from_slice(
@@ -100,19 +108,32 @@ pub async fn turn_away(mut stream: Stream) {
     drop(stream.write_all(&answer).await);
 }
 
-async fn answer(shard: &Shard, client: &Rc<Client>, request: Request<Incoming>) -> Response<Full<Bytes>> {
+async fn answer(
+    shard: &Shard,
+    client: &Rc<Client>,
+    request: Request<Incoming>,
+    protocol: Protocol,
+) -> Response<Full<Bytes>> {
     // Its first bytes may have come while the client still read the answer before.
     client.enter(State::Sending);
     let (head, body) = request.into_parts();
-    let local_names = shard.common.local_names.as_deref();
-    let response = match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
-        Some(problem) => refuse(&head, problem.reply().for_method(&head.method), body, false),
-        None if shard.common.security.is_secured() => answer_guarded(shard, client, &head, body).await,
-        None => answer_own(shard, client, &head, body, &shard.common.security.keyless, None).await,
+    let response = match protocol {
+        // Boxed, or every connection of the HTTP port would keep the memory for it.
+        Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &head, body)).await,
+        Protocol::Http | Protocol::Resp => answer_api(shard, client, &head, body).await,
     };
     client.holds(response.body().size_hint().lower() as usize);
     client.enter(State::Reading);
     response
+}
+
+async fn answer_api(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
+    let local_names = shard.common.local_names.as_deref();
+    match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
+        Some(problem) => refuse(head, problem.reply().for_method(&head.method), body, false),
+        None if shard.common.security.is_secured() => answer_guarded(shard, client, head, body).await,
+        None => answer_own(shard, client, head, body, &shard.common.security.keyless, None).await,
+    }
 }
 
 fn target_of(head: &Parts) -> &str {
@@ -149,7 +170,7 @@ async fn answer_own(
     let target = target_of(head);
     let limit = frontend::limits_of(&head.method, target, shard.ring().catalog());
     let length = body.size_hint().exact();
-    let Unread { why, rest, is_begun } = match read(client, body, limit).await {
+    let Unread { why, rest, is_begun } = match read(client, body, limit, None).await {
         Ok(body) => {
             client.enter(State::Waiting);
             let reply = reply(shard, client, head, body, who, audited).await;
@@ -201,6 +222,17 @@ async fn reply(
         rights,
     ) {
         Route::Answer(reply) => reply,
+        Route::DynamoDb(operation, body) => {
+            Box::pin(dynamodb::operations::of_route(
+                shard,
+                client,
+                &head.headers,
+                who,
+                &operation,
+                body,
+            ))
+            .await
+        }
         Route::Node(request) => {
             if let (NodeRequest::Security(request), Some(audited)) = (&request, audited) {
                 audited.action += &request.details();
@@ -242,100 +274,6 @@ fn busy(text: &str) -> HttpReply {
         ..Problem::new(Code::Busy, text)
     };
     busy.reply()
-}
-
-/// A body that is not read to its end.
-struct Unread {
-    why: Why,
-    rest: Incoming,
-    /// Some of it was read, so even a client that sent `Expect: 100-continue` is sending.
-    is_begun: bool,
-}
-
-enum Why {
-    TooLarge,
-    NoMemory,
-    Late,
-    Lost(String),
-}
-
-/// Answers a request without what is left of its body, and ends the connection.
-fn refuse(head: &Parts, reply: HttpReply, rest: Incoming, is_begun: bool) -> Response<Full<Bytes>> {
-    let mut response = respond(reply);
-    response
-        .headers_mut()
-        .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    // A client that waits for `100 Continue` has its answer. Any other is still sending, and closing a connection with
-    // unread bytes resets it, which can lose the answer.
-    if !rest.is_end_stream() && (is_begun || !head.headers.contains_key(header::EXPECT)) {
-        tokio::task::spawn_local(tokio::time::timeout(LINGER_TIME_MAX, discard(rest)));
-    }
-    response
-}
-
-/// Reads a body to its end and keeps none of it. While somebody reads, hyper does not close the connection.
-async fn discard(mut body: Incoming) {
-    while let Some(Ok(_)) = body.frame().await {}
-}
-
-/// Reads the whole body, unless it is longer than `limit`, takes too long or exceeds the memory budget.
-async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes, Unread> {
-    if body.is_end_stream() {
-        return Ok(Bytes::new());
-    }
-    // Most bodies come in one piece, which is kept as it is.
-    let (mut first, mut whole) = (Bytes::new(), BytesMut::new());
-    let mut is_begun = false;
-    let why = loop {
-        let read = first.len().max(whole.len());
-        if read as u64 + body.size_hint().lower() > limit as u64 {
-            break Why::TooLarge;
-        }
-        let next = std::future::poll_fn(|context| match client.ending() {
-            Ending::Late => Poll::Ready(Err(Why::Late)),
-            Ending::Never | Ending::Answered => Pin::new(&mut body).poll_frame(context).map(Ok),
-        });
-        let data = match next.await {
-            Ok(None) => return Ok(if whole.is_empty() { first } else { whole.freeze() }),
-            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
-            Ok(Some(Err(error))) => break Why::Lost(error.to_string()),
-            Err(why) => break why,
-        };
-        is_begun = true;
-        if read + data.len() > limit {
-            break Why::TooLarge;
-        }
-        // It is still in hyper's buffer, which every connection has. It is kept, and more is read, only if the budget
-        // allows.
-        if !fits_budget(client, read + data.len()).await {
-            break Why::NoMemory;
-        }
-        client.holds(read + data.len());
-        if first.is_empty() {
-            first = data;
-            continue;
-        }
-        if whole.is_empty() {
-            whole.extend_from_slice(&first);
-        }
-        whole.extend_from_slice(&data);
-    };
-    Err(Unread {
-        why,
-        rest: body,
-        is_begun,
-    })
-}
-
-/// True if the budget allows this many bytes. Waits a moment for others to free some.
-async fn fits_budget(client: &Client, bytes: usize) -> bool {
-    for _ in 0..LOOKS_MAX {
-        if bytes <= client.may_hold() {
-            return true;
-        }
-        tokio::time::sleep(LOOK_AGAIN_AFTER).await;
-    }
-    false
 }
 
 /// A reply as hyper sends it.

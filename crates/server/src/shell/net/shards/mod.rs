@@ -208,7 +208,7 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
             // Boxed, or every connection would keep the memory of its handshake.
             let stream = Box::pin(greeting::greet(&shard.common.security, &client, stream)).await?;
             match protocol {
-                Protocol::Http => http::serve(&shard, stream, &client).await,
+                Protocol::Http | Protocol::DynamoDb => http::serve(&shard, stream, &client, protocol).await,
                 Protocol::Resp => resp::serve(&shard, stream, admitted.id, &client).await,
             }
             Some(())
@@ -223,7 +223,7 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
 
 async fn turn_away(stream: Stream, protocol: Protocol) {
     match protocol {
-        Protocol::Http => http::turn_away(stream).await,
+        Protocol::Http | Protocol::DynamoDb => http::turn_away(stream, protocol).await,
         Protocol::Resp => resp::turn_away(stream).await,
     }
 }

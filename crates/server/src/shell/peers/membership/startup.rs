@@ -49,7 +49,7 @@ impl Startup {
             };
             let answer = async move {
                 match protocol {
-                    Protocol::Http => http(&mut stream, words).await,
+                    Protocol::Http | Protocol::DynamoDb => http(&mut stream, words).await,
                     Protocol::Resp => redis(&mut stream, words).await,
                 }
             };

@@ -1,0 +1,33 @@
+//! The headers by which an SDK says that a request repeats an earlier one.
+
+use http::HeaderMap;
+
+/// Which attempt at which of an SDK's calls a request is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Try<'a> {
+    pub invocation_id: &'a [u8],
+    /// From 1 on.
+    pub number: u32,
+}
+
+impl<'a> Try<'a> {
+    /// `None` unless the headers have both: without a number, a retry looks like a new request with a repeated id.
+    #[must_use]
+    pub fn of(headers: &'a HeaderMap) -> Option<Self> {
+        let text = |name| headers.get(name)?.to_str().ok();
+        let invocation_id = headers.get("amz-sdk-invocation-id")?.as_bytes();
+        let number = (text("amz-sdk-request").and_then(attempt)).or_else(|| after_retries(text("amz-sdk-retry")?))?;
+        (!invocation_id.is_empty() && number > 0).then_some(Self { invocation_id, number })
+    }
+}
+
+/// `attempt=2; max=3`, in any order, with or without spaces, perhaps with `ttl=…`.
+fn attempt(header: &str) -> Option<u32> {
+    let mut pairs = header.split(';').filter_map(|pair| pair.split_once('='));
+    pairs.find(|(name, _)| name.trim() == "attempt")?.1.trim().parse().ok()
+}
+
+/// The older SDKs for Java send `RETRIES/DELAY/CAPACITY`.
+fn after_retries(header: &str) -> Option<u32> {
+    header.split('/').next()?.trim().parse::<u32>().ok()?.checked_add(1)
+}

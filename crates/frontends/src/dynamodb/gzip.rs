@@ -1,0 +1,49 @@
+//! Request bodies with `Content-Encoding: gzip`. Their last four bytes say how long they are once unpacked, so memory
+//! can be reserved first, and no more than that is ever unpacked.
+
+use std::io::Read;
+
+use flate2::bufread::GzDecoder;
+use http::HeaderMap;
+use http::header::CONTENT_ENCODING;
+use torc_dynamodb::limits::REQUEST_BYTES_MAX;
+use torc_dynamodb::{Error, ErrorKind, Result};
+
+use crate::dynamodb::Refused;
+
+/// How long the body says that it is once unpacked; `None` if it is not packed.
+///
+/// # Errors
+/// It has another encoding, or is too long.
+pub fn unpacked_bytes(headers: &HeaderMap, body: &[u8]) -> Result<Option<usize>> {
+    let codings = headers.get_all(CONTENT_ENCODING).iter().map(|value| value.as_bytes());
+    let mut codings = codings.filter(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity"));
+    match (codings.next(), codings.next()) {
+        (None, _) => return Ok(None),
+        (Some(coding), None) if coding.eq_ignore_ascii_case(b"gzip") => {}
+        (Some(_), _) => return Err(Error::validation("Content-Encoding can be gzip, and nothing else")),
+    }
+    let is_gzip = body.starts_with(&[0x1f, 0x8b]);
+    let length = body.last_chunk().filter(|_| is_gzip).ok_or_else(malformed)?;
+    match u32::from_le_bytes(*length) as usize {
+        bytes @ ..=REQUEST_BYTES_MAX => Ok(Some(bytes)),
+        _ => Err(Refused::TooLarge.into()),
+    }
+}
+
+/// A stream of empty blocks takes long and yields nothing, so this is no work for a thread that others wait for.
+///
+/// # Errors
+/// It is not one gzip member of that length.
+pub fn unpack(body: &[u8], unpacked_bytes: usize) -> Result<Vec<u8>> {
+    let (mut decoder, mut unpacked) = (GzDecoder::new(body), vec![0; unpacked_bytes]);
+    decoder.read_exact(&mut unpacked).map_err(|_| malformed())?;
+    // The read that finds the end also checks the checksum.
+    let is_whole = matches!(decoder.read(&mut [0]), Ok(0)) && decoder.get_ref().is_empty();
+    is_whole.then_some(unpacked).ok_or_else(malformed)
+}
+
+fn malformed() -> Error {
+    let text = "The body has Content-Encoding: gzip, but is not one whole gzip member";
+    Error::new(ErrorKind::Serialization, text)
+}
