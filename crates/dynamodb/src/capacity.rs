@@ -8,7 +8,7 @@ use crate::json::Json;
 use crate::reply::Reply;
 use crate::schema::{Index, Scope};
 
-const READ_UNIT_BYTES: usize = 4 << 10;
+pub(crate) const READ_UNIT_BYTES: usize = 4 << 10;
 const WRITE_UNIT_BYTES: usize = 1 << 10;
 
 /// `ReturnConsumedCapacity`.

@@ -69,6 +69,7 @@ tasks! {
     Request {
         Tables(crate::tables::Request),
         Items(crate::items::Request),
+        Pages(crate::pages::Request),
     }
 }
 

@@ -27,6 +27,7 @@ mod model;
 pub mod mutants;
 mod names;
 mod operations;
+mod pages;
 mod pool;
 mod refused;
 mod reply;

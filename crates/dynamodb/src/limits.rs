@@ -29,6 +29,12 @@ pub(crate) const REPEATED_NAME_BYTES_MAX: usize = 256 << 10;
 pub(crate) const PARTITION_KEY_BYTES_MAX: usize = 2_048;
 pub(crate) const SORT_KEY_BYTES_MAX: usize = 1_024;
 pub(crate) const TABLE_NAME_BYTES_MAX: usize = 255;
+/// A page ends with the item that brings the items read to this size.
+pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
+/// Torc's own, for the leader's time: the work of a page, in units of about a microsecond.
+pub(crate) const PAGE_WORK_MAX: usize = 250_000;
+/// Torc's own, for the leader's time: the scans of a page. The store passes a few thousand deleted records in each.
+pub(crate) const PAGE_SCANS_MAX: usize = 256;
 /// The name of a key attribute, a projected attribute or the TTL attribute.
 pub(crate) const KEY_NAME_CHARS_MAX: usize = 255;
 /// In each half of a global index's key. Together they keep the limit of one key, so an entry's name fits the store.

@@ -18,7 +18,11 @@ pub(crate) enum Compiled {
 pub(crate) type Compile = fn(&Json<'_>, &Caller<'_>) -> Result<Compiled>;
 
 /// Each part of the crate lists its operations by name.
-const PARTS: &[&[(&str, Compile)]] = &[crate::tables::OPERATIONS, crate::items::OPERATIONS];
+const PARTS: &[&[(&str, Compile)]] = &[
+    crate::tables::OPERATIONS,
+    crate::items::OPERATIONS,
+    crate::pages::OPERATIONS,
+];
 
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {

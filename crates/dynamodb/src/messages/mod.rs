@@ -4,6 +4,7 @@ pub(crate) mod expressions;
 pub(crate) mod items;
 pub(crate) mod jobs;
 pub(crate) mod model;
+pub(crate) mod pages;
 pub(crate) mod tables;
 pub(crate) mod values;
 

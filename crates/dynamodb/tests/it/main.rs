@@ -4,4 +4,6 @@ mod harness;
 mod items;
 mod items_batches;
 mod items_transactions;
+mod pages;
+mod pages_add_up;
 mod retries;
