@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::condition::{self, Condition, Operand, Term, Test};
+use super::key_condition::KeyCondition;
+use super::operands::check_types;
 use super::parser::{Node, Parser};
 use super::path::{Path, Step, check_disjoint};
 use super::placeholders::Placeholders;
@@ -13,7 +15,7 @@ use super::tokens::{Kind, Token};
 use super::update::{Action, Piece, Update};
 use super::{CONDITION, FILTER, KEY_CONDITION};
 use crate::error::Result;
-use crate::limits::{EXPRESSION_BYTES_MAX, IN_OPERANDS_MAX, NESTING_MAX, OPERATORS_MAX};
+use crate::limits::{EXPRESSION_BYTES_MAX, NESTING_MAX, OPERATORS_MAX};
 use crate::messages::expressions as messages;
 use crate::value::Value;
 
@@ -25,7 +27,6 @@ const TESTS: [(Test, usize); 5] = [
     (Test::BeginsWith, 2),
     (Test::Contains, 2),
 ];
-const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 
 pub(super) struct Compiler<'a, 'request> {
     member: &'static str,
@@ -87,6 +88,10 @@ impl<'a, 'request> Compiler<'a, 'request> {
             return Err(messages::too_many_operators(operators));
         }
         Condition::new(terms, self.constants)
+    }
+
+    pub(super) fn key_condition(self, text: &'a str) -> Result<KeyCondition> {
+        KeyCondition::of(&self.condition(text)?)
     }
 
     pub(super) fn update(mut self, text: &'a str) -> Result<Update> {
@@ -160,30 +165,11 @@ impl<'a, 'request> Compiler<'a, 'request> {
         Ok(position)
     }
 
-    fn value_of(&self, operand: &Operand) -> Option<&Value> {
-        match operand {
-            Operand::Constant(position) => Some(&self.constants[*position]),
-            _ => None,
-        }
-    }
-
-    /// An operand passes if only the item can tell its type.
-    fn check_types(&self, operator: &str, operands: &[Operand], allowed: &[&str]) -> Result<()> {
-        let mut types = operands.iter().filter_map(|operand| match operand {
-            Operand::Size(_) => Some("N"),
-            _ => self.value_of(operand).map(Value::type_name),
-        });
-        match types.find(|name| !allowed.contains(name)) {
-            Some(name) => Err(messages::operand_type(operator, name)),
-            None => Ok(()),
-        }
-    }
-
     fn size(&mut self, operand: Operand) -> Result<Operand> {
         if let Operand::Path(path) = operand {
             return Ok(Operand::Size(path));
         }
-        let value = self.value_of(&operand);
+        let value = operand.constant(&self.constants);
         let wrong_type = || messages::operand_type("size", value.map_or("N", Value::type_name));
         let size = value.and_then(condition::size).ok_or_else(wrong_type)?;
         if self.member == KEY_CONDITION {
@@ -193,45 +179,8 @@ impl<'a, 'request> Compiler<'a, 'request> {
         Ok(Operand::Constant(self.constants.len() - 1))
     }
 
-    fn test(&self, test: Test, mut operands: Vec<Operand>) -> Result<Term> {
-        let (name, first, others) = (test.name(), &operands[0], &operands[1..]);
-        if others.len() > IN_OPERANDS_MAX {
-            return Err(messages::too_many_in_operands(others.len()));
-        }
-        match first {
-            Operand::Path(path) if others.contains(first) => return Err(messages::same_operand(name, path)),
-            Operand::Path(_) => {}
-            _ if matches!(test, Test::Exists | Test::NotExists) => return Err(messages::path_required(name)),
-            _ => {}
-        }
-        match test {
-            Test::Lt | Test::Le | Test::Gt | Test::Ge => self.check_types(name, &operands, &["S", "N", "B"])?,
-            Test::Between => {
-                self.check_types(name, &operands, &["S", "N", "B"])?;
-                if let (Some(low), Some(high)) = (self.value_of(&others[0]), self.value_of(&others[1])) {
-                    check_bounds(low, high)?;
-                }
-            }
-            Test::BeginsWith => self.check_types(name, &operands, &["S", "B"])?,
-            Test::HasType => {
-                self.check_types(name, others, &["S"])?;
-                match self.value_of(&others[0]) {
-                    Some(Value::S(wanted)) if TYPES.contains(&wanted.as_str()) => {}
-                    Some(Value::S(wanted)) => return Err(messages::unknown_type(wanted, self.member == CONDITION)),
-                    _ => return Err(messages::operand_type(name, messages::ANY_TYPE)),
-                }
-            }
-            // Otherwise one test could compare the same large values a hundred times.
-            Test::In => {
-                for candidate in operands.split_off(1) {
-                    if !operands[1..].contains(&candidate) {
-                        operands.push(candidate);
-                    }
-                }
-            }
-            _ => {}
-        }
-        Ok(Term::Test(test, operands))
+    fn test(&self, test: Test, operands: Vec<Operand>) -> Result<Term> {
+        Term::checked(test, operands, &self.constants, self.placeholders.wording)
     }
 
     fn formula(&self, name: &str, operands: Vec<Vec<Piece>>, is_nested: bool) -> Result<Vec<Piece>> {
@@ -254,7 +203,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
         }
         for operand in &operands {
             if let (&[Piece::Constant(position)], Some(wanted)) = (operand.as_slice(), wanted) {
-                self.check_types(name, &[Operand::Constant(position)], &[wanted])?;
+                check_types(name, &[Operand::Constant(position)], &self.constants, &[wanted])?;
             }
         }
         Ok(operands.into_iter().flatten().chain([operator]).collect())
@@ -286,8 +235,8 @@ fn last<T>(stack: &mut Vec<T>, count: usize) -> Vec<T> {
 }
 
 fn index(digits: &Token<'_>) -> Result<u32> {
-    let index = digits.text.parse().map(i32::unsigned_abs);
-    index.map_err(|_| messages::index_out_of_range(digits.text))
+    let index = digits.text.parse().ok().filter(|index| *index < u32::MAX);
+    index.ok_or_else(|| messages::index_out_of_range(digits.text))
 }
 
 /// The test that a function is; `None` for `size`.
@@ -307,12 +256,4 @@ fn condition_function(name: &str, operands: usize, is_condition: bool) -> Result
         return Err(messages::operand_count(name, operands));
     }
     Ok(test)
-}
-
-fn check_bounds(low: &Value, high: &Value) -> Result<()> {
-    match low.compare(high) {
-        None => Err(messages::bounds_of_two_types(low, high)),
-        Some(order) if order.is_gt() => Err(messages::reversed_bounds(low, high)),
-        Some(_) => Ok(()),
-    }
 }

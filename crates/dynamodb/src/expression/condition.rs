@@ -13,9 +13,9 @@ use crate::value::{Item, Value};
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Condition {
-    pub(super) terms: Vec<Term>,
+    pub terms: Vec<Term>,
     /// Each is here once, however often it is used.
-    pub(super) constants: Vec<Value>,
+    pub constants: Vec<Value>,
 }
 
 /// A test pushes its outcome; the others replace the last one or two.
@@ -51,6 +51,15 @@ pub(crate) enum Test {
     HasType,
     BeginsWith,
     Contains,
+}
+
+impl Operand {
+    pub(crate) fn constant<'a>(&self, constants: &'a [Value]) -> Option<&'a Value> {
+        match self {
+            Self::Constant(position) => constants.get(*position),
+            Self::Path(_) | Self::Size(_) => None,
+        }
+    }
 }
 
 impl Test {
@@ -91,7 +100,7 @@ impl Condition {
         })
     }
 
-    /// About the microseconds that `holds` may take for an item of so many bytes: each test may read all of them.
+    /// What `holds` counts as for `Tx::work`, with an item of so many bytes: each test may read all of them.
     pub(crate) fn work(&self, item_bytes: usize) -> usize {
         self.operands().count() / 16 + self.terms.len() * item_bytes / 2_048
     }

@@ -25,7 +25,7 @@ pub(crate) enum KeyTest {
 
 impl KeyTest {
     /// `None` if the order of keys can't answer it.
-    pub(super) fn new(test: Test, values: &[&Value]) -> Option<Self> {
+    pub(crate) fn new(test: Test, values: &[&Value]) -> Option<Self> {
         let value = |position: usize| values.get(position).map(|value| Value::clone(value));
         Some(match test {
             Test::Eq => Self::Eq(value(0)?),
@@ -45,46 +45,50 @@ impl KeyCondition {
         if condition.terms.iter().any(|term| matches!(term, Term::Or | Term::Not)) {
             return Err(messages::not_a_key_operator());
         }
-        let mut tests: Vec<(String, KeyTest)> = Vec::new();
+        let mut clauses: Vec<(&str, Test, &[Operand])> = Vec::new();
         for term in &condition.terms {
             let Term::Test(test, operands) = term else { continue };
-            let (name, test) = key_test(*test, operands, &condition.constants)?;
-            if tests.iter().any(|(known, _)| known == name) {
+            let name = attribute_of(operands)?;
+            if clauses.iter().any(|(known, ..)| *known == name) {
                 return Err(messages::two_conditions_on_a_key());
             }
-            if tests.len() == KEY_CONDITIONS_MAX {
-                return Err(messages::too_many_key_conditions());
-            }
-            tests.push((name.into(), test));
+            clauses.push((name, *test, operands));
         }
-        Ok(Self(tests))
+        if clauses.len() > KEY_CONDITIONS_MAX {
+            return Err(messages::too_many_key_conditions());
+        }
+        let tests = clauses.into_iter().map(|(name, test, operands)| {
+            key_test(test, operands, &condition.constants).map(|test| (name.to_owned(), test))
+        });
+        tests.collect::<Result<_>>().map(Self)
     }
 }
 
-fn key_test<'a>(test: Test, operands: &'a [Operand], constants: &[Value]) -> Result<(&'a str, KeyTest)> {
-    let is_key_first = matches!(operands.first(), Some(Operand::Path(_)));
-    let test = match (test, is_key_first) {
-        (Test::Eq, _) | (Test::Lt | Test::Le | Test::Gt | Test::Ge | Test::Between | Test::BeginsWith, true) => test,
-        (Test::Lt, false) => Test::Gt,
-        (Test::Le, false) => Test::Ge,
-        (Test::Gt, false) => Test::Lt,
-        (Test::Ge, false) => Test::Le,
-        (Test::Between | Test::BeginsWith, false) => return Err(messages::key_is_not_first(test.name())),
-        _ => return Err(messages::not_a_key_operator()),
-    };
-    let (mut name, mut values) = (None, Vec::new());
+/// The one attribute among the operands of a test.
+fn attribute_of(operands: &[Operand]) -> Result<&str> {
+    let mut name = None;
     for operand in operands {
         match operand {
             Operand::Size(_) => return Err(messages::nested_key_operation()),
             Operand::Path(_) if name.is_some() => return Err(messages::two_keys_in_a_condition()),
             Operand::Path(path) if !path.steps.is_empty() => return Err(messages::nested_key()),
             Operand::Path(path) => name = Some(path.attribute.as_str()),
-            Operand::Constant(position) => values.extend(constants.get(*position)),
+            Operand::Constant(_) => {}
         }
     }
-    let name = name.ok_or_else(messages::no_key_in_a_condition)?;
-    Ok((
-        name,
-        KeyTest::new(test, &values).ok_or_else(messages::not_a_key_operator)?,
-    ))
+    name.ok_or_else(messages::no_key_in_a_condition)
+}
+
+fn key_test(test: Test, operands: &[Operand], constants: &[Value]) -> Result<KeyTest> {
+    let test = match test {
+        _ if matches!(operands, [Operand::Path(_), ..]) => test,
+        Test::Lt => Test::Gt,
+        Test::Le => Test::Ge,
+        Test::Gt => Test::Lt,
+        Test::Ge => Test::Le,
+        Test::Between | Test::BeginsWith => return Err(messages::key_is_not_first(test.name())),
+        _ => test,
+    };
+    let values: Vec<_> = operands.iter().filter_map(|operand| operand.constant(constants)).collect();
+    KeyTest::new(test, &values).ok_or_else(messages::not_a_key_operator)
 }

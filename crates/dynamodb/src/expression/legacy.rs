@@ -10,9 +10,10 @@ use super::update::{Action, Piece, Update};
 use super::{Expressions, Form};
 use crate::error::Result;
 use crate::json::Json;
-use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, KEY_CONDITIONS_MAX};
+use crate::limits::KEY_CONDITIONS_MAX;
 use crate::messages::expressions as messages;
 use crate::messages::invalid_parameter;
+use crate::messages::values::empty_name;
 use crate::value::Value;
 
 /// One attribute's entry in `Expected`, a filter or `KeyConditions`.
@@ -69,11 +70,10 @@ fn entries<'a, 'body>(request: &'a Json<'body>, member: &str) -> Vec<(&'a str, &
 }
 
 fn path(name: &str) -> Result<Path> {
-    match name.len() {
-        0 => Err(invalid_parameter(messages::empty_name().message)),
-        1..=ATTRIBUTE_NAME_BYTES_MAX => Ok(Path::attribute(name)),
-        _ => Err(invalid_parameter(messages::name_too_long().message)),
+    if name.is_empty() {
+        return Err(invalid_parameter(empty_name().message));
     }
+    Ok(Path::attribute(name))
 }
 
 fn projection(request: &Json<'_>) -> Result<Option<Projection>> {

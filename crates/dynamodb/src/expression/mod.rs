@@ -11,17 +11,20 @@ mod compile;
 mod condition;
 mod key_condition;
 mod legacy;
+mod operands;
 mod parser;
 mod path;
 mod placeholders;
 mod projection;
 mod reserved;
+#[cfg(test)]
+mod tests;
 mod tokens;
 mod update;
 
 pub(crate) use condition::{Condition, Operand, Term, Test};
 pub(crate) use key_condition::{KeyCondition, KeyTest};
-pub(crate) use path::{Path, Step};
+pub(crate) use path::{Path, Step, check_disjoint};
 pub(crate) use projection::Projection;
 pub(crate) use update::{Action, Piece, Update};
 
@@ -93,14 +96,10 @@ impl Expressions {
             return Err(messages::mixed_styles(&legacy, &expressions));
         }
         if request.has(NAMES) && expressions.is_empty() {
-            return Err(messages::placeholders_without_expression(NAMES, &[]));
+            return Err(messages::placeholders_without_expression(NAMES, None));
         }
         if form != Form::Get && request.has(VALUES) && expressions.iter().all(|member| *member == PROJECTION) {
-            let absent: &[&str] = match form {
-                Form::Query => &[FILTER, KEY_CONDITION],
-                Form::Scan => &[FILTER],
-                _ => &[],
-            };
+            let absent = (form == Form::Scan).then_some(FILTER);
             return Err(messages::placeholders_without_expression(VALUES, absent));
         }
         Ok(())
@@ -112,9 +111,8 @@ impl Expressions {
         if form == Form::Query && !request.has("KeyConditions") && !request.has(KEY_CONDITION) {
             return Err(messages::no_key_condition());
         }
-        let mut placeholders = Placeholders::read(request, form != Form::Get)?;
-        let mut keys = None;
-        for member in [UPDATE, CONDITION, KEY_CONDITION, FILTER, PROJECTION] {
+        let mut placeholders = Placeholders::read(request, form)?;
+        for member in [UPDATE, CONDITION, FILTER, KEY_CONDITION, PROJECTION] {
             let Some(text) = request
                 .text(member)
                 .filter(|_| form.expression_members().contains(&member))
@@ -125,7 +123,7 @@ impl Expressions {
             let outcome = match member {
                 UPDATE => compiler.update(text).map(|update| all.update = Some(update)),
                 PROJECTION => compiler.projection(text).map(|paths| all.projection = Some(paths)),
-                KEY_CONDITION => compiler.condition(text).map(|condition| keys = Some(condition)),
+                KEY_CONDITION => compiler.key_condition(text).map(|keys| all.key_condition = Some(keys)),
                 _ => compiler
                     .condition(text)
                     .map(|condition| all.condition = Some(condition)),
@@ -133,11 +131,8 @@ impl Expressions {
             outcome.map_err(|error| messages::invalid(member, &error))?;
         }
         placeholders.check_all_are_used()?;
-        if form == Form::Query {
-            all.key_condition = Some(match keys {
-                Some(keys) => KeyCondition::of(&keys).map_err(|error| messages::invalid(KEY_CONDITION, &error))?,
-                None => legacy::key_condition(request)?,
-            });
+        if form == Form::Query && all.key_condition.is_none() {
+            all.key_condition = Some(legacy::key_condition(request)?);
         }
         Ok(all)
     }

@@ -78,7 +78,7 @@ impl Path {
 }
 
 /// Finds the first path that clashes with an earlier one.
-pub(super) fn check_disjoint<'a>(paths: impl Iterator<Item = &'a Path> + Clone) -> Result<()> {
+pub(crate) fn check_disjoint<'a>(paths: impl Iterator<Item = &'a Path> + Clone) -> Result<()> {
     let mut seen = BTreeSet::<&Path>::new();
     for path in paths.clone() {
         // If it clashes with any, it does with a neighbour.

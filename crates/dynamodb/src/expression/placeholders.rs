@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::Form;
 use super::tokens::word_length;
-use crate::error::{ErrorKind, Result};
+use crate::error::Result;
 use crate::json::Json;
-use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
+use crate::limits::{PLACEHOLDER_BYTES_MAX, REPEATED_NAME_BYTES_MAX, SUBSTITUTION_BYTES_MAX};
 use crate::messages::expressions as messages;
+use crate::messages::values::{Wording, empty_name};
 use crate::value::Value;
 
 pub(super) const NAMES: &str = "ExpressionAttributeNames";
@@ -19,8 +21,8 @@ struct Entry<T> {
 
 type Entries<'a, T> = BTreeMap<&'a str, Entry<T>>;
 
-#[derive(Default)]
 pub(super) struct Placeholders<'a> {
+    pub wording: Wording,
     names: Entries<'a, &'a str>,
     values: Entries<'a, Value>,
     /// Every path has its own copy of its names.
@@ -28,16 +30,22 @@ pub(super) struct Placeholders<'a> {
 }
 
 impl<'a> Placeholders<'a> {
-    pub(super) fn read(request: &'a Json<'_>, has_values: bool) -> Result<Self> {
-        let mut all = Self::default();
-        all.names = entries(request, NAMES, '#', |json| match json.as_text().unwrap_or_default() {
-            "" => Err(messages::empty_name()),
-            name if name.len() > ATTRIBUTE_NAME_BYTES_MAX => Err(messages::name_too_long()),
-            name => Ok(name),
+    pub(super) fn read(request: &'a Json<'_>, form: Form) -> Result<Self> {
+        let wording = if form == Form::Scan { Wording::Older } else { Wording::Newer };
+        let names = entries(request, NAMES, wording, |key, json| {
+            let name = json.as_text().filter(|name| !name.is_empty());
+            name.ok_or_else(|| messages::invalid_placeholder(NAMES, key, empty_name()))
         })?;
-        if has_values {
-            all.values = entries(request, VALUES, ':', Value::from_json)?;
-        }
+        let values = match form {
+            Form::Get => Entries::new(),
+            _ => entries(request, VALUES, wording, |key, json| {
+                Value::from_json_in(json, wording).map_err(|error| match wording {
+                    Wording::Older => messages::invalid_placeholder(VALUES, key, error),
+                    Wording::Newer => error,
+                })
+            })?,
+        };
+        let all = Self { wording, names, values, repeated_name_bytes: 0 };
         let names = all.names.iter().map(|(key, name)| key.len() + name.content.len());
         let values = all.values.iter().map(|(key, value)| key.len() + value.content.size());
         match (names.sum::<usize>(), values.sum::<usize>()) {
@@ -77,8 +85,8 @@ impl<'a> Placeholders<'a> {
 fn entries<'a, 'body, T>(
     request: &'a Json<'body>,
     member: &str,
-    sign: char,
-    read: impl Fn(&'a Json<'body>) -> Result<T>,
+    wording: Wording,
+    read: impl Fn(&str, &'a Json<'body>) -> Result<T>,
 ) -> Result<Entries<'a, T>> {
     let Some(members) = request.map(member) else {
         return Ok(Entries::new());
@@ -87,28 +95,26 @@ fn entries<'a, 'body, T>(
         return Err(messages::no_placeholders(member));
     }
     for (key, _) in members {
-        if key.len() > PLACEHOLDER_BYTES_MAX {
-            return Err(messages::placeholder_too_long(
-                member,
-                Some(key.len()).filter(|_| member == NAMES),
-            ));
-        }
-        if !(key.strip_prefix(sign)).is_some_and(|word| !word.is_empty() && word_length(word) == word.len()) {
-            return Err(messages::malformed_placeholder(member, key));
-        }
+        check_key(member, key, wording)?;
     }
-    let entries = members.iter().map(|(key, json)| match read(json) {
-        Ok(content) => Ok((
-            &**key,
-            Entry {
-                content,
-                is_used: false,
-            },
-        )),
-        Err(error) if error.kind == ErrorKind::Validation => Err(messages::invalid_placeholder(member, key, &error)),
-        Err(error) => Err(error),
+    let entries = members.iter().map(|(key, json)| {
+        let content = read(key, json)?;
+        Ok((&**key, Entry { content, is_used: false }))
     });
     entries.collect()
+}
+
+fn check_key(member: &str, key: &str, wording: Wording) -> Result<()> {
+    let word = key.strip_prefix(if member == NAMES { '#' } else { ':' });
+    let is_well_formed = word.is_some_and(|word| !word.is_empty() && word_length(word) == word.len());
+    if key.len() > PLACEHOLDER_BYTES_MAX && (is_well_formed || wording == Wording::Older) {
+        let size = Some(key.len()).filter(|_| member == NAMES || wording == Wording::Newer);
+        Err(messages::placeholder_too_long(member, size))
+    } else if is_well_formed {
+        Ok(())
+    } else {
+        Err(messages::malformed_placeholder(member, key))
+    }
 }
 
 fn check_used<T>(member: &str, entries: &Entries<'_, T>) -> Result<()> {

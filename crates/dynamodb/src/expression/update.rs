@@ -121,10 +121,10 @@ impl Update {
         !self.actions.is_empty() && self.actions.iter().all(removes)
     }
 
-    /// What `UPDATED_OLD` returns of the old item, or `UPDATED_NEW` of the new one.
-    pub(crate) fn touched(&self, item: &Item, is_new: bool) -> Item {
-        let shown = (self.actions.iter()).filter(|(_, action)| !is_new || *action != Action::Remove);
-        Projection::new(shown.map(|(path, _)| path.clone()).collect()).of(item)
+    /// What `UPDATED_OLD` returns of the old item, or `UPDATED_NEW` of the new one. As at AWS, that is whatever lies at
+    /// the targets: after `REMOVE a[0]`, the element that has moved up.
+    pub(crate) fn touched(&self, item: &Item, _is_new: bool) -> Item {
+        Projection::new(self.targets().cloned().collect()).of(item)
     }
 
     /// The new item. It is not nested too deeply, but may be up to twice as large as an item may be.

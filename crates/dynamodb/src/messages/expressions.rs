@@ -3,14 +3,16 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::expression::Path;
 use crate::limits::{CONDITION_OPERANDS_MAX, KEY_CONDITIONS_MAX, PARENTHESES_MAX, REPEATED_NAME_BYTES_MAX};
 use crate::messages::invalid_parameter;
+use crate::messages::values::Wording;
 use crate::value::Value;
 
 /// The type that AWS gives a path.
-pub(crate) const ANY_TYPE: &str = "{NS,SS,L,BS,N,M,B,BOOL,NULL,S}";
+pub(crate) const ANY_TYPE: &str =
+    "{S,SS,N,NS,B,BS,BOOL,NULL,L,M,HD,DOUBLE,FLOAT,HDS,FS,DOUBLESET,DICT,DECIMAL,INT,DECIMALSET,INTSET}";
 
 // The request as a whole.
 
@@ -33,12 +35,8 @@ pub(crate) fn invalid(member: &str, error: &Error) -> Error {
 
 // Placeholders.
 
-pub(crate) fn placeholders_without_expression(member: &str, absent: &[&str]) -> Error {
-    let reason = match absent {
-        [] => String::new(),
-        [one] => format!(": {one} is null"),
-        _ => format!(": {} are null", absent.join(" and ")),
-    };
+pub(crate) fn placeholders_without_expression(member: &str, absent: Option<&str>) -> Error {
+    let reason = absent.map(|member| format!(": {member} is null")).unwrap_or_default();
     Error::validation(format!("{member} can only be specified when using expressions{reason}"))
 }
 
@@ -57,17 +55,11 @@ pub(crate) fn placeholder_too_long(member: &str, size: Option<usize>) -> Error {
     ))
 }
 
-pub(crate) fn invalid_placeholder(member: &str, key: &str, error: &Error) -> Error {
-    let message = &error.message;
-    Error::validation(format!("{member} contains invalid value: {message} for key {key}"))
-}
-
-pub(crate) fn empty_name() -> Error {
-    Error::validation("Empty attribute name")
-}
-
-pub(crate) fn name_too_long() -> Error {
-    Error::validation("Attribute name is too large, must be less than 65536 bytes")
+pub(crate) fn invalid_placeholder(member: &str, key: &str, mut error: Error) -> Error {
+    if error.kind == ErrorKind::Validation {
+        error.message = format!("{member} contains invalid value: {} for key {key}", error.message);
+    }
+    error
 }
 
 pub(crate) fn placeholders_too_large(members: &[&str]) -> Error {
@@ -242,12 +234,8 @@ pub(crate) fn too_many_in_operands(count: usize) -> Error {
     ))
 }
 
-pub(crate) fn unknown_type(name: &str, is_write: bool) -> Error {
-    let types = if is_write {
-        "S,SS,N,NS,B,BS,BOOL,NULL,L,M"
-    } else {
-        "B,NULL,SS,BOOL,L,BS,N,NS,S,M"
-    };
+pub(crate) fn unknown_type(name: &str, wording: Wording) -> Error {
+    let types = match wording { Wording::Newer => "S,SS,N,NS,B,BS,BOOL,NULL,L,M", Wording::Older => "N,BS,L,B,NULL,M,S,SS,NS,BOOL" };
     Error::validation(format!(
         "Invalid attribute type name found; type: {name}, valid types: {{{types}}}"
     ))

@@ -32,8 +32,12 @@ pub(crate) fn item_from_json_in(json: &Json<'_>, wording: Wording) -> Result<Ite
 
 impl Value {
     pub(crate) fn from_json(json: &Json<'_>) -> Result<Self> {
+        Self::from_json_in(json, Wording::Newer)
+    }
+
+    pub(crate) fn from_json_in(json: &Json<'_>, wording: Wording) -> Result<Self> {
         let mut reader = Reader {
-            wording: Wording::Newer,
+            wording,
             bad_name: None,
         };
         let value = reader.value(json, 1)?;
