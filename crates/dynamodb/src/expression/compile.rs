@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::condition::{self, Condition, Operand, Term, Test};
 use super::key_condition::KeyCondition;
 use super::operands::check_types;
-use super::parser::{Node, Parser};
+use super::parser::{Node, Parsed, Parser};
 use super::path::{Path, Step, check_disjoint};
 use super::placeholders::Placeholders;
 use super::projection::Projection;
@@ -117,7 +117,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
         Update::new(actions, self.constants)
     }
 
-    fn parse(&self, text: &'a str, grammar: fn(&mut Parser<'a>) -> Result<()>) -> Result<Vec<Node<'a>>> {
+    fn parse(&self, text: &'a str, grammar: fn(&mut Parser<'a>) -> Parsed<()>) -> Result<Vec<Node<'a>>> {
         if text.is_empty() {
             return Err(messages::empty_expression());
         }

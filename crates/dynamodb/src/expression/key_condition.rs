@@ -89,6 +89,9 @@ fn key_test(test: Test, operands: &[Operand], constants: &[Value]) -> Result<Key
         Test::Between | Test::BeginsWith => return Err(messages::key_is_not_first(test.name())),
         _ => test,
     };
-    let values: Vec<_> = operands.iter().filter_map(|operand| operand.constant(constants)).collect();
+    let values: Vec<_> = operands
+        .iter()
+        .filter_map(|operand| operand.constant(constants))
+        .collect();
     KeyTest::new(test, &values).ok_or_else(messages::not_a_key_operator)
 }

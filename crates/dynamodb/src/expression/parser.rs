@@ -36,6 +36,16 @@ enum Shape {
     Complete,
 }
 
+/// It is small, and so are the frames of the recursion.
+pub(super) enum Fault {
+    /// Of the next token.
+    Unexpected,
+    Redundant,
+    TooDeep,
+}
+
+pub(super) type Parsed<T> = std::result::Result<T, Fault>;
+
 pub(super) struct Parser<'a> {
     text: &'a str,
     tokens: Vec<Token<'a>>,
@@ -49,7 +59,7 @@ pub(super) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn parse(text: &'a str, grammar: fn(&mut Self) -> Result<()>) -> Result<Vec<Node<'a>>> {
+    pub(super) fn parse(text: &'a str, grammar: fn(&mut Self) -> Parsed<()>) -> Result<Vec<Node<'a>>> {
         let mut parser = Self {
             text,
             tokens: tokens(text),
@@ -58,25 +68,26 @@ impl<'a> Parser<'a> {
             last_group: (0, 0),
             nodes: Vec::new(),
         };
-        grammar(&mut parser)?;
-        if parser.peek() != Kind::End {
-            return Err(parser.unexpected());
+        match grammar(&mut parser) {
+            Ok(()) if parser.peek() == Kind::End => Ok(parser.nodes),
+            Ok(()) | Err(Fault::Unexpected) => Err(parser.unexpected()),
+            Err(Fault::Redundant) => Err(messages::redundant_parentheses()),
+            Err(Fault::TooDeep) => Err(messages::too_many_parentheses()),
         }
-        Ok(parser.nodes)
     }
 
-    pub(super) fn condition(&mut self) -> Result<()> {
+    pub(super) fn condition(&mut self) -> Parsed<()> {
         self.disjunction(false).map(drop)
     }
 
-    pub(super) fn projection(&mut self) -> Result<()> {
+    pub(super) fn projection(&mut self) -> Parsed<()> {
         self.list(Self::path).map(drop)
     }
 
-    pub(super) fn update(&mut self) -> Result<()> {
+    pub(super) fn update(&mut self) -> Parsed<()> {
         loop {
             let Kind::Keyword(section @ ("SET" | "REMOVE" | "ADD" | "DELETE")) = self.peek() else {
-                return Err(self.unexpected());
+                return Err(Fault::Unexpected);
             };
             self.at += 1;
             self.list(|parser| parser.action(section))?;
@@ -88,7 +99,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Right after a parenthesis it `may_be_operand`.
-    fn disjunction(&mut self, may_be_operand: bool) -> Result<Shape> {
+    fn disjunction(&mut self, may_be_operand: bool) -> Parsed<Shape> {
         let shape = self.conjunction(may_be_operand)?;
         while self.accept(Kind::Keyword("OR")) {
             self.conjunction(false)?;
@@ -97,7 +108,7 @@ impl<'a> Parser<'a> {
         Ok(shape)
     }
 
-    fn conjunction(&mut self, may_be_operand: bool) -> Result<Shape> {
+    fn conjunction(&mut self, may_be_operand: bool) -> Parsed<Shape> {
         let shape = self.negation(may_be_operand)?;
         while self.accept(Kind::Keyword("AND")) {
             self.negation(false)?;
@@ -106,7 +117,7 @@ impl<'a> Parser<'a> {
         Ok(shape)
     }
 
-    fn negation(&mut self, may_be_operand: bool) -> Result<Shape> {
+    fn negation(&mut self, may_be_operand: bool) -> Parsed<Shape> {
         let mut nots = 0;
         while self.accept(Kind::Keyword("NOT")) {
             nots += 1;
@@ -124,7 +135,7 @@ impl<'a> Parser<'a> {
     }
 
     /// What follows the first operand. Nothing need follow a function.
-    fn rest_of_test(&mut self) -> Result<()> {
+    fn rest_of_test(&mut self) -> Parsed<()> {
         let node = if let Kind::Comparator(test) = self.peek() {
             self.at += 1;
             self.operand()?;
@@ -140,13 +151,13 @@ impl<'a> Parser<'a> {
             *is_condition = true;
             return Ok(());
         } else {
-            return Err(self.unexpected());
+            return Err(Fault::Unexpected);
         };
         self.nodes.push(node);
         Ok(())
     }
 
-    fn action(&mut self, section: &'static str) -> Result<()> {
+    fn action(&mut self, section: &'static str) -> Parsed<()> {
         self.path()?;
         match section {
             "SET" => {
@@ -160,7 +171,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn sum(&mut self) -> Result<Shape> {
+    fn sum(&mut self) -> Parsed<Shape> {
         let shape = match self.peek() {
             Kind::Symbol('(') => self.group(Self::sum)?,
             _ => self.operand()?,
@@ -174,7 +185,7 @@ impl<'a> Parser<'a> {
         Ok(Shape::Complete)
     }
 
-    fn operand(&mut self) -> Result<Shape> {
+    fn operand(&mut self) -> Parsed<Shape> {
         match self.peek() {
             Kind::Symbol('(') => return self.group(Self::operand),
             Kind::ValuePlaceholder => self.value()?,
@@ -197,20 +208,20 @@ impl<'a> Parser<'a> {
     }
 
     /// Those of a function or of `IN`, with their parentheses.
-    fn operands(&mut self) -> Result<usize> {
+    fn operands(&mut self) -> Parsed<usize> {
         self.open()?;
         let count = self.list(|parser| parser.operand().map(drop))?;
         self.close()?;
         Ok(count)
     }
 
-    fn value(&mut self) -> Result<()> {
+    fn value(&mut self) -> Parsed<()> {
         let token = self.expect(Kind::ValuePlaceholder)?;
         self.nodes.push(Node::Value(token.text));
         Ok(())
     }
 
-    fn path(&mut self) -> Result<()> {
+    fn path(&mut self) -> Parsed<()> {
         let mut elements = vec![self.name()?];
         loop {
             if self.accept(Kind::Symbol('.')) {
@@ -225,15 +236,15 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn name(&mut self) -> Result<Token<'a>> {
+    fn name(&mut self) -> Parsed<Token<'a>> {
         match self.peek() {
             Kind::Name | Kind::NamePlaceholder => Ok(self.advance()),
-            _ => Err(self.unexpected()),
+            _ => Err(Fault::Unexpected),
         }
     }
 
     /// One or more, between commas.
-    fn list(&mut self, element: impl Fn(&mut Self) -> Result<()>) -> Result<usize> {
+    fn list(&mut self, element: impl Fn(&mut Self) -> Parsed<()>) -> Parsed<usize> {
         let mut count = 0;
         while count == 0 || self.accept(Kind::Symbol(',')) {
             element(self)?;
@@ -242,29 +253,29 @@ impl<'a> Parser<'a> {
         Ok(count)
     }
 
-    fn group(&mut self, content: fn(&mut Self) -> Result<Shape>) -> Result<Shape> {
+    fn group(&mut self, content: fn(&mut Self) -> Parsed<Shape>) -> Parsed<Shape> {
         let start = self.at;
         self.open()?;
         let shape = content(self)?;
         self.close()?;
         if self.last_group == (start + 1, self.at - 1) {
-            return Err(messages::redundant_parentheses());
+            return Err(Fault::Redundant);
         }
         self.last_group = (start, self.at);
         Ok(shape)
     }
 
     /// All recursion passes through here.
-    fn open(&mut self) -> Result<()> {
+    fn open(&mut self) -> Parsed<()> {
         self.expect(Kind::Symbol('('))?;
         self.depth += 1;
         if self.depth > PARENTHESES_MAX {
-            return Err(messages::too_many_parentheses());
+            return Err(Fault::TooDeep);
         }
         Ok(())
     }
 
-    fn close(&mut self) -> Result<()> {
+    fn close(&mut self) -> Parsed<()> {
         self.depth -= 1;
         self.expect(Kind::Symbol(')')).map(drop)
     }
@@ -284,11 +295,11 @@ impl<'a> Parser<'a> {
         is_next
     }
 
-    fn expect(&mut self, kind: Kind) -> Result<Token<'a>> {
+    fn expect(&mut self, kind: Kind) -> Parsed<Token<'a>> {
         if self.peek() == kind {
             Ok(self.advance())
         } else {
-            Err(self.unexpected())
+            Err(Fault::Unexpected)
         }
     }
 

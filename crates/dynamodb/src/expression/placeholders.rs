@@ -31,7 +31,11 @@ pub(super) struct Placeholders<'a> {
 
 impl<'a> Placeholders<'a> {
     pub(super) fn read(request: &'a Json<'_>, form: Form) -> Result<Self> {
-        let wording = if form == Form::Scan { Wording::Older } else { Wording::Newer };
+        let wording = if form == Form::Scan {
+            Wording::Older
+        } else {
+            Wording::Newer
+        };
         let names = entries(request, NAMES, wording, |key, json| {
             let name = json.as_text().filter(|name| !name.is_empty());
             name.ok_or_else(|| messages::invalid_placeholder(NAMES, key, empty_name()))
@@ -45,7 +49,12 @@ impl<'a> Placeholders<'a> {
                 })
             })?,
         };
-        let all = Self { wording, names, values, repeated_name_bytes: 0 };
+        let all = Self {
+            wording,
+            names,
+            values,
+            repeated_name_bytes: 0,
+        };
         let names = all.names.iter().map(|(key, name)| key.len() + name.content.len());
         let values = all.values.iter().map(|(key, value)| key.len() + value.content.size());
         match (names.sum::<usize>(), values.sum::<usize>()) {
@@ -99,7 +108,13 @@ fn entries<'a, 'body, T>(
     }
     let entries = members.iter().map(|(key, json)| {
         let content = read(key, json)?;
-        Ok((&**key, Entry { content, is_used: false }))
+        Ok((
+            &**key,
+            Entry {
+                content,
+                is_used: false,
+            },
+        ))
     });
     entries.collect()
 }

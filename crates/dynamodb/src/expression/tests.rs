@@ -40,14 +40,27 @@ fn number(number: usize) -> Value {
 }
 
 fn item() -> Item {
-    let inner = Item::from([("a".into(), number(1)), ("b".into(), Value::L(vec![number(1), number(2)]))]);
+    let inner = Item::from([
+        ("a".into(), number(1)),
+        ("b".into(), Value::L(vec![number(1), number(2)])),
+    ]);
     let list = Value::L(vec![Value::M(inner.clone()), number(3), Value::L(vec![Value::Null])]);
-    Item::from([("a".into(), Value::M(inner)), ("b".into(), list), ("c".into(), number(4))])
+    Item::from([
+        ("a".into(), Value::M(inner)),
+        ("b".into(), list),
+        ("c".into(), number(4)),
+    ])
 }
 
 fn paths() -> impl Strategy<Value = Path> {
-    let step = prop_oneof![select(&["a", "b"][..]).prop_map(|name| Step::Key(name.into())), (0..4_u32).prop_map(Step::Index)];
-    (select(&["a", "b", "c", "d"][..]), vec(step, 0..3)).prop_map(|(name, steps)| Path { attribute: name.into(), steps })
+    let step = prop_oneof![
+        select(&["a", "b"][..]).prop_map(|name| Step::Key(name.into())),
+        (0..4_u32).prop_map(Step::Index)
+    ];
+    (select(&["a", "b", "c", "d"][..]), vec(step, 0..3)).prop_map(|(name, steps)| Path {
+        attribute: name.into(),
+        steps,
+    })
 }
 
 #[test]
@@ -64,7 +77,11 @@ fn the_deepest_expressions_fit_half_the_stack_of_a_thread() {
             ("UpdateExpression", "SET a=", "("),
             ("UpdateExpression", "SET a=", "f(a,"),
         ] {
-            let error = |levels| read(member, &format!("{start}{}", nested(open, "c", levels))).unwrap_err().message;
+            let error = |levels| {
+                read(member, &format!("{start}{}", nested(open, "c", levels)))
+                    .unwrap_err()
+                    .message
+            };
             assert!(!error(400).contains("400 levels"), "{open}");
             assert!(error(401).ends_with("more than 400 levels of parentheses;"), "{open}");
         }
@@ -75,7 +92,10 @@ fn the_deepest_expressions_fit_half_the_stack_of_a_thread() {
 
 #[test]
 fn a_value_is_in_a_job_once_however_often_it_is_used() {
-    let condition = read("ConditionExpression", "a = :l OR b IN (:l, :l) OR c = :l").unwrap().condition.unwrap();
+    let condition = read("ConditionExpression", "a = :l OR b IN (:l, :l) OR c = :l")
+        .unwrap()
+        .condition
+        .unwrap();
     assert_eq!(condition.constants.len(), 1);
     let candidates = vec![Operand::Path(Path::attribute("b")), Operand::Constant(0)];
     assert_eq!(condition.terms[1], Term::Test(Test::In, candidates));
@@ -87,10 +107,15 @@ fn an_update_stops_copying_once_no_item_could_hold_the_result() {
     let appends = |count| {
         let pieces = (0..count).flat_map(|_| [Piece::Constant(0), Piece::ListAppend]);
         let action = Action::Set([Piece::Constant(0)].into_iter().chain(pieces).collect());
-        Update::new(vec![(Path::attribute("a"), action)], vec![half.clone()]).unwrap().apply(&Item::new())
+        Update::new(vec![(Path::attribute("a"), action)], vec![half.clone()])
+            .unwrap()
+            .apply(&Item::new())
     };
     assert_eq!(item_size(&appends(1).unwrap()), ITEM_BYTES_MAX + 4);
-    assert_eq!(appends(2).unwrap_err().message, "Item size to update has exceeded the maximum allowed size");
+    assert_eq!(
+        appends(2).unwrap_err().message,
+        "Item size to update has exceeded the maximum allowed size"
+    );
 }
 
 #[test]
@@ -99,7 +124,10 @@ fn what_would_cost_too_much_does_not_decode() {
     assert!(sent::<Condition>(&terms(CONDITION_OPERANDS_MAX)).is_some());
     assert!(sent::<Condition>(&terms(CONDITION_OPERANDS_MAX + 1)).is_none());
     let update = |actions: &[(&str, Action)]| {
-        let actions: Vec<_> = actions.iter().map(|(name, action)| (Path::attribute(*name), action)).collect();
+        let actions: Vec<_> = actions
+            .iter()
+            .map(|(name, action)| (Path::attribute(*name), action))
+            .collect();
         sent::<Update>(&(actions, Vec::<Value>::new(), false))
     };
     assert!(update(&[("a", Action::Remove), ("b", Action::Set(vec![Piece::Plus; 300]))]).is_some());

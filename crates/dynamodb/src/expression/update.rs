@@ -123,7 +123,7 @@ impl Update {
 
     /// What `UPDATED_OLD` returns of the old item, or `UPDATED_NEW` of the new one. As at AWS, that is whatever lies at
     /// the targets: after `REMOVE a[0]`, the element that has moved up.
-    pub(crate) fn touched(&self, item: &Item, _is_new: bool) -> Item {
+    pub(crate) fn touched(&self, item: &Item) -> Item {
         Projection::new(self.targets().cloned().collect()).of(item)
     }
 

@@ -109,8 +109,8 @@ impl SingleWrite {
         let touched = match (self.returns, &self.write.action, updated) {
             (Returns::AllOld, ..) => return old,
             (Returns::AllNew, ..) => return new,
-            (Returns::UpdatedOld, Action::Update(_, update), Some((old, _))) => update.touched(&old, false),
-            (Returns::UpdatedNew, Action::Update(_, update), Some((_, new))) => update.touched(&new, true),
+            (Returns::UpdatedOld, Action::Update(_, update), Some((old, _))) => update.touched(&old),
+            (Returns::UpdatedNew, Action::Update(_, update), Some((_, new))) => update.touched(&new),
             _ => return None,
         };
         (!touched.is_empty()).then(|| StoredItem::new(&touched))

@@ -235,7 +235,10 @@ pub(crate) fn too_many_in_operands(count: usize) -> Error {
 }
 
 pub(crate) fn unknown_type(name: &str, wording: Wording) -> Error {
-    let types = match wording { Wording::Newer => "S,SS,N,NS,B,BS,BOOL,NULL,L,M", Wording::Older => "N,BS,L,B,NULL,M,S,SS,NS,BOOL" };
+    let types = match wording {
+        Wording::Newer => "S,SS,N,NS,B,BS,BOOL,NULL,L,M",
+        Wording::Older => "N,BS,L,B,NULL,M,S,SS,NS,BOOL",
+    };
     Error::validation(format!(
         "Invalid attribute type name found; type: {name}, valid types: {{{types}}}"
     ))

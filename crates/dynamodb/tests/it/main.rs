@@ -1,5 +1,9 @@
 //! Requests and their responses, as JSON, on a pool in memory.
 
+mod expressions;
+mod expressions_errors;
+mod expressions_legacy;
+mod expressions_queries;
 mod harness;
 mod items;
 mod items_batches;
