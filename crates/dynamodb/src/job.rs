@@ -70,6 +70,7 @@ tasks! {
         Tables(crate::tables::Request),
         Items(crate::items::Request),
         Pages(crate::pages::Request),
+        PartiQl(crate::partiql::Request),
     }
 }
 

@@ -28,6 +28,7 @@ pub mod mutants;
 mod names;
 mod operations;
 mod pages;
+mod partiql;
 mod pool;
 mod refused;
 mod reply;

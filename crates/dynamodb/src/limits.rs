@@ -35,6 +35,12 @@ pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
 pub(crate) const PAGE_WORK_MAX: usize = 250_000;
 /// Torc's own, for the leader's time: the scans of a page. The store passes a few thousand deleted records in each.
 pub(crate) const PAGE_SCANS_MAX: usize = 256;
+/// The keys and ranges of keys that one SELECT reads.
+pub(crate) const STATEMENT_READS_MAX: usize = 50;
+/// Torc's own, for the leader's time: the branches that a WHERE clause is multiplied out to. More than an IN has.
+pub(crate) const STATEMENT_BRANCHES_MAX: usize = 128;
+/// Torc's own, for the parser's stack: brackets, calls and operators within each other.
+pub(crate) const STATEMENT_NESTING_MAX: usize = 200;
 /// The name of a key attribute, a projected attribute or the TTL attribute.
 pub(crate) const KEY_NAME_CHARS_MAX: usize = 255;
 /// In each half of a global index's key. Together they keep the limit of one key, so an entry's name fits the store.

@@ -22,6 +22,7 @@ const PARTS: &[&[(&str, Compile)]] = &[
     crate::tables::OPERATIONS,
     crate::items::OPERATIONS,
     crate::pages::OPERATIONS,
+    crate::partiql::OPERATIONS,
 ];
 
 #[derive(Clone, Copy, Debug)]

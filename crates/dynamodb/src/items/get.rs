@@ -50,7 +50,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
 }
 
 /// The size of the whole item, and what the projection leaves of it.
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     pool: &Pool,
     name: &Name,
     projection: Option<&Projection>,

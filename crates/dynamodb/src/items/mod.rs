@@ -13,9 +13,9 @@ pub(crate) mod write;
 
 pub(crate) use action::{Action, Failure, Write, Written};
 pub(crate) use batch_write::Unprocessed;
-pub(crate) use get::Read;
+pub(crate) use get::{Read, fetch};
 pub(crate) use table_name::TableName;
-pub(crate) use usage::Wanted;
+pub(crate) use usage::{Usage, Wanted};
 
 use crate::error::Result;
 use crate::job::{self, tasks};

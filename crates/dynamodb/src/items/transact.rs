@@ -78,8 +78,9 @@ pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<
     Request::TransactWrite(TransactWrite { writes, wanted, token }).compiled()
 }
 
-/// Each read's item, and `ConsumedCapacity`.
-pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail) -> Result<Reply> {
+/// Each read's item, and `ConsumedCapacity`. TransactGetItems leaves out an item of which the projection leaves
+/// nothing; ExecuteTransaction keeps it.
+pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail, keeps_empty: bool) -> Result<Reply> {
     let tables = tables(pool, reads.iter().map(|read| &*read.table.name)).await?;
     let names = (reads.iter().zip(&tables)).map(|(read, table)| keys::name_of_key(table, &read.key));
     let names = distinct(names.collect())?;
@@ -91,8 +92,7 @@ pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail) -> Resul
         if bytes > TRANSACTION_BYTES_MAX {
             return Err(messages::transaction_reads_too_much());
         }
-        // Unlike GetItem, it leaves out an item of which the projection leaves nothing.
-        responses.push(Reply::new().with_some("Item", item.filter(|item| item.size() > 0)));
+        responses.push(Reply::new().with_some("Item", item.filter(|item| keeps_empty || item.size() > 0)));
     }
     Ok(usage.reply(capacity, Some(Use::Read)).with("Responses", responses))
 }
@@ -195,7 +195,7 @@ impl Task for TransactGet {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
-        read(pool, &self.reads, self.capacity).await
+        read(pool, &self.reads, self.capacity, false).await
     }
 }
 

@@ -45,10 +45,10 @@ impl Wanted {
 
 /// What a batch or a transaction has used of each table, in the order of the request.
 #[derive(Default)]
-pub(super) struct Usage<'a>(Vec<(&'a TableName, Consumed, Vec<Reply>)>);
+pub(crate) struct Usage<'a>(Vec<(&'a TableName, Consumed, Vec<Reply>)>);
 
 impl<'a> Usage<'a> {
-    pub(super) fn consumed(&mut self, table: &'a TableName) -> &mut Consumed {
+    pub(crate) fn consumed(&mut self, table: &'a TableName) -> &mut Consumed {
         &mut self.of(table).1
     }
 
@@ -67,7 +67,7 @@ impl<'a> Usage<'a> {
     }
 
     /// A transaction says what it has used the units for.
-    pub(super) fn reply(&self, detail: Detail, transaction: Option<Use>) -> Reply {
+    pub(crate) fn reply(&self, detail: Detail, transaction: Option<Use>) -> Reply {
         let each = (self.0.iter()).map(|(table, consumed, _)| consumed.reply_as(table.as_given(), detail, transaction));
         let capacity: Option<Vec<Reply>> = each.collect();
         let measured = self.0.iter().filter(|(.., metrics)| !metrics.is_empty());

@@ -5,6 +5,7 @@ pub(crate) mod items;
 pub(crate) mod jobs;
 pub(crate) mod model;
 pub(crate) mod pages;
+pub(crate) mod partiql;
 pub(crate) mod tables;
 pub(crate) mod values;
 

@@ -10,4 +10,6 @@ mod items_batches;
 mod items_transactions;
 mod pages;
 mod pages_add_up;
+mod partiql;
+mod partiql_batches;
 mod retries;

@@ -1,0 +1,185 @@
+//! BatchExecuteStatement: reads or writes of single items, each of which succeeds or fails on its own.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+use torc_txn::Name;
+
+use crate::caller::{Caller, Need};
+use crate::capacity::{Consumed, Detail, read_units};
+use crate::error::{Error, ErrorKind, Result};
+use crate::items::{Failure, Read, TableName, Usage, Write, fetch, keys};
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::limits::BATCH_WRITES_MAX;
+use crate::messages::{items, partiql as messages};
+use crate::names::Place;
+use crate::operations::Compiled;
+use crate::partiql::statement::{Statement, Verb, mode_of};
+use crate::partiql::{Request, grammar, item, select};
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::schema::Table;
+use crate::value::StoredItem;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Batch {
+    /// Or why one could not be read.
+    statements: Vec<std::result::Result<Statement, String>>,
+    detail: Detail,
+}
+
+/// A statement that has been translated for its table.
+struct Member<'a> {
+    statement: &'a Statement,
+    table: Rc<Table>,
+    operation: Operation,
+    /// Of its item, if the operation passes its own checks.
+    name: Result<Name>,
+}
+
+enum Operation {
+    Read(Read),
+    Write(Write),
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let mut statements = Vec::new();
+    for member in request.list("Statements").unwrap_or_default() {
+        statements.push(match grammar::read(member) {
+            Ok(statement) if statement.verb == Verb::Exists => Err(messages::exists_outside_transaction().message),
+            Ok(statement) => Ok(statement),
+            Err(error) if error.kind == ErrorKind::Validation => Err(error.message),
+            Err(error) => return Err(error),
+        });
+    }
+    let detail = Detail::of(request);
+    Request::Batch(Batch { statements, detail }).compiled()
+}
+
+impl Task for Batch {
+    fn needs(&self) -> Vec<Need> {
+        self.statements.iter().flatten().map(Statement::need).collect()
+    }
+
+    fn mode(&self) -> Mode {
+        mode_of(self.statements.iter().flatten())
+    }
+
+    async fn place(&self, pool: &Pool) -> Place {
+        item::place(pool, self.statements.iter().flatten().next()).await
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let members = self.members(pool).await?;
+        let (mut responses, mut usage) = (Vec::new(), Usage::default());
+        for member in &members {
+            responses.push(match member {
+                Ok(member) => member.response(pool, usage.consumed(member.table_name())).await?,
+                Err(error) => refusal(error.clone().into())?,
+            });
+        }
+        Ok(usage.reply(self.detail, None).with("Responses", responses))
+    }
+}
+
+impl Batch {
+    /// Fails, before anything is written, for what is wrong with them together.
+    async fn members(&self, pool: &Pool) -> Result<Vec<Result<Member<'_>>>> {
+        if self.statements.len() > BATCH_WRITES_MAX {
+            return Err(items::batch_too_long("BatchExecuteStatement"));
+        }
+        let (mut members, mut are_reads, mut names) = (Vec::new(), BTreeSet::new(), Vec::new());
+        for statement in &self.statements {
+            let member = match statement {
+                Ok(statement) => Member::new(pool, statement).await,
+                Err(message) => Err(Error::validation(message)),
+            };
+            match &member {
+                Ok(Some(member)) => {
+                    are_reads.insert(member.statement.select().is_some());
+                    names.extend(member.name.clone());
+                }
+                Ok(None) => drop(are_reads.insert(true)),
+                Err(_) => {}
+            }
+            members.push(member.and_then(|member| member.ok_or_else(|| messages::no_item("BatchExecuteStatement"))));
+        }
+        if are_reads.len() > 1 {
+            return Err(messages::mixed_batch());
+        }
+        if BTreeSet::from_iter(&names).len() < names.len() {
+            return Err(items::batch_repeats_key());
+        }
+        Ok(members)
+    }
+}
+
+impl<'a> Member<'a> {
+    /// `None` for a read of more than one item.
+    async fn new(pool: &Pool, statement: &'a Statement) -> Result<Option<Self>> {
+        pool.tx.work(statement.work()).await;
+        let table = pool.table(&statement.table).await?;
+        let (name, operation) = if let Some(select) = statement.select() {
+            let Some(read) = item::read(select::source(&table, statement)?, statement, select)? else {
+                return Ok(None);
+            };
+            (keys::name_of_key(&table, &read.key), Operation::Read(read))
+        } else {
+            let write = item::write(&table, statement)?;
+            item::check_key(&table, &write)?;
+            (write.check(&table), Operation::Write(write))
+        };
+        Ok(Some(Self {
+            statement,
+            table,
+            operation,
+            name,
+        }))
+    }
+
+    fn table_name(&self) -> &TableName {
+        let (Operation::Read(Read { table, .. }) | Operation::Write(Write { table, .. })) = &self.operation;
+        table
+    }
+
+    async fn response(&self, pool: &Pool, consumed: &mut Consumed) -> Result<Reply> {
+        let response = match self.perform(pool, consumed).await {
+            Ok(item) => Reply::new().with_some("Item", item),
+            Err(failure) => refusal(failure)?,
+        };
+        Ok(response.with("TableName", &self.table.name))
+    }
+
+    async fn perform(&self, pool: &Pool, consumed: &mut Consumed) -> std::result::Result<Option<StoredItem>, Failure> {
+        let name = self.name.clone()?;
+        match &self.operation {
+            Operation::Read(read) => {
+                let (size, item) = fetch(pool, &name, read.projection.as_ref()).await?;
+                consumed.add(None, read_units(size, self.statement.is_consistent));
+                Ok(item)
+            }
+            Operation::Write(write) => {
+                let written = write.apply(pool, &self.table, &name, consumed).await?;
+                Ok(item::returned(self.statement, written))
+            }
+        }
+    }
+}
+
+/// The response to a statement that has failed. A failure that is not the statement's own fails the whole batch.
+fn refusal(Failure { error, item }: Failure) -> Result<Reply> {
+    let code = match error.kind {
+        ErrorKind::ConditionalCheckFailed => "ConditionalCheckFailed",
+        ErrorKind::DuplicateItem => "DuplicateItem",
+        ErrorKind::ResourceNotFound => "ResourceNotFound",
+        ErrorKind::Validation => "ValidationError",
+        _ => return Err(error),
+    };
+    let error = Reply::new()
+        .with("Code", code)
+        .with_some("Item", item)
+        .with("Message", &error.message);
+    Ok(Reply::new().with("Error", error))
+}

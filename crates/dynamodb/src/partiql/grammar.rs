@@ -1,0 +1,262 @@
+//! From the text of a statement and its parameters to a [`Statement`]. Errors of syntax come before all others.
+//!
+//! ```text
+//! SELECT * | path, … FROM table[.index] [WHERE condition] [ORDER BY key [ASC | DESC], …]
+//! INSERT INTO table VALUE item
+//! UPDATE table {SET path = value, … | REMOVE path, …}… WHERE condition [RETURNING ALL | MODIFIED OLD | NEW *]
+//! FROM table WHERE condition {SET … | REMOVE …}… [RETURNING …]
+//! DELETE FROM table WHERE condition [RETURNING ALL OLD *]
+//! ```
+
+use std::collections::BTreeSet;
+
+use crate::error::Result;
+use crate::expression::{Path, Step};
+use crate::json::Json;
+use crate::limits::TABLE_NAME_BYTES_MAX;
+use crate::messages::partiql as messages;
+use crate::partiql::parser::{Kind, Node, Parser};
+use crate::partiql::statement::{Order, Returning, Select, Statement, Verb};
+use crate::partiql::tokens::{Position, Token};
+use crate::partiql::update::Change;
+use crate::partiql::{condition, literals, update};
+use crate::value::Value;
+
+const NO_PATH: &str = "Expected identifier for simple path";
+const NO_VERB: &str = "Expected data manipulation";
+
+/// What a statement says, before anything but its syntax is checked.
+struct Clauses {
+    verb: VerbClause,
+    source: SourceClause,
+    condition: Option<Node>,
+    returning: Option<Returning>,
+}
+
+enum VerbClause {
+    /// The columns, which are none for `*`, and the order, with `true` for DESC.
+    Select(Vec<Node>, Vec<(Node, bool)>),
+    Insert(Node),
+    Update(Vec<Change>),
+    Delete,
+    Exists,
+}
+
+struct SourceClause {
+    at: Position,
+    names: Vec<String>,
+    has_alias: bool,
+}
+
+/// Reads an `ExecuteStatement`, or one statement of a batch or a transaction.
+pub(super) fn read(request: &Json<'_>) -> Result<Statement> {
+    let parameters = request
+        .list("Parameters")
+        .unwrap_or_default()
+        .iter()
+        .map(Value::from_json);
+    let mut parser = Parser::new(
+        request.text("Statement").unwrap_or_default(),
+        parameters.collect::<Result<_>>()?,
+    )?;
+    let clauses = clauses(&mut parser)?;
+    parser.finish()?;
+    let (table, index) = names(clauses.source, &clauses.verb)?;
+    Ok(Statement {
+        table,
+        index,
+        verb: match clauses.verb {
+            VerbClause::Select(columns, order) => Verb::Select(select(columns, order, clauses.condition.is_some())?),
+            VerbClause::Insert(_) if clauses.returning.is_some() => return Err(messages::returning_of_insert()),
+            VerbClause::Insert(item) => Verb::Insert(literals::item(&item)?),
+            VerbClause::Update(changes) => Verb::Update(update::compile(changes)?),
+            VerbClause::Delete => Verb::Delete,
+            VerbClause::Exists => Verb::Exists,
+        },
+        condition: clauses.condition.as_ref().map(condition::compile).transpose()?,
+        returning: clauses.returning,
+        shows_old: request.text("ReturnValuesOnConditionCheckFailure") == Some("ALL_OLD"),
+        is_consistent: request.bool("ConsistentRead") == Some(true),
+    })
+}
+
+fn clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
+    let (verb, source, condition) = match parser.next() {
+        Token::Keyword("select") => return select_clauses(parser),
+        Token::Keyword("exists") => {
+            parser.expect("(", "Expected LEFT_PAREN")?;
+            parser.expect("select", NO_VERB)?;
+            let (clauses, verb) = (select_clauses(parser)?, VerbClause::Exists);
+            parser.expect(")", "Expected RIGHT_PAREN")?;
+            return Ok(Clauses { verb, ..clauses });
+        }
+        Token::Keyword("insert") => {
+            parser.expect("into", "Expected INTO")?;
+            let source = source(parser)?;
+            if source.has_alias {
+                return Err(messages::malformed("Unexpected token after expression"));
+            }
+            parser.expect("value", "Expected VALUE")?;
+            (VerbClause::Insert(parser.node()?), source, None)
+        }
+        Token::Keyword("update") => {
+            let source = source(parser)?;
+            (changes(parser)?, source, where_clause(parser)?)
+        }
+        Token::Keyword("from") => {
+            let (source, condition) = (source(parser)?, where_clause(parser)?);
+            (changes(parser)?, source, condition)
+        }
+        Token::Keyword("delete") => {
+            parser.expect("from", "Expected FROM")?;
+            (VerbClause::Delete, source(parser)?, where_clause(parser)?)
+        }
+        _ => return Err(messages::malformed(NO_VERB)),
+    };
+    let returning = parser.take("returning").then(|| returning(parser)).transpose()?;
+    Ok(Clauses {
+        verb,
+        source,
+        condition,
+        returning,
+    })
+}
+
+fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
+    let (mut columns, mut order, mut has_alias) = (Vec::new(), Vec::new(), false);
+    let mut has_more = !parser.take("*");
+    while has_more {
+        columns.push(parser.node()?);
+        has_alias |= alias(parser)?;
+        has_more = parser.take(",");
+    }
+    parser.expect("from", "Expected FROM after SELECT list")?;
+    let (mut source, condition) = (source(parser)?, where_clause(parser)?);
+    source.has_alias |= has_alias;
+    if parser.take("order") {
+        parser.expect("by", "Expected BY")?;
+        while order.is_empty() || parser.take(",") {
+            order.push((parser.node()?, !parser.take("asc") && parser.take("desc")));
+        }
+    }
+    let at = parser.position();
+    if let Token::Keyword(clause @ ("limit" | "group" | "having")) = parser.peek() {
+        return Err(messages::unsupported_clause(&clause.to_ascii_uppercase(), at));
+    }
+    let (verb, returning) = (VerbClause::Select(columns, order), None);
+    Ok(Clauses {
+        verb,
+        source,
+        condition,
+        returning,
+    })
+}
+
+fn source(parser: &mut Parser<'_>) -> Result<SourceClause> {
+    let (at, mut names) = (parser.position(), vec![parser.name(NO_PATH)?]);
+    while parser.take(".") {
+        names.push(parser.name("Invalid path dot component")?);
+    }
+    // A name with a dash, but without quotes.
+    if parser.take("-") {
+        return Err(messages::unexpected_source());
+    }
+    let has_alias = alias(parser)?;
+    Ok(SourceClause { at, names, has_alias })
+}
+
+fn alias(parser: &mut Parser<'_>) -> Result<bool> {
+    let has_alias = parser.take("as") || matches!(parser.peek(), Token::Word(_) | Token::Name(_));
+    if has_alias {
+        parser.name("Expected identifier for AS-alias")?;
+    }
+    Ok(has_alias)
+}
+
+fn where_clause(parser: &mut Parser<'_>) -> Result<Option<Node>> {
+    parser.begin_clause();
+    let condition = parser.take("where").then(|| parser.node()).transpose();
+    parser.begin_clause();
+    condition
+}
+
+fn changes(parser: &mut Parser<'_>) -> Result<VerbClause> {
+    let (mut changes, mut is_set) = (Vec::new(), false);
+    loop {
+        match parser.peek() {
+            Token::Keyword(keyword @ ("set" | "remove")) => is_set = *keyword == "set",
+            _ if changes.is_empty() => return Err(messages::malformed(NO_VERB)),
+            Token::Symbol(",") => {}
+            _ => return Ok(VerbClause::Update(changes)),
+        }
+        parser.next();
+        let name = parser.name(NO_PATH)?;
+        let target = parser.path(name)?;
+        if is_set {
+            parser.expect("=", "Expected '='")?;
+        }
+        changes.push((target, is_set.then(|| parser.node()).transpose()?));
+    }
+}
+
+fn returning(parser: &mut Parser<'_>) -> Result<Returning> {
+    const COMPLAINT: &str = "Expected ( MODIFIED | ALL ) ( NEW | OLD ) in each returning element.";
+    let mut is_first = |first: &str, second: &str| match parser.take(first) {
+        true => Ok(true),
+        false => parser.expect(second, COMPLAINT).map(|()| false),
+    };
+    let (is_all, is_new) = (is_first("all", "modified")?, is_first("new", "old")?);
+    parser.expect("*", "Expected '*' in RETURNING clause")?;
+    Ok(Returning { is_all, is_new })
+}
+
+/// The table and the index.
+fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<String>)> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
+    let is_name = |name: &str| (3..=TABLE_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed);
+    match &source.names[..] {
+        _ if source.has_alias => Err(messages::alias()),
+        names if names.iter().any(String::is_empty) => Err(messages::empty_path_component()),
+        [_, _, ..] if matches!(verb, VerbClause::Insert(_)) => Err(messages::insert_into_index(source.at)),
+        [table, index @ ..] if index.len() <= 1 && is_name(table) => Ok((table.clone(), index.first().cloned())),
+        [_] | [_, _] => Err(messages::table_name()),
+        _ => Err(messages::source_too_long()),
+    }
+}
+
+fn select(columns: Vec<Node>, order: Vec<(Node, bool)>, has_condition: bool) -> Result<Select> {
+    let (mut paths, mut names) = (Vec::new(), BTreeSet::new());
+    for column in columns {
+        let Kind::Path(path) = column.kind else {
+            return Err(messages::unexpected_path_component(column.at));
+        };
+        if let Some(name) = names.replace(column_name(&path)) {
+            return Err(messages::duplicate_column(&name));
+        }
+        paths.push(path);
+    }
+    if !order.is_empty() && !has_condition {
+        return Err(messages::order_without_where());
+    }
+    let order = order.into_iter().map(|(node, is_descending)| match node.kind {
+        Kind::Path(Path { attribute, steps }) if steps.is_empty() => Ok(Order {
+            attribute,
+            is_descending,
+        }),
+        _ => Err(messages::order_by_path(node.at)),
+    });
+    let (columns, order) = ((!paths.is_empty()).then_some(paths), order.collect::<Result<_>>()?);
+    Ok(Select { columns, order })
+}
+
+/// What a result calls the value at a path: its last name, with the indexes after that.
+pub(super) fn column_name(path: &Path) -> String {
+    let mut name = path.attribute.clone();
+    for step in &path.steps {
+        match step {
+            Step::Key(key) => name.clone_from(key),
+            Step::Index(index) => name.push_str(&format!("[{index}]")),
+        }
+    }
+    name
+}

@@ -1,0 +1,148 @@
+//! Statements on one item, as the reads and writes that the operations on items have.
+
+use crate::error::{Error, Result};
+use crate::expression::{Condition, Operand, Path, Projection, Term, Test, check_disjoint};
+use crate::items::{Action, Read, TableName, Write, Written, keys};
+use crate::messages::partiql as messages;
+use crate::names::Place;
+use crate::pages::source::Source;
+use crate::partiql::branches::{self, Branch};
+use crate::partiql::plan::{Plan, check_type};
+use crate::partiql::statement::{Returning, Select, Statement, Verb};
+use crate::pool::Pool;
+use crate::schema::Table;
+use crate::value::{Item, StoredItem};
+
+/// What a WHERE clause says of the table's key.
+struct Key {
+    /// It may lack some.
+    attributes: Item,
+    /// The clause has other tests too.
+    has_more: bool,
+}
+
+impl Key {
+    fn of(table: &Table, statement: &Statement) -> Result<Self> {
+        let branches = branches::of(statement.condition.as_ref(), &table.keys)?;
+        let none = Branch::default();
+        let branch = if let [only] = &branches[..] { only } else { &none };
+        let mut attributes = Item::new();
+        for key in table.keys.all() {
+            let Some(value) = branch.value_of(key) else { continue };
+            if branch.on(key).count() > 1 {
+                return Err(messages::key_twice(&key.name));
+            }
+            attributes.insert(key.name.clone(), value.clone());
+        }
+        let has_more = branch.has_more;
+        Ok(Self { attributes, has_more })
+    }
+
+    fn is_whole(&self, table: &Table) -> bool {
+        self.attributes.len() == table.keys.all().count()
+    }
+}
+
+/// `None` unless it selects by the table's whole key, and by nothing else.
+pub(super) fn read(source: Source<'_>, statement: &Statement, select: &Select) -> Result<Option<Read>> {
+    Plan::new(source, statement.condition.as_ref(), &select.order)?;
+    check_disjoint(select.columns.iter().flatten())?;
+    let is_item = |key: &Key| source.index.is_none() && key.is_whole(source.table) && !key.has_more;
+    let Some(key) = Key::of(source.table, statement).ok().filter(is_item) else {
+        return Ok(None);
+    };
+    Ok(Some(Read {
+        table: TableName::new(&statement.table)?,
+        key: key.attributes,
+        projection: select.columns.clone().map(Projection::new),
+    }))
+}
+
+/// Its key may not fit the schema. A transaction leaves that to [`Write::check`]; others call [`check_key`].
+pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
+    if statement.index.is_some() {
+        return Err(messages::write_to_index());
+    }
+    let (key, mut condition) = (Key::of(table, statement)?, statement.condition.clone());
+    let action = match (&statement.verb, statement.returning) {
+        (Verb::Insert(item), _) => Action::Insert(item.clone()),
+        // The condition has the key, so it is false for an absent item, which is not created.
+        (Verb::Update(update), _) => Action::Update(key.attributes, update.clone()),
+        (Verb::Delete, Some(Returning { is_all, is_new })) if !is_all || is_new => {
+            return Err(messages::returning_of_delete(is_all, is_new));
+        }
+        (Verb::Delete, _) => {
+            condition = condition
+                .filter(|_| key.has_more)
+                .map(|own| or_absent(own, table))
+                .transpose()?;
+            Action::Delete(key.attributes)
+        }
+        (Verb::Exists, _) if key.is_whole(table) && key.has_more => Action::Check(key.attributes),
+        (Verb::Exists | Verb::Select(_), _) => return Err(messages::exists_without_item()),
+    };
+    let (table, shows_old) = (TableName::new(&statement.table)?, statement.shows_old);
+    Ok(Write {
+        table,
+        action,
+        condition,
+        shows_old,
+    })
+}
+
+/// Deleting an absent item succeeds, whatever the condition.
+fn or_absent(Condition { mut terms, constants }: Condition, table: &Table) -> Result<Condition> {
+    for key in &table.keys.partition {
+        terms.extend([
+            Term::Test(Test::NotExists, vec![Operand::Path(Path::attribute(&key.name))]),
+            Term::Or,
+        ]);
+    }
+    Condition::new(terms, constants)
+}
+
+pub(super) fn check_key(table: &Table, write: &Write) -> Result<()> {
+    let attributes = write.action.attributes();
+    let missing = |name: &str| -> Error {
+        match write.action {
+            Action::Insert(_) => messages::item_without_key(name),
+            _ => messages::where_without_key(),
+        }
+    };
+    for key in table.keys.all() {
+        check_type(key, attributes.get(&key.name).ok_or_else(|| missing(&key.name))?)?;
+    }
+    Ok(())
+}
+
+/// What RETURNING asks for. Nothing, if no modified path has a value.
+pub(super) fn returned(statement: &Statement, written: Written) -> Option<StoredItem> {
+    let Returning { is_all, is_new } = statement.returning?;
+    if is_all {
+        return if is_new { written.new } else { written.old };
+    }
+    let (Verb::Update(update), Some((old, new))) = (&statement.verb, written.updated) else {
+        return None;
+    };
+    // Unlike in UpdateItem, a removed element of a list shows as the one that has taken its place.
+    let modified = Projection::new(update.targets().cloned().collect()).of(if is_new { &new } else { &old });
+    (!modified.is_empty()).then(|| StoredItem::new(&modified))
+}
+
+/// For [`Task::place`](crate::job::Task::place).
+pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
+    let Some(statement) = statement else {
+        return Place::default();
+    };
+    if let Verb::Insert(item) = &statement.verb {
+        return keys::place(pool, &statement.table, item).await;
+    }
+    match pool
+        .table(&statement.table)
+        .await
+        .and_then(|table| Key::of(&table, statement))
+    {
+        Ok(key) => keys::place(pool, &statement.table, &key.attributes).await,
+        Err(_) => Place::default(),
+    }
+}

@@ -1,0 +1,115 @@
+//! One page of a SELECT.
+
+use std::collections::BTreeMap;
+
+use crate::capacity::{Detail, read_units};
+use crate::error::Result;
+use crate::expression::Path;
+use crate::messages::partiql as messages;
+use crate::pages::reader::{Output, Page, Reader, Stop};
+use crate::pages::source::Source;
+use crate::pages::span::Span;
+use crate::partiql::grammar::column_name;
+use crate::partiql::plan::Plan;
+use crate::partiql::statement::{Select, Statement};
+use crate::partiql::token::NextToken;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::schema::Table;
+use crate::value::Item;
+
+/// What a request says beside its statement.
+pub(super) struct Paging<'a> {
+    pub limit: Option<u32>,
+    pub token: Option<&'a NextToken>,
+    pub detail: Detail,
+}
+
+pub(super) fn source<'a>(table: &'a Table, statement: &Statement) -> Result<Source<'a>> {
+    let source = Source::find(table, statement.index.as_deref()).ok_or_else(messages::no_index)?;
+    if statement.is_consistent && source.is_global() {
+        return Err(messages::consistent_global_read());
+    }
+    source.check_ready()?;
+    Ok(source)
+}
+
+pub(super) async fn run(pool: &Pool, statement: &Statement, select: &Select, paging: Paging<'_>) -> Result<Reply> {
+    let table = pool.table(&statement.table).await?;
+    let source = source(&table, statement)?;
+    let fetches = source.must_fetch(select.columns.iter().flatten())?;
+    let Plan { mut spans, direction } = Plan::new(source, statement.condition.as_ref(), &select.order)?;
+    let first = paging.token.map_or(0, |token| token.span.into());
+    if let Some(token) = paging.token {
+        let span = spans.get_mut(first).ok_or_else(messages::invalid_token)?;
+        *span = span
+            .resumed(token.front.clone().into(), direction)
+            .ok_or_else(messages::invalid_token)?;
+    }
+    let columns: BTreeMap<_, _> = select
+        .columns
+        .iter()
+        .flatten()
+        .map(|path| (column_name(path), path))
+        .collect();
+    let part = |item: &Item| row(&columns, item);
+    let reader = Reader {
+        source,
+        direction,
+        limit: paging.limit,
+        is_consistent: statement.is_consistent,
+        filter: statement.condition.as_ref(),
+        fetches,
+        output: if select.columns.is_some() {
+            Output::Part(&part, columns.len())
+        } else {
+            Output::Whole
+        },
+    };
+    let mut page = Page::default();
+    if spans.is_empty() {
+        page.consumed.add(source.index, read_units(0, statement.is_consistent));
+    }
+    let (mut token, mut last) = (None, None);
+    if let Some((span, stop)) = read(pool, &reader, spans, first, &mut page).await? {
+        let (span, front) = (span as u8, stop.front.into());
+        token = Some(NextToken { span, front }.write(statement));
+        last = stop
+            .last
+            .map(|last| last.decode())
+            .transpose()?
+            .map(|last| source.key_of(last));
+    }
+    Ok(Reply::new()
+        .with_some("ConsumedCapacity", page.consumed.reply(&table.name, paging.detail))
+        .with("Items", page.items)
+        .with_some("LastEvaluatedKey", last)
+        .with_some("NextToken", token))
+}
+
+/// Where the page has ended, and in which span.
+async fn read(
+    pool: &Pool,
+    reader: &Reader<'_>,
+    spans: Vec<Span>,
+    first: usize,
+    page: &mut Page,
+) -> Result<Option<(usize, Stop)>> {
+    for (number, span) in spans.into_iter().enumerate().skip(first) {
+        let stop = if reader.is_full(page) {
+            let front = span.front(reader.direction).clone();
+            Some(Stop { front, last: None })
+        } else {
+            reader.read(pool, span, page).await?
+        };
+        if let Some(stop) = stop {
+            return Ok(Some((number, stop)));
+        }
+    }
+    Ok(None)
+}
+
+fn row(columns: &BTreeMap<String, &Path>, item: &Item) -> Item {
+    let value = |(name, path): (&String, &&Path)| Some((name.clone(), path.get(item)?.clone()));
+    columns.iter().filter_map(value).collect()
+}

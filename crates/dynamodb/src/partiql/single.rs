@@ -1,0 +1,74 @@
+//! ExecuteStatement.
+
+use serde::{Deserialize, Serialize};
+
+use crate::caller::{Caller, Need};
+use crate::capacity::{Consumed, Detail};
+use crate::error::Result;
+use crate::job::{Mode, Task};
+use crate::json::Json;
+use crate::messages::partiql as messages;
+use crate::names::Place;
+use crate::operations::Compiled;
+use crate::pages::limit_of;
+use crate::partiql::select::{self, Paging};
+use crate::partiql::statement::{Statement, Verb, mode_of};
+use crate::partiql::token::NextToken;
+use crate::partiql::{Request, grammar, item};
+use crate::pool::Pool;
+use crate::reply::Reply;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Single {
+    statement: Statement,
+    limit: Option<u32>,
+    token: Option<NextToken>,
+    detail: Detail,
+}
+
+pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
+    let statement = grammar::read(request)?;
+    if statement.verb == Verb::Exists {
+        return Err(messages::exists_outside_transaction());
+    }
+    let token = request
+        .text("NextToken")
+        .map(|text| NextToken::read(text, &statement))
+        .transpose()?;
+    let (limit, detail) = (limit_of(request), Detail::of(request));
+    Request::Single(Single {
+        statement,
+        limit,
+        token,
+        detail,
+    })
+    .compiled()
+}
+
+impl Task for Single {
+    fn needs(&self) -> Vec<Need> {
+        vec![self.statement.need()]
+    }
+
+    fn mode(&self) -> Mode {
+        mode_of([&self.statement])
+    }
+
+    async fn place(&self, pool: &Pool) -> Place {
+        item::place(pool, Some(&self.statement)).await
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        let (statement, limit, token, detail) = (&self.statement, self.limit, self.token.as_ref(), self.detail);
+        if let Some(select) = statement.select() {
+            return select::run(pool, statement, select, Paging { limit, token, detail }).await;
+        }
+        let (table, mut consumed) = (pool.table(&statement.table).await?, Consumed::default());
+        let write = item::write(&table, statement)?;
+        item::check_key(&table, &write)?;
+        let written = write.perform(pool, &mut consumed).await?;
+        Ok(Reply::new()
+            .with_some("ConsumedCapacity", consumed.reply(&table.name, detail))
+            .with("Items", Vec::from_iter(item::returned(statement, written))))
+    }
+}
