@@ -34,7 +34,10 @@ fuzz_target!(|text: &str| {
 fn check(authorization: &str, date: &str, other: &str) {
     let mut headers = HeaderMap::new();
     let others = ["host", "amz-sdk-invocation-id", "amz-sdk-request", "amz-sdk-retry"].map(|name| (name, other));
-    for (name, value) in [("authorization", authorization), ("x-amz-date", date)].into_iter().chain(others) {
+    for (name, value) in [("authorization", authorization), ("x-amz-date", date)]
+        .into_iter()
+        .chain(others)
+    {
         let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) else {
             return;
         };

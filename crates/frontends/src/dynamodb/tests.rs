@@ -5,11 +5,14 @@ use std::io::Write;
 use http::HeaderMap;
 use torc_core::access::Rights;
 use torc_core::base::time::Wall;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::command::Options;
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_dynamodb::{Access, ErrorKind, Need, Response};
+use torc_txn::{JobWriter, LanguageId};
 
 use super::signature::{Claim, Signature};
-use super::{Try, error_name, failed, gzip, permit, response_headers};
+use super::{Try, command, error_name, failed, gzip, permit, response_headers};
 
 /// 2026-01-01, at midnight.
 const NOW: Wall = Wall(1_767_225_600_000);
@@ -161,4 +164,14 @@ fn only_an_unknown_outcome_is_a_500() {
     assert_eq!(answer(Cause::NoMemory, Certainty::Unknown), "500 InternalServerError");
     let retried = failed(&Failure::refused(Cause::DiskFull), true);
     assert!(retried.message.starts_with("This attempt was not applied"));
+}
+
+#[test]
+fn a_cluster_with_older_nodes_says_what_tables_wait_for() {
+    let job = JobWriter::new(LanguageId(1)).finish();
+    let error = command(&Catalog::default(), job, Options::default()).expect_err("it has no pool");
+    assert!(
+        error.kind.status() == 503 && error.message.contains("upgrade"),
+        "{error:?}"
+    );
 }

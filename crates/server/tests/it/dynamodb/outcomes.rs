@@ -28,10 +28,10 @@ fn read(node: &Node, is_consistent: bool) -> Answer {
     call(node, "GetItem", &of_item(json!({ "ConsistentRead": is_consistent })))
 }
 
-fn count(node: &Node, is_consistent: bool) -> Value {
+fn count(node: &Node) -> Value {
     let mut found = Value::Null;
     eventually("the item is read", WAIT, || {
-        let answer = read(node, is_consistent);
+        let answer = read(node, true);
         found = answer.json()["Item"]["n"]["N"].take();
         answer.status == 200
     });
@@ -49,7 +49,7 @@ fn a_retry_at_another_node_counts_once_though_the_leader_is_killed_and_all_resta
         let retry = attempt(&cluster[second], "one", ("amz-sdk-request", "attempt=2; max=3"));
         retry.status < 500 && new_count(retry) == "1"
     });
-    assert_eq!(count(&cluster[third], true), "1");
+    assert_eq!(count(&cluster[third]), "1");
     assert_eq!(
         new_count(attempt(&cluster[third], "two", ("amz-sdk-retry", "0/0/"))),
         "2"
@@ -57,7 +57,7 @@ fn a_retry_at_another_node_counts_once_though_the_leader_is_killed_and_all_resta
     cluster[second].kill();
     cluster[third].kill();
     cluster.start_all();
-    assert_eq!(count(&cluster[leader], true), "2");
+    assert_eq!(count(&cluster[leader]), "2");
     assert_eq!(
         new_count(attempt(&cluster[leader], "two", ("amz-sdk-retry", "1/20/"))),
         "2"
@@ -74,32 +74,38 @@ fn without_retry_once_each_attempt_is_applied() {
     }
 }
 
-#[test]
-fn a_node_without_a_majority_answers_only_reads_that_may_be_stale() {
-    let mut cluster = with_orders(3, "[dynamodb]\nstale_reads = true");
-    let [leader, eager, patient] = roles(&cluster);
-    call(&cluster[leader], "UpdateItem", &increment()).expect(200);
-    eventually("a follower has it", WAIT, || count(&cluster[eager], false) == "1");
-    eventually("so has the other", WAIT, || count(&cluster[patient], false) == "1");
-    let failed_calls = |node: &Node| {
-        let metrics = node.get("/metrics").text();
-        !metrics.contains("torc_requests_total{operation=\"call\",outcome=\"failed\"} 0\n")
-    };
-    cluster[patient].stop();
-    cluster[patient].variables = vec![("TORC_DYNAMODB_STALE_READS", "false".into())];
+/// Kills all but a follower, reads there at once, and says how many of its calls have failed for that.
+fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
+    let [leader, other, follower] = roles(cluster);
+    // The second write tells the follower that the first is committed.
+    for _ in 0..2 {
+        call(&cluster[follower], "UpdateItem", &increment()).expect(200);
+    }
+    cluster[other].kill();
     cluster[leader].kill();
-    assert_eq!(count(&cluster[eager], false), "1");
-    assert!(!failed_calls(&cluster[eager]), "it has not waited for the leader");
+    let found = read(&cluster[follower], false).expect(200).json()["Item"]["n"]["N"].take();
+    assert!(found == "1" || found == "2", "{found}");
+    let metrics = cluster[follower].get("/metrics").text();
+    let series = "torc_requests_total{operation=\"call\",outcome=\"failed\"} ";
+    let failed = metrics.lines().find_map(|line| line.strip_prefix(series)?.parse().ok());
+    (follower, failed.expect("a count"))
+}
 
-    cluster[patient].start();
-    cluster[patient].await_ready();
-    assert_eq!(count(&cluster[patient], true), "1");
-    cluster[eager].kill();
-    let node = &cluster[patient];
+#[test]
+fn without_a_leader_only_reads_that_may_be_stale_are_answered() {
+    let mut cluster = with_orders(3, "");
+    let (follower, failed) = read_alone(&mut cluster);
+    assert_eq!(failed, 1, "it has asked the leader first");
+    let node = &cluster[follower];
     assert_eq!(verdict(&read(node, true)), "503 ServiceUnavailable");
-    assert_eq!(read(node, false).expect(200).json()["Item"]["n"]["N"], "1");
     eventually("a write is known not to be applied", WAIT, || {
         let answer = attempt(node, "late", ("amz-sdk-request", "attempt=2"));
         answer.status == 503 && answer.text().contains("an earlier one may have been")
     });
+}
+
+#[test]
+fn with_stale_reads_a_follower_does_not_ask_the_leader() {
+    let (_, failed) = read_alone(&mut with_orders(3, "[dynamodb]\nstale_reads = true"));
+    assert_eq!(failed, 0);
 }

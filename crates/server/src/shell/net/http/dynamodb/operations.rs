@@ -4,7 +4,8 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use http::HeaderMap;
+use http::header::X_CONTENT_TYPE_OPTIONS;
+use http::{HeaderMap, HeaderValue};
 use torc_core::access::Identity;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
@@ -59,7 +60,9 @@ pub async fn of_route(
         who,
         audits_scans: true,
     };
-    super::reply(run(shard, client, &request, body).await, || shard.random())
+    let mut reply = super::reply(run(shard, client, &request, body).await, || shard.random());
+    (reply.headers).push((X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")));
+    reply
 }
 
 pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {
@@ -166,7 +169,8 @@ async fn perform(
     frontend::failed(&Failure { cause, certainty }, false).into()
 }
 
-/// Asks the leader. A read that may be stale turns to this node's own records if the leader is silent.
+/// Asks the leader. A read that may be stale turns to this node's own records if the leader is silent, which
+/// serve for as long as they do for any stale read.
 pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call) -> Result<Outcome> {
     let ask = async |stale, timeout_ms| -> Result<Outcome> {
         let options = Options {
