@@ -52,6 +52,8 @@ pub(crate) const PROJECTED_ATTRIBUTES_MAX: usize = 100;
 /// Tables and global indexes together.
 pub(crate) const TABLES_MAX: usize = 10_000;
 pub(crate) const TAGS_MAX: usize = 50;
+/// The keys and values of a table's tags.
+pub(crate) const TAGS_BYTES_MAX: usize = 10 << 10;
 pub(crate) const POLICY_BYTES_MAX: usize = 20 << 10;
 pub(crate) const BATCH_READS_MAX: usize = 100;
 /// The items in the reply to a batch of reads.

@@ -14,6 +14,8 @@ pub struct Moment {
     pub time_ms: u64,
     /// The leader's calendar, for what clients give or see as a date.
     pub wall_ms: u64,
+    /// The leader's clock is far from its peers'. `wall_ms` may then be late, so nothing may be deleted by it.
+    pub is_wall_unsound: bool,
     /// All randomness of the job comes from it.
     pub seed: u64,
     /// New revisions are above this. A rescue raises it.

@@ -431,6 +431,7 @@ pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
             journal.time_ms(site.now.time)
         },
         wall_ms: site.agreed_wall().0,
+        is_wall_unsound: !site.is_clock_sound(),
         seed: site.random.next_u64(),
         revision_min: u64::from(descriptor.rescues) << RESCUE_SHIFT,
         value_bytes_max: bucket.value_bytes_max,

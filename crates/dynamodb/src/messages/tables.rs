@@ -2,7 +2,7 @@
 
 use crate::error::{Error, ErrorKind};
 use crate::limits::{
-    GLOBAL_INDEXES_MAX, KEY_ATTRIBUTES_MAX, LOCAL_INDEXES_MAX, POLICY_BYTES_MAX, PROJECTED_ATTRIBUTES_MAX, TABLES_MAX,
+    GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX, POLICY_BYTES_MAX, PROJECTED_ATTRIBUTES_MAX, TABLES_MAX, TAGS_BYTES_MAX,
 };
 use crate::messages::invalid_parameter;
 
@@ -21,12 +21,10 @@ fixed! {
         "Both the Hash Key and the Range Key element in the KeySchema have the same name";
     first_key_not_hash: Error::validation = "Invalid KeySchema: The first KeySchemaElement is not a HASH key type";
     second_key_not_range: Error::validation = "Invalid KeySchema: The second KeySchemaElement is not a RANGE key type";
-    hash_after_range: Error::validation = "Invalid KeySchema: All HASH key types must precede the RANGE key types";
-    key_schema_too_big: Error::validation =
-        "Key Schema too big.  Key Schema must at most consist of the hash and range key of a table";
+    key_repeated: Error::validation = "The KeySchema contains multiple key attributes with the same name";
+    hash_after_range: invalid_parameter = "All HASH key attributes must precede RANGE key attributes in the KeySchema";
     more_definitions_than_keys: invalid_parameter =
         "Number of attributes in KeySchema does not exactly match number of attributes defined in AttributeDefinitions";
-    defined_twice: Error::validation = "Cannot have two attributes with the same name";
     redefined: Error::validation =
         "Attributes cannot be redefined. Please check that your attribute has the same type as previously defined.";
     local_index_without_table_range: invalid_parameter =
@@ -39,12 +37,17 @@ fixed! {
         "ReadCapacityUnits and WriteCapacityUnits must both be specified when BillingMode is PROVISIONED";
     update_not_provisioned: invalid_parameter =
         "ProvisionedThroughput must be specified when BillingMode is PROVISIONED";
-    empty_warm_throughput: invalid_parameter =
-        "WarmThroughput must specify at least one of ReadUnitsPerSecond or WriteUnitsPerSecond";
     index_update_blocked: Error::validation = "This operation cannot be performed with given input values. \
         Please contact DynamoDB service team for more info: Action Blocked: IndexUpdate";
     nothing_to_update: Error::validation = "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, \
-        GlobalSecondaryIndexUpdates or SSESpecification or ReplicaUpdates is required";
+        GlobalSecondaryIndexUpdates, SSESpecification, ReplicaUpdates, MultiAccountReplicaReady, \
+        ReplicaTransitRoleArn, MultiRegionConsistency, DeletionProtectionEnabled, OnDemandThroughput, WarmThroughput \
+        or TableClass is required";
+    two_index_actions: invalid_parameter =
+        "Only one global secondary index action is allowed per GlobalSecondaryIndexUpdate object";
+    index_with_throughput: invalid_parameter = "You cannot create or delete index while updating table IOPS";
+    view_of_disabled_stream: invalid_parameter =
+        "If stream is being disabled, then UpdateViewType must not be specified";
     empty_index_update: invalid_parameter = "One of GlobalSecondaryIndexUpdate.Update, \
         GlobalSecondaryIndexUpdate.Create, GlobalSecondaryIndexUpdate.Delete must not be null";
     index_exists: Error::validation = "Attempting to create an index which already exists";
@@ -54,21 +57,26 @@ fixed! {
         Disable deletion protection first.";
     view_without_stream: invalid_parameter =
         "Table is being created with a stream disabled, UpdateViewType should not be specified";
-    key_without_encryption: invalid_parameter = "SSEType and KMSMasterKeyId can not be specified if Enabled is false";
+    type_without_encryption: invalid_parameter = "SSEType can not be specified if Enabled is false";
+    key_without_encryption: invalid_parameter = "KMSMasterKeyId can not be specified if Enabled is false";
+    key_without_type: invalid_parameter = "SSEType KMS is required if KMSMasterKeyId is specified";
+    already_unencrypted: invalid_parameter = "Table is already encrypted by default";
+    period_without_recovery: Error::validation =
+        "Invalid Request: Cannot specify RecoveryPeriodInDays when disabling point-in-time recovery.";
     aes_not_supported: invalid_parameter = "SSEType AES256 is not supported";
     ttl_already_enabled: Error::validation = "TimeToLive is already enabled";
     ttl_already_disabled: Error::validation = "TimeToLive is already disabled";
     ttl_changed_too_often: Error::validation = "Time to live has been modified multiple times within a fixed interval";
     no_tags: Error::validation = "Atleast one Tag needs to be provided as Input.";
     no_tag_keys: Error::validation = "Atleast one Tag Key needs to be provided as Input.";
-    too_many_tags: invalid_parameter = "Number of Tags exceed the current limit for the provided ResourceArn";
-    reserved_tag: invalid_parameter = "Tag Key cannot be prefixed with aws:";
+    too_many_tags: Error::validation = "Number of Tags exceed the current limit for the provided ResourceArn";
     policy_not_json: invalid_parameter = "Invalid policy document: This policy contains invalid Json";
 
-    streams_refused: Error::validation = "Torc has no DynamoDB Streams yet; leave StreamSpecification out";
+    streams_refused: Error::validation = "Torc's tables have no streams; leave StreamSpecification out, and to find \
+        changes, Query an index on the time of the change";
     encryption_refused: Error::validation = "Torc does not encrypt tables; encrypt the nodes' disks and leave \
         SSESpecification out, or set dynamodb.lenient to have it stored without effect";
-    recovery_refused: Error::validation = "Torc has no point-in-time recovery; use `torc backup`, or set \
+    recovery_refused: Error::validation = "Torc has no point-in-time recovery; use `torc export`, or set \
         dynamodb.lenient to have the setting stored without effect";
     policy_refused: Error::validation = POLICIES_REFUSED;
     policy_operation_refused: unknown_operation = POLICIES_REFUSED;
@@ -134,13 +142,34 @@ pub(crate) fn unused_definitions(defined: &[&str], used: &[&str]) -> Error {
     ))
 }
 
+pub(crate) fn defined_twice(attribute: &str) -> Error {
+    Error::validation(format!("Attribute Name is duplicated: {attribute}"))
+}
+
+pub(crate) fn included_twice(attribute: &str) -> Error {
+    invalid_parameter(format!("Duplicate element in NonKeyAttributes: {attribute}"))
+}
+
+/// `verb` is `update` or `delete`.
+pub(crate) fn index_not_global(verb: &str, index: &str) -> Error {
+    Error::validation(format!(
+        "Cannot {verb} an index that is not a GlobalSecondaryIndex: {index}"
+    ))
+}
+
+pub(crate) fn not_alone(setting: &str) -> Error {
+    invalid_parameter(format!(
+        "{setting} modification must be the only operation in the request"
+    ))
+}
+
 pub(crate) fn no_definitions(index: &str) -> Error {
     invalid_parameter(format!("AttributeDefinitions is not specified for index: {index}"))
 }
 
 pub(crate) fn too_many_key_attributes(key_type: &str) -> Error {
     invalid_parameter(format!(
-        "The KeySchema exceeds the maximum allowed number of {key_type} key attributes: {KEY_ATTRIBUTES_MAX}"
+        "The KeySchema exceeds the maximum allowed number of {key_type} key attributes"
     ))
 }
 
@@ -255,14 +284,20 @@ pub(crate) fn throughput_unchanged(index: Option<&str>, [read, write]: [i64; 2])
     ))
 }
 
-pub(crate) fn maximum_when_provisioned(side: &str) -> Error {
+/// AWS words it in four ways.
+pub(crate) fn maximum_when_provisioned(index: Option<&str>, side: &str, is_new: bool) -> Error {
+    let (colon, rule) = match is_new {
+        true => (":", "table BillingMode is PROVISIONED."),
+        false => (" :", "the table BillingMode is PROVISIONED"),
+    };
+    let owner = index.map_or(String::new(), |index| format!(" for index{colon} {index}"));
     invalid_parameter(format!(
-        "Max{side}RequestUnits for OnDemandThroughput cannot be specified when the table BillingMode is PROVISIONED"
+        "Max{side}RequestUnits for OnDemandThroughput{owner} cannot be specified when {rule}"
     ))
 }
 
 pub(crate) fn maximum_out_of_range(index: Option<&str>, side: &str) -> Error {
-    let owner = owner(index);
+    let owner = index.map_or("table".into(), |index| format!("index : {index}"));
     invalid_parameter(format!(
         "Requested Max{side}RequestUnits for OnDemandThroughput for {owner} is outside of valid range"
     ))
@@ -280,7 +315,9 @@ pub(crate) fn warm_below_provisioned(index: Option<&str>, side: &str) -> Error {
 }
 
 pub(crate) fn warm_below_on_demand(index: Option<&str>, side: &str) -> Error {
-    too_cold(index, side, "initial throughput for OnDemand")
+    let floor = "initial throughput for OnDemand. See: https://docs.aws.amazon.com/amazondynamodb/latest/\
+        developerguide/on-demand-capacity-mode.html#on-demand-capacity-mode-initial";
+    too_cold(index, side, floor)
 }
 
 pub(crate) fn warm_decreased(index: Option<&str>, side: &str) -> Error {
@@ -310,9 +347,31 @@ pub(crate) fn ttl_on_other_attribute(current: &str) -> Error {
     ))
 }
 
-pub(crate) fn not_a_table_arn(text: &str) -> Error {
+pub(crate) fn not_an_arn(text: &str) -> Error {
+    invalid_parameter(format!("ARNs must start with 'arn:': {text}"))
+}
+
+pub(crate) fn foreign_arn(arn: &str) -> Error {
+    invalid_parameter(format!("Provided Arn is not a DynamoDB resource arn: {arn}"))
+}
+
+pub(crate) fn index_arn(arn: &str) -> Error {
+    invalid_parameter(format!(
+        "Invalid resource arn provided, only table or stream is accepted. Provided resource arn: {arn}"
+    ))
+}
+
+pub(crate) fn not_a_table_arn(arn: &str) -> Error {
+    Error::validation(format!("Invalid TableArn: Invalid ResourceArn provided as input {arn}"))
+}
+
+pub(crate) fn reserved_tag(key: &str) -> Error {
+    Error::validation(format!("Tag Key cannot be prefixed with aws:, Key: {key}"))
+}
+
+pub(crate) fn tags_too_large(bytes: usize) -> Error {
     Error::validation(format!(
-        "Invalid TableArn: Invalid ResourceArn provided as input {text}"
+        "Tag set size {bytes} bytes is above max size limit of {TAGS_BYTES_MAX} bytes"
     ))
 }
 
@@ -328,9 +387,7 @@ pub(crate) fn invalid_tag(half: &str, text: &str) -> Error {
 }
 
 pub(crate) fn policy_too_long() -> Error {
-    invalid_parameter(format!(
-        "Invalid policy document: Maximum policy size of {POLICY_BYTES_MAX} bytes exceeded"
-    ))
+    invalid_parameter(format!("Maximum policy size of {POLICY_BYTES_MAX} bytes exceeded"))
 }
 
 pub(crate) fn no_policy(detail: &str) -> Error {

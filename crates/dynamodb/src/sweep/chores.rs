@@ -15,7 +15,7 @@ use torc_txn::{Moment, Name};
 
 use crate::names::{self, Number, Place};
 use crate::pool::Pool;
-use crate::schema::{Scope, Table};
+use crate::schema::Table;
 use crate::sweep::{REPAIR_MS, RETRY_MS, backfill, clear, page, peek};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,22 +106,21 @@ impl Agenda {
     }
 }
 
-pub(crate) fn replace_by_drop(pool: &Pool, number: Number, ttl_attributes: Vec<String>) {
+/// For a dropped table or index, in place of its other chores.
+pub(crate) fn clear(pool: &Pool, number: Number, ttl_attributes: Vec<String>) {
     pool.tx.delete(Chore(number, Kind::Index).name());
     pool.tx.delete(Chore(number, Kind::Expiries).name());
     let from = Vec::new();
     Chore(number, Kind::Clear).begin(pool, &Progress { from, ttl_attributes });
 }
 
-/// For an index that has just been added. The caller stores the schema.
-pub(crate) async fn backfill_last_index(pool: &Pool, table: &mut Table) {
-    let is_empty = is_empty(pool, table).await;
-    if let Some(index) = table.indexes.last_mut() {
-        index.is_backfilling = !is_empty;
-        if let (Scope::Global(number), false) = (index.scope, is_empty) {
-            Chore(number, Kind::Index).begin(pool, &Progress::default());
-        }
+/// For a new global index. False if there is nothing to backfill.
+pub(crate) async fn backfill_index(pool: &Pool, table: &Table, index: Number) -> bool {
+    let is_needed = !is_empty(pool, table).await;
+    if is_needed {
+        Chore(index, Kind::Index).begin(pool, &Progress::default());
     }
+    is_needed
 }
 
 /// For a table whose TTL attribute has just changed. The caller stores the schema.

@@ -100,6 +100,9 @@ pub(super) async fn turn(pool: &Pool) -> bool {
     let (schedule, moment) = (pool.tx.memo::<RefCell<Schedule>>(), pool.tx.moment());
     schedule.borrow_mut().recover(moment.time_ms);
     let is_searching = search(pool, &schedule).await;
+    if moment.is_wall_unsound {
+        return is_searching;
+    }
     let mut turn = Turn {
         pool,
         schedule: &schedule,

@@ -43,7 +43,7 @@ pub(crate) struct CreateTable {
 
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
     let table = table_name(request)?;
-    let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request)?);
+    let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request));
     match (billing, throughput.provisioned) {
         (Billing::OnDemand, Some(_)) => return Err(messages::provisioned_on_demand()),
         (Billing::Provisioned, None) => return Err(messages::not_provisioned()),
@@ -52,15 +52,11 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
     let definitions = Definitions::of(request);
     definitions.check_enough_for(request)?;
     let keys = definitions.keys(request, 1)?;
-    let has_indexes = request.has("LocalSecondaryIndexes") || request.has("GlobalSecondaryIndexes");
-    if !has_indexes && keys.all().count() != definitions.0.len() {
-        return Err(messages::more_definitions_than_keys());
-    }
+    definitions.check_distinct()?;
+    check_all_used(request, &definitions)?;
     let mut names = BTreeSet::new();
     let local_indexes = local_indexes(request, &definitions, &keys, &mut names)?;
     let global_indexes = global_indexes(request, &definitions, billing, &mut names)?;
-    let of_indexes = local_indexes.iter().chain(&global_indexes).map(|index| &index.keys);
-    check_all_used(&definitions, [&keys].into_iter().chain(of_indexes))?;
     let options = Options::of(request, caller)?;
     if (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType")) {
         return Err(messages::view_without_stream());
@@ -141,15 +137,23 @@ fn global_indexes(
     Ok(indexes)
 }
 
-fn check_all_used<'a>(definitions: &Definitions, keys: impl Iterator<Item = &'a Keys>) -> Result<()> {
-    definitions.check_distinct()?;
-    let used: BTreeSet<&str> = keys.flat_map(Keys::all).map(|key| &*key.name).collect();
-    if used.len() == definitions.0.len() {
-        return Ok(());
+fn check_all_used(request: &Json<'_>, definitions: &Definitions) -> Result<()> {
+    let lists = ["LocalSecondaryIndexes", "GlobalSecondaryIndexes"].map(|member| request.list(member));
+    let owners = lists.into_iter().flatten().flatten().chain([request]);
+    let elements = owners.filter_map(|owner| owner.list("KeySchema")).flatten();
+    let used: BTreeSet<&str> = elements.filter_map(|element| element.text("AttributeName")).collect();
+    let defined = BTreeSet::from_iter(definitions.names());
+    // An empty list, and an index with an undefined key, have errors of their own.
+    if used == defined || !used.is_subset(&defined) || lists.contains(&Some(&[])) {
+        Ok(())
+    } else if lists == [None, None] {
+        Err(messages::more_definitions_than_keys())
+    } else {
+        Err(messages::unused_definitions(
+            &Vec::from_iter(defined),
+            &Vec::from_iter(used),
+        ))
     }
-    let mut defined = definitions.names();
-    defined.sort_unstable();
-    Err(messages::unused_definitions(&defined, &Vec::from_iter(used)))
 }
 
 impl CreateTable {

@@ -16,7 +16,6 @@ use crate::tables::throughput::Asked;
 use crate::value::Scalar;
 
 /// `AttributeDefinitions`, in the order of the request.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Definitions(pub Vec<KeyAttribute>);
 
 /// An index that has no scope yet.
@@ -47,8 +46,7 @@ impl Definitions {
     }
 
     pub(super) fn check_distinct(&self) -> Result<()> {
-        let is_distinct = BTreeSet::from_iter(self.names()).len() == self.0.len();
-        is_distinct.then_some(()).ok_or_else(messages::defined_twice)
+        repeated(self.names()).map_or(Ok(()), |name| Err(messages::defined_twice(name)))
     }
 
     /// The `KeySchema` of a table or an index, which may have so many attributes in each half.
@@ -57,7 +55,6 @@ impl Definitions {
         let is_hash = |element: &&Json<'_>| element.text("KeyType") == Some("HASH");
         let hashes = elements.iter().filter(is_hash).count();
         match (hashes, elements.len() - hashes) {
-            _ if half_max == 1 && elements.len() > 2 => return Err(messages::key_schema_too_big()),
             (count, _) if count > KEY_ATTRIBUTES_MAX => return Err(messages::too_many_key_attributes("HASH")),
             (_, count) if count > KEY_ATTRIBUTES_MAX => return Err(messages::too_many_key_attributes("RANGE")),
             _ => {}
@@ -67,8 +64,10 @@ impl Definitions {
         let defined = |name: &&str| self.0.iter().find(|attribute| attribute.name == *name).cloned();
         let attributes: Option<Vec<_>> = names.iter().map(defined).collect();
         let mut partition = attributes.ok_or_else(|| messages::undefined_keys(&names, &self.names()))?;
-        if BTreeSet::from_iter(&names).len() < names.len() {
-            return Err(messages::same_key_twice());
+        match (repeated(names.iter().copied()), names.len()) {
+            (None, _) => {}
+            (Some(_), 2) => return Err(messages::same_key_twice()),
+            (Some(_), _) => return Err(messages::key_repeated()),
         }
         match elements.iter().take_while(is_hash).count() {
             0 => Err(messages::first_key_not_hash()),
@@ -92,7 +91,12 @@ impl Definitions {
 
 impl NewIndex {
     pub(super) fn global(index: &Json<'_>, definitions: &Definitions) -> Result<Self> {
-        Self::with_keys(index, definitions.keys(index, KEY_ATTRIBUTES_MAX)?)
+        let mut index = Self::with_keys(index, definitions.keys(index, KEY_ATTRIBUTES_MAX)?)?;
+        // As at AWS. A local index keeps its order, since Terraform replaces the table if that differs.
+        if let Projected::Include(names) = &mut index.projected {
+            names.sort_unstable();
+        }
+        Ok(index)
     }
 
     pub(super) fn local(index: &Json<'_>, definitions: &Definitions, of_table: &Keys) -> Result<Self> {
@@ -113,7 +117,11 @@ impl NewIndex {
             (None, _) => return Err(messages::no_projection_type()),
             (Some("INCLUDE"), None) => return Err(messages::nothing_included()),
             (Some("INCLUDE"), Some(names)) => {
-                Projected::Include(names.iter().filter_map(Json::as_text).map(String::from).collect())
+                let names = names.iter().filter_map(Json::as_text);
+                if let Some(name) = repeated(names.clone()) {
+                    return Err(messages::included_twice(name));
+                }
+                Projected::Include(names.map(String::from).collect())
             }
             (Some(other), Some(_)) => return Err(messages::needless_attributes(other)),
             (Some("ALL"), None) => Projected::All,
@@ -123,7 +131,7 @@ impl NewIndex {
             name: index_name(index).into(),
             keys,
             projected,
-            throughput: Asked::of(index)?,
+            throughput: Asked::of(index),
         })
     }
 
@@ -142,18 +150,23 @@ pub(super) fn index_name<'a>(index: &'a Json<'_>) -> &'a str {
     index.text("IndexName").unwrap_or_default()
 }
 
+/// The first name that comes a second time.
+pub(super) fn repeated<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let mut seen = BTreeSet::new();
+    names.into_iter().find(|name| !seen.insert(*name))
+}
+
 pub(super) fn is_attribute_name(name: &str) -> bool {
     (1..=KEY_NAME_CHARS_MAX).contains(&name.chars().count())
 }
 
-/// What every stored schema keeps, and operations on items rely on. Apart from the number of projected attributes, only
-/// a faulty peer's job fails here.
+/// What every stored schema keeps, and operations on items rely on. Only a faulty peer's job is malformed.
 pub(super) fn check_schema(table: &Table) -> Result<()> {
     let fits = |keys: &Keys, half_max: usize| {
         (1..=half_max).contains(&keys.partition.len())
             && keys.sort.len() <= half_max
             && keys.all().all(|key| is_attribute_name(&key.name))
-            && BTreeSet::from_iter(keys.all().map(|key| &key.name)).len() == keys.all().count()
+            && repeated(keys.all().map(|key| &*key.name)).is_none()
     };
     let is_sound = |index: &Index| {
         let has_its_keys = match index.scope {
@@ -169,7 +182,7 @@ pub(super) fn check_schema(table: &Table) -> Result<()> {
         && fits(&table.keys, 1)
         && table.global_indexes().count() <= GLOBAL_INDEXES_MAX
         && table.indexes.iter().all(is_sound)
-        && BTreeSet::from_iter(table.indexes.iter().map(|index| &index.name)).len() == table.indexes.len();
+        && repeated(table.indexes.iter().map(|index| &*index.name)).is_none();
     if !is_sound {
         return Err(messages::malformed());
     }

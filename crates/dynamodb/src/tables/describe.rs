@@ -14,6 +14,7 @@ use crate::reply::{Plain, Reply};
 use crate::schema::{Index, Keys, Projected, Scope, Table};
 use crate::tables::settings::Settings;
 use crate::tables::{Request, inert, need, policy, table_name};
+use crate::value::Scalar;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Describe {
@@ -111,8 +112,8 @@ pub(super) struct Description<'a> {
     settings: &'a Settings,
     counts: Counts,
     now_ms: u64,
-    /// The index that this request deletes.
-    pub deleting: Option<&'a str>,
+    /// The index that this request creates or deletes, and the status that says so.
+    pub changed: Option<(&'a str, &'static str)>,
 }
 
 impl<'a> Description<'a> {
@@ -122,12 +123,12 @@ impl<'a> Description<'a> {
             settings,
             counts,
             now_ms: pool.tx.moment().wall_ms,
-            deleting: None,
+            changed: None,
         }
     }
 
     pub(super) fn whole(&self, status: &str) -> Reply {
-        let definition = |(name, scalar): (&str, crate::value::Scalar)| {
+        let definition = |(name, scalar): (&str, Scalar)| {
             (Reply::new().with("AttributeName", name)).with("AttributeType", scalar.name())
         };
         let definitions: Vec<Reply> = self.table.key_types().into_iter().map(definition).collect();
@@ -193,14 +194,14 @@ impl<'a> Description<'a> {
         let Some(throughput) = self.settings.index_throughputs.get(&index.name) else {
             return common;
         };
-        let status = match index.is_backfilling {
-            _ if self.deleting == Some(&index.name) => "DELETING",
-            true => "CREATING",
-            false => "ACTIVE",
+        let (status, backfilling) = match self.changed {
+            Some((name, status)) if name == index.name => (status, Some(false)),
+            _ if index.is_backfilling => ("CREATING", Some(true)),
+            _ => ("ACTIVE", None),
         };
         common
             .with("IndexStatus", status)
-            .with_some("Backfilling", index.is_backfilling.then_some(true))
+            .with_some("Backfilling", backfilling.filter(|_| status == "CREATING"))
             .and(&throughput.describe(status, self.now_ms))
     }
 

@@ -60,6 +60,9 @@ pub(super) fn update_backups(request: &Json<'_>, caller: &Caller<'_>) -> Result<
         is_enabled: asked.bool("PointInTimeRecoveryEnabled") == Some(true),
         days: asked.integer("RecoveryPeriodInDays").map(|days| days as u8),
     };
+    if !update.is_enabled && update.days.is_some() {
+        return Err(messages::period_without_recovery());
+    }
     if update.is_enabled && !caller.is_lenient {
         return Err(messages::recovery_refused());
     }

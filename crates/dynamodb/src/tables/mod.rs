@@ -92,12 +92,17 @@ pub(crate) struct Resource {
 impl Resource {
     fn of(request: &Json<'_>) -> Result<Self> {
         let text = request.text("ResourceArn").unwrap_or_default();
-        let table = arn::table_name(text).ok().filter(|table| *table != text);
-        let table = table.ok_or_else(|| messages::not_a_table_arn(text))?.into();
-        Ok(Self {
-            arn: text.into(),
-            table,
-        })
+        match (arn::table_of(text), arn::resource(text)) {
+            (Ok(table), _) => Ok(Self {
+                arn: text.into(),
+                table: table.into(),
+            }),
+            _ if !text.starts_with("arn:") => Err(messages::not_an_arn(text)),
+            (_, None) => Err(messages::foreign_arn(text)),
+            (_, Some(resource)) if resource.contains("/index/") => Err(messages::index_arn(text)),
+            (_, Some(resource)) if resource.contains("/stream/") => Err(messages::no_resource(text)),
+            (_, Some(_)) => Err(messages::not_a_table_arn(text)),
+        }
     }
 }
 

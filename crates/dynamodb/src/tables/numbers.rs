@@ -72,7 +72,7 @@ pub(super) async fn give_up(pool: &Pool, number: Number, ttl_attributes: Vec<Str
     let mut census = Census::read(pool).await?;
     census.live = census.live.saturating_sub(1);
     census.write(pool);
-    chores::replace_by_drop(pool, number, ttl_attributes);
+    chores::clear(pool, number, ttl_attributes);
     Ok(())
 }
 

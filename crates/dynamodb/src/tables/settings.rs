@@ -19,8 +19,8 @@ use crate::tables::policy::Policy;
 use crate::tables::tags::Tags;
 use crate::tables::throughput::{Billing, Throughput};
 
-/// Several times what the longest tags and policy need.
-const RECORD_BYTES_MAX: usize = 512 << 10;
+/// Enough for the longest tags and policy, however JSON escapes them.
+const RECORD_BYTES_MAX: usize = 256 << 10;
 
 /// It is stored as JSON, so that later releases can add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -89,6 +89,10 @@ impl Options {
         })
     }
 
+    pub(super) fn ends_encryption(&self) -> bool {
+        self.encryption == Some(Encryption::Off)
+    }
+
     pub(super) fn apply(&self, settings: &mut Settings) {
         settings.class = self.class.clone().or(settings.class.take());
         settings.is_protected = self.is_protected.unwrap_or(settings.is_protected);
@@ -103,10 +107,11 @@ impl Options {
 impl Encryption {
     fn of(asked: &Json<'_>, caller: &Caller<'_>) -> Result<Self> {
         let (kind, key) = (asked.text("SSEType"), asked.text("KMSMasterKeyId"));
-        let has_details = kind.is_some() || key.is_some();
-        match asked.bool("Enabled").unwrap_or(has_details) {
-            false if has_details => Err(messages::key_without_encryption()),
+        match asked.bool("Enabled").unwrap_or(kind.is_some() || key.is_some()) {
+            false if kind.is_some() => Err(messages::type_without_encryption()),
+            false if key.is_some() => Err(messages::key_without_encryption()),
             false => Ok(Self::Off),
+            true if key.is_some() && kind.is_none() => Err(messages::key_without_type()),
             true if kind == Some("AES256") => Err(messages::aes_not_supported()),
             true if caller.is_lenient => Ok(Self::On(key.unwrap_or("alias/aws/dynamodb").into())),
             true => Err(messages::encryption_refused()),

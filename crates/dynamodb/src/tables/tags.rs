@@ -6,7 +6,7 @@ use crate::caller::{Access, Caller, Need};
 use crate::error::Result;
 use crate::job::{Mode, Task};
 use crate::json::Json;
-use crate::limits::TAGS_MAX;
+use crate::limits::{TAGS_BYTES_MAX, TAGS_MAX};
 use crate::messages::{jobs, tables as messages};
 use crate::operations::Compiled;
 use crate::pool::Pool;
@@ -31,7 +31,7 @@ impl Tags {
                 }
             }
             if key.starts_with("aws:") {
-                return Err(messages::reserved_tag());
+                return Err(messages::reserved_tag(key));
             }
             if tags.iter().any(|(known, _)| known == key) {
                 return Err(messages::duplicate_tag(key));
@@ -45,6 +45,9 @@ impl Tags {
     }
 
     pub(super) fn add(&mut self, added: &Self) -> Result<()> {
+        if added.0.len() > TAGS_MAX {
+            return Err(messages::too_many_tags());
+        }
         for (key, value) in &added.0 {
             match self.0.iter().position(|(known, _)| known == key) {
                 Some(at) => self.0[at].1.clone_from(value),
@@ -52,7 +55,10 @@ impl Tags {
                 None => return Err(messages::too_many_tags()),
             }
         }
-        Ok(())
+        match self.0.iter().map(|(key, value)| key.len() + value.len()).sum() {
+            0..=TAGS_BYTES_MAX => Ok(()),
+            bytes => Err(messages::tags_too_large(bytes)),
+        }
     }
 
     pub(super) fn describe(&self) -> Reply {

@@ -10,10 +10,10 @@ use crate::reply::{Plain, Reply};
 use crate::tables::describe::date;
 
 const SIDES: [&str; 2] = ["Read", "Write"];
-pub(super) const UNITS_MAX: i64 = 1_000_000_000_000;
+const UNITS_MAX: i64 = 1_000_000_000_000;
 /// The warm throughput that a table on demand begins with.
 const WARM_ON_DEMAND: [i64; 2] = [12_000, 4_000];
-/// A maximum of this is none.
+/// An update to this maximum lifts it.
 const UNLIMITED: i64 = -1;
 const DAY_MS: u64 = 86_400_000;
 
@@ -49,18 +49,14 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    pub(super) fn of(request: &Json<'_>) -> Result<Self> {
+    pub(super) fn of(request: &Json<'_>) -> Self {
         let pair = |member: &str, names: [&str; 2]| names.map(|name| request.get(member)?.integer(name));
         let [read, write] = pair("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"]);
-        let warm = pair("WarmThroughput", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"]);
-        if request.has("WarmThroughput") && warm == [None, None] {
-            return Err(messages::empty_warm_throughput());
-        }
-        Ok(Self {
+        Self {
             provisioned: read.zip(write).map(Into::into),
             maximum: pair("OnDemandThroughput", ["MaxReadRequestUnits", "MaxWriteRequestUnits"]),
-            warm,
-        })
+            warm: pair("WarmThroughput", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"]),
+        }
     }
 
     pub(super) fn check_bounds(&self) -> Result<()> {
@@ -96,19 +92,25 @@ impl Throughput {
 
     /// `billing` is the mode from now on. The caller has checked that units are provisioned in that mode alone.
     pub(super) fn change(&mut self, asked: &Asked, billing: Billing, index: Option<&str>, now_ms: u64) -> Result<()> {
+        let is_new = self.warm == [0, 0];
         if let Some(units) = asked.provisioned {
             self.provision(units, index, now_ms)?;
         }
         match billing {
             Billing::Provisioned => self.maximum = [None, None],
-            Billing::OnDemand => self.provisioned = None,
+            // AWS counts the switch as a decrease of each index, but not of the table.
+            Billing::OnDemand if self.provisioned.take().is_some() && index.is_some() => self.count_decrease(now_ms),
+            Billing::OnDemand => {}
         }
         let floor = self.provisioned.unwrap_or(WARM_ON_DEMAND);
         for (at, side) in SIDES.into_iter().enumerate() {
             match asked.maximum[at] {
                 None => {}
-                Some(_) if billing == Billing::Provisioned => return Err(messages::maximum_when_provisioned(side)),
-                Some(units @ (UNLIMITED | 1..=UNITS_MAX)) => self.maximum[at] = Some(units),
+                Some(_) if billing == Billing::Provisioned => {
+                    return Err(messages::maximum_when_provisioned(index, side, is_new));
+                }
+                Some(units @ 1..=UNITS_MAX) => self.maximum[at] = Some(units),
+                Some(UNLIMITED) if !is_new => self.maximum[at] = Some(UNLIMITED),
                 Some(_) => return Err(messages::maximum_out_of_range(index, side)),
             }
             self.warm[at] = match (asked.warm[at], billing) {
@@ -133,10 +135,14 @@ impl Throughput {
             self.increased_ms = Some(now_ms);
         }
         if units[0] < old[0] || units[1] < old[1] {
-            self.decreases = self.decreases_today(now_ms) + 1;
-            self.decreased_ms = Some(now_ms);
+            self.count_decrease(now_ms);
         }
         Ok(())
+    }
+
+    fn count_decrease(&mut self, now_ms: u64) {
+        self.decreases = self.decreases_today(now_ms) + 1;
+        self.decreased_ms = Some(now_ms);
     }
 
     fn decreases_today(&self, now_ms: u64) -> u64 {

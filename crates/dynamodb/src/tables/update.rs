@@ -1,12 +1,10 @@
 //! UpdateTable. All changes hold as soon as it is answered, but a new index is `CREATING` until the sweep has
 //! backfilled it. The answer itself says `UPDATING` where AWS's does.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 use crate::caller::{Access, Caller, Need};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::limits::GLOBAL_INDEXES_MAX;
@@ -16,7 +14,7 @@ use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::{Index, Scope, Table};
 use crate::sweep::chores;
-use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name};
+use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name, repeated};
 use crate::tables::describe::Description;
 use crate::tables::settings::{Options, Settings};
 use crate::tables::throughput::{Asked, Billing, Throughput};
@@ -25,7 +23,6 @@ use crate::tables::{Request, existing, need, numbers, table_name};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct UpdateTable {
     table: String,
-    definitions: Definitions,
     billing: Option<Billing>,
     throughput: Asked,
     index_throughputs: Vec<(String, Asked)>,
@@ -43,60 +40,84 @@ enum IndexChange {
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
     let mut update = UpdateTable {
         table: table_name(request)?,
-        definitions: Definitions::of(request),
         billing: Billing::of(request),
-        throughput: Asked::of(request)?,
+        throughput: Asked::of(request),
         index_throughputs: Vec::new(),
         index_change: None,
         options: Options::of(request, caller)?,
         disables_stream: request.has("StreamSpecification"),
     };
-    let of_indexes = request.list("GlobalSecondaryIndexUpdates").unwrap_or_default();
-    let has_settings = update.billing.is_some() || update.throughput != Asked::default();
-    if !has_settings && of_indexes.is_empty() && update.options == Options::default() && !update.disables_stream {
-        return Err(messages::nothing_to_update());
-    }
+    check_members(request)?;
     if update.billing == Some(Billing::Provisioned) && update.throughput.provisioned.is_none() {
         return Err(messages::update_not_provisioned());
     }
     update.throughput.check_bounds()?;
-    update.definitions.check_distinct()?;
-    update.read_index_updates(of_indexes)?;
+    update.read_index_updates(request)?;
+    if update.index_change.is_some() && update.throughput.provisioned.is_some() && update.billing.is_none() {
+        return Err(messages::index_with_throughput());
+    }
     Request::Update(update).compiled()
 }
 
+/// Something must change, and some settings only alone.
+fn check_members(request: &Json<'_>) -> Result<()> {
+    let alone = [
+        ("SSESpecification", "Server-Side Encryption"),
+        ("TableClass", "TableClass"),
+        ("DeletionProtectionEnabled", "DeletionProtection"),
+    ];
+    let others = [
+        "ProvisionedThroughput",
+        "BillingMode",
+        "StreamSpecification",
+        "OnDemandThroughput",
+        "WarmThroughput",
+    ];
+    let members = others.into_iter().chain(alone.map(|(member, _)| member));
+    let index_updates = request.list("GlobalSecondaryIndexUpdates").map(<[_]>::len);
+    let count = members.filter(|member| request.has(member)).count() + index_updates.unwrap_or(0);
+    let has_view = (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType"));
+    match (count, alone.into_iter().find(|(member, _)| request.has(member))) {
+        (0, _) => Err(messages::nothing_to_update()),
+        _ if index_updates == Some(0) => Err(messages::empty_list("GlobalSecondaryIndexUpdates")),
+        (2.., Some((_, setting))) => Err(messages::not_alone(setting)),
+        _ if has_view => Err(messages::view_of_disabled_stream()),
+        _ => Ok(()),
+    }
+}
+
 impl UpdateTable {
-    fn read_index_updates(&mut self, updates: &[Json<'_>]) -> Result<()> {
-        let (mut names, mut actions) = (BTreeSet::new(), Vec::new());
-        for update in updates {
-            let known = actions.len();
+    fn read_index_updates(&mut self, request: &Json<'_>) -> Result<()> {
+        let (definitions, mut actions) = (Definitions::of(request), Vec::new());
+        for update in request.list("GlobalSecondaryIndexUpdates").unwrap_or_default() {
             let kinds = ["Update", "Create", "Delete"].into_iter();
-            actions.extend(kinds.filter_map(|kind| Some((kind, update.get(kind)?))));
-            if actions.len() == known {
-                return Err(messages::empty_index_update());
+            let mut own = kinds.filter_map(|kind| Some((kind, update.get(kind)?)));
+            actions.push(own.next().ok_or_else(messages::empty_index_update)?);
+            if own.next().is_some() {
+                return Err(messages::two_index_actions());
             }
-            let mut new = actions[known..].iter().map(|(_, action)| index_name(action));
-            if let Some(name) = new.find(|name| !names.insert(*name)) {
-                return Err(messages::index_updated_twice(name));
-            }
+        }
+        if let Some(name) = repeated(actions.iter().map(|(_, action)| index_name(action))) {
+            return Err(messages::index_updated_twice(name));
         }
         for (kind, action) in actions {
             let name = index_name(action);
             match kind {
-                "Update" => self.index_throughputs.push((name.into(), Asked::of(action)?)),
+                "Update" => self.index_throughputs.push((name.into(), Asked::of(action))),
                 _ if self.index_change.is_some() => return Err(messages::one_index_at_a_time()),
                 "Delete" => self.index_change = Some(IndexChange::Delete(name.into())),
-                _ if self.definitions.0.is_empty() => return Err(messages::no_definitions(name)),
+                _ if definitions.0.is_empty() => return Err(messages::no_definitions(name)),
                 _ => {
-                    self.definitions.check_enough_for(action)?;
-                    self.index_change = Some(IndexChange::Create(NewIndex::global(action, &self.definitions)?));
+                    definitions.check_enough_for(action)?;
+                    definitions.check_distinct()?;
+                    self.index_change = Some(IndexChange::Create(NewIndex::global(action, &definitions)?));
                 }
             }
         }
         Ok(())
     }
 
-    fn change_throughputs(&self, settings: &mut Settings, now_ms: u64) -> Result<()> {
+    fn change_throughputs(&self, table: &Table, settings: &mut Settings, now_ms: u64) -> Result<()> {
         let billing = self.billing.unwrap_or(settings.billing);
         if billing == Billing::OnDemand && self.throughput.provisioned.is_some() {
             return Err(messages::provisioned_on_demand());
@@ -112,7 +133,7 @@ impl UpdateTable {
         for (name, asked) in &self.index_throughputs {
             asked.check_bounds().map_err(|_| messages::index_update_blocked())?;
             let throughput = settings.index_throughputs.get_mut(name);
-            let throughput = throughput.ok_or_else(|| messages::no_index(&self.table, name))?;
+            let throughput = throughput.ok_or_else(|| no_global_index(table, "update", name))?;
             let is_empty = *asked == Asked::default() && !is_switch;
             match billing {
                 Billing::OnDemand if is_empty || asked.provisioned.is_some() => {
@@ -166,13 +187,11 @@ impl Task for UpdateTable {
         if self.disables_stream {
             return Err(messages::no_stream(&table.name));
         }
-        let types = table.key_types();
-        let mut defined = self.definitions.0.iter();
-        if defined.any(|key| types.get(&*key.name).is_some_and(|known| *known != key.scalar)) {
-            return Err(messages::redefined());
-        }
         let mut settings = Settings::read(pool, &table).await?;
-        self.change_throughputs(&mut settings, now_ms)?;
+        if self.options.ends_encryption() && settings.encryption_key.is_none() {
+            return Err(messages::already_unencrypted());
+        }
+        self.change_throughputs(&table, &mut settings, now_ms)?;
         self.options.apply(&mut settings);
         if self.options.class.is_some() {
             settings.class_changed_ms = Some(now_ms);
@@ -181,12 +200,13 @@ impl Task for UpdateTable {
             add_index(pool, &mut table, &mut settings, index).await?;
         }
         let mut description = Description::new(pool, &table, &settings, pool.counts(&table).await);
-        description.deleting = self.deleted();
+        description.changed = self.index_change.as_ref().map(|change| match change {
+            IndexChange::Create(index) => (&*index.name, "CREATING"),
+            IndexChange::Delete(name) => (&**name, "DELETING"),
+        });
         let reply = Reply::new().with("TableDescription", description.whole(self.status()));
-        match &self.index_change {
-            None => {}
-            Some(IndexChange::Create(_)) => chores::backfill_last_index(pool, &mut table).await,
-            Some(IndexChange::Delete(name)) => delete_index(pool, &mut table, &mut settings, name).await?,
+        if let Some(name) = self.deleted() {
+            delete_index(pool, &mut table, &mut settings, name).await?;
         }
         pool.put_schema(&table);
         settings.write(pool, &table)?;
@@ -210,21 +230,29 @@ async fn add_index(pool: &Pool, table: &mut Table, settings: &mut Settings, inde
     let throughput = Throughput::new(&index.throughput, settings.billing, Some(name))?;
     settings.index_throughputs.insert(name.clone(), throughput);
     pool.check_space()?;
-    let scope = Scope::Global(numbers::take(pool, &table.name).await?);
+    let number = numbers::take(pool, &table.name).await?;
+    let is_backfilling = chores::backfill_index(pool, table, number).await;
     table.indexes.push(Index {
-        is_backfilling: true,
-        ..index.in_scope(scope)
+        is_backfilling,
+        ..index.in_scope(Scope::Global(number))
     });
     check_schema(table)
 }
 
 async fn delete_index(pool: &Pool, table: &mut Table, settings: &mut Settings, name: &str) -> Result<()> {
     let found = table.global_indexes().find(|(_, index)| index.name == name);
-    let (number, _) = found.ok_or_else(|| messages::no_index(&table.name, name))?;
+    let (number, _) = found.ok_or_else(|| no_global_index(table, "delete", name))?;
     table.indexes.retain(|index| index.name != name);
     settings.index_throughputs.remove(name);
     let mut counts = pool.counts(table).await;
     counts.0.remove(&Some(Scope::Global(number)));
     pool.put_counts(table, &counts);
     numbers::give_up(pool, number, Vec::new()).await
+}
+
+fn no_global_index(table: &Table, verb: &str, name: &str) -> Error {
+    match table.index(name) {
+        Some(_) => messages::index_not_global(verb, name),
+        None => messages::no_index(&table.name, name),
+    }
 }

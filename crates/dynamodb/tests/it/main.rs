@@ -13,3 +13,7 @@ mod pages_add_up;
 mod partiql;
 mod partiql_batches;
 mod retries;
+mod tables;
+mod tables_model;
+mod tables_settings;
+mod tables_sweep;

@@ -1,0 +1,319 @@
+//! The sweep: expiry, backfills and drops, and what must not hold them up.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use crate::harness::Db;
+use crate::tables::{NOW, definitions, describe, index, orders, table, with};
+
+pub const EXPIRIES: &[u8] = b"\0\x01D";
+
+pub fn ttl(table: &str, attribute: &str, is_enabled: bool) -> Value {
+    json!({"TableName": table, "TimeToLiveSpecification": {"AttributeName": attribute, "Enabled": is_enabled}})
+}
+
+pub fn names_under(db: &Db, prefix: &[u8]) -> Vec<Bytes> {
+    let names = db.pool.0.records.keys();
+    names.filter(|name| name.starts_with(prefix)).cloned().collect()
+}
+
+/// All but the database's own records and the census of numbers.
+pub fn leftovers(db: &Db) -> Vec<Bytes> {
+    let mut names = names_under(db, b"");
+    names.retain(|name| !name.starts_with(b"\0\0") && !name.starts_with(b"\0\x01N"));
+    names
+}
+
+pub fn wait(db: &mut Db, ms: u64) {
+    db.pool.0.pass(ms);
+    db.pool.0.sweep();
+}
+
+fn put(db: &mut Db, table: &str, id: impl ToString, members: Value) {
+    let item = with(json!({"id": {"S": id.to_string()}}), members);
+    db.ok("PutItem", json!({"TableName": table, "Item": item}));
+}
+
+fn until(second: impl ToString) -> Value {
+    json!({"until": {"N": second.to_string()}})
+}
+
+/// Creates a table whose items have a date, which does not count yet.
+fn fill(db: &mut Db, name: &str, items: usize, second: u64) {
+    db.ok("CreateTable", table(name));
+    (0..items).for_each(|id| put(db, name, id, until(second)));
+}
+
+fn count(db: &mut Db, table: &str) -> Value {
+    db.ok("Scan", json!({"TableName": table, "Select": "COUNT"}))["Count"].take()
+}
+
+fn add_index(db: &mut Db) {
+    let updates = json!([{"Create": index("by-date", "until")}]);
+    let members = json!({"AttributeDefinitions": definitions("until:N"), "GlobalSecondaryIndexUpdates": updates});
+    db.ok("UpdateTable", orders(members));
+}
+
+fn shown_index(db: &mut Db) -> (String, u64) {
+    let index = &describe(db)["GlobalSecondaryIndexes"][0];
+    (
+        index["IndexStatus"].as_str().unwrap().into(),
+        index["ItemCount"].as_u64().unwrap(),
+    )
+}
+
+/// The sweep sees a damaged record as an empty one. Answers what repairs it.
+fn damage(db: &mut Db, prefix: &[u8], position: usize) -> (Bytes, Bytes) {
+    let name = names_under(db, prefix).remove(position);
+    let record = db.pool.0.records.insert(name.clone(), Bytes::new());
+    (name, record.unwrap())
+}
+
+#[test]
+fn an_item_is_deleted_in_the_second_of_its_date_and_not_before() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 1, NOW + 10);
+    assert_eq!(
+        db.error("UpdateTimeToLive", ttl("Orders", "until", false)),
+        "ValidationException: TimeToLive is already disabled"
+    );
+    db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
+    assert!(
+        db.error("UpdateTimeToLive", ttl("Orders", "until", true))
+            .ends_with("already enabled")
+    );
+    assert!(
+        db.error("UpdateTimeToLive", ttl("Orders", "other", true))
+            .ends_with("current AttributeName is until")
+    );
+    let shown = db.ok("DescribeTimeToLive", orders(json!({})))["TimeToLiveDescription"].take();
+    assert_eq!(shown, json!({"AttributeName": "until", "TimeToLiveStatus": "ENABLED"}));
+    put(&mut db, "Orders", "fraction", until(format!("{}.5", NOW + 10)));
+    put(&mut db, "Orders", "renewed", until(NOW + 1));
+    put(&mut db, "Orders", "renewed", until(NOW + 12));
+    for (ms, left) in [(9_999, 3), (1, 2), (499, 2), (501, 1), (1_000, 0)] {
+        wait(&mut db, ms);
+        assert_eq!(count(&mut db, "Orders"), left);
+    }
+    assert_eq!(names_under(&db, EXPIRIES), Vec::<Bytes>::new());
+}
+
+#[test]
+fn what_is_no_date_of_the_last_five_years_does_not_expire() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 0, 0);
+    db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
+    let year = 366 * 86_400;
+    let kept = [
+        until(0),
+        until(-5),
+        until(NOW - 5 * year),
+        until(NOW * 1_000),
+        until("1E100"),
+        json!({"until": {"S": NOW.to_string()}}),
+        json!({"until": {"NS": [NOW.to_string()]}}),
+    ];
+    for (id, members) in kept.iter().enumerate() {
+        put(&mut db, "Orders", id, members.clone());
+    }
+    put(&mut db, "Orders", "expired", until(NOW - 4 * year));
+    wait(&mut db, 1_000);
+    assert_eq!(count(&mut db, "Orders"), kept.len());
+}
+
+#[test]
+fn nothing_expires_by_an_unsound_clock_or_once_ttl_is_disabled() {
+    let mut db = Db::default();
+    for name in ["Orders", "other"] {
+        fill(&mut db, name, 5, NOW + 1);
+        db.ok("UpdateTimeToLive", ttl(name, "until", true));
+    }
+    db.pool.0.moment.is_wall_unsound = true;
+    wait(&mut db, 5_000);
+    assert_eq!(count(&mut db, "Orders"), 5);
+    db.pool.0.moment.is_wall_unsound = false;
+    db.ok("UpdateTimeToLive", ttl("other", "until", false));
+    wait(&mut db, 0);
+    assert_eq!([count(&mut db, "Orders"), count(&mut db, "other")], [0, 5]);
+}
+
+#[test]
+fn a_thousand_idle_tables_cost_the_sweep_no_read() {
+    let mut db = Db::default();
+    for at in 0..1_000 {
+        let name = format!("table-{at}");
+        fill(&mut db, &name, 1, NOW + 86_400);
+        if at % 2 == 0 {
+            db.ok("UpdateTimeToLive", ttl(&name, "until", true));
+        }
+    }
+    let idle_reads = |db: &mut Db| {
+        wait(db, 0);
+        let reads = db.pool.0.reads;
+        (0..1_000).for_each(|_| wait(db, 50));
+        db.pool.0.change_leader();
+        db.pool.0.reads - reads
+    };
+    // The database looks for expired keys of its own every ten seconds, with or without tables.
+    let mut empty = Db::default();
+    for _leader in 0..2 {
+        let reads = idle_reads(&mut db);
+        assert!(reads <= 5 && reads == idle_reads(&mut empty), "{reads}");
+    }
+    wait(&mut db, 86_400_000);
+    assert_eq!([count(&mut db, "table-998"), count(&mut db, "table-999")], [0, 1]);
+    assert_eq!(names_under(&db, EXPIRIES), Vec::<Bytes>::new());
+}
+
+#[test]
+fn each_piece_is_bounded_and_gives_all_work_a_turn() {
+    let mut db = Db::default();
+    fill(&mut db, "dropped", 3_000, NOW);
+    fill(&mut db, "expiring", 0, NOW);
+    db.ok("UpdateTimeToLive", ttl("expiring", "until", true));
+    (0..1_000).for_each(|id| put(&mut db, "expiring", id, until(NOW)));
+    fill(&mut db, "Orders", 0, NOW);
+    let large = with(until(NOW), json!({"text": {"S": "x".repeat(300_000)}}));
+    (0..20).for_each(|id| put(&mut db, "Orders", id, large.clone()));
+    db.ok("DeleteTable", json!({"TableName": "dropped"}));
+    add_index(&mut db);
+    db.pool.0.change_leader();
+    for _ in 0..2 {
+        let writes = db.pool.0.sweep_once().writes;
+        let bytes: usize = writes
+            .iter()
+            .filter_map(|(_, value)| value.as_ref())
+            .map(Bytes::len)
+            .sum();
+        assert!(
+            writes.len() < 1_500 && bytes < 3 << 19,
+            "{} records, {bytes} bytes",
+            writes.len()
+        );
+    }
+    assert!((1..3_000).contains(&names_under(&db, b"\0\x02I").len()));
+    assert!((1..1_000).contains(&count(&mut db, "expiring").as_u64().unwrap()));
+    assert_eq!(shown_index(&mut db), ("CREATING".into(), 4));
+    wait(&mut db, 0);
+    assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 20));
+    assert_eq!(
+        (count(&mut db, "expiring"), names_under(&db, b"\0\x02")),
+        (json!(0), vec![])
+    );
+}
+
+#[test]
+fn on_a_full_disk_a_backfill_waits_and_deletions_go_on() {
+    let mut db = Db::default();
+    for name in ["dropped", "expiring", "Orders"] {
+        fill(&mut db, name, 5, NOW + 1);
+    }
+    db.ok("UpdateTimeToLive", ttl("expiring", "until", true));
+    wait(&mut db, 0);
+    add_index(&mut db);
+    db.pool.0.moment.is_full = true;
+    assert!(
+        db.error("CreateTable", table("other"))
+            .starts_with("ServiceUnavailable")
+    );
+    db.ok("DeleteTable", json!({"TableName": "dropped"}));
+    wait(&mut db, 1_000);
+    assert_eq!(
+        (count(&mut db, "expiring"), names_under(&db, b"\0\x02")),
+        (json!(0), vec![])
+    );
+    assert_eq!(shown_index(&mut db), ("CREATING".into(), 0));
+    db.pool.0.moment.is_full = false;
+    wait(&mut db, 0);
+    assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 5));
+}
+
+#[test]
+fn a_backfill_waits_a_minute_for_the_repair_of_an_item() {
+    for is_repaired in [true, false] {
+        let mut db = Db::default();
+        fill(&mut db, "Orders", 10, NOW);
+        let (name, record) = damage(&mut db, b"\0\x02I", 4);
+        add_index(&mut db);
+        (0..59).for_each(|_| wait(&mut db, 1_000));
+        assert_eq!(shown_index(&mut db), ("CREATING".into(), 4));
+        if is_repaired {
+            db.pool.0.records.insert(name, record);
+        }
+        wait(&mut db, 2_000);
+        assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 9 + u64::from(is_repaired)));
+    }
+}
+
+#[test]
+fn damage_holds_up_only_the_items_that_it_concerns_and_only_until_its_repair() {
+    // An item, the counts, the schema, and the owner of the number.
+    for (prefix, left) in [
+        (&b"\0\x02I"[..], 1),
+        (b"\0\x02C", 50),
+        (b"\0\x01T", 50),
+        (b"\0\x01O", 50),
+    ] {
+        let mut db = Db::default();
+        for name in ["Orders", "other"] {
+            fill(&mut db, name, 50, NOW + 1);
+            db.ok("UpdateTimeToLive", ttl(name, "until", true));
+        }
+        wait(&mut db, 0);
+        let (name, record) = damage(&mut db, prefix, 0);
+        wait(&mut db, 1_000);
+        assert_eq!(
+            (count(&mut db, "other"), names_under(&db, b"\0\x02I").len()),
+            (json!(0), left)
+        );
+        db.pool.0.records.insert(name, record);
+        wait(&mut db, 60_000);
+        assert_eq!(count(&mut db, "Orders"), 0);
+    }
+}
+
+#[test]
+fn a_drop_ends_though_its_own_record_and_an_item_are_damaged() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 10, NOW + 100);
+    db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
+    wait(&mut db, 0);
+    db.ok("DeleteTable", orders(json!({})));
+    damage(&mut db, b"\0\x02I", 0);
+    damage(&mut db, b"\0\x01W", 0);
+    db.pool.0.change_leader();
+    wait(&mut db, 0);
+    assert_eq!(leftovers(&db), names_under(&db, EXPIRIES));
+    wait(&mut db, 100_000);
+    assert_eq!(leftovers(&db), Vec::<Bytes>::new());
+}
+
+#[test]
+fn records_of_this_release_keep_their_meaning() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 1, NOW + 1);
+    let item = names_under(&db, b"\0\x02I").remove(0);
+    let slot = [item[3], item[4] & 0xfc, 0, 0, 0];
+    db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
+    let chore = &db.pool.0.records[&b"\0\x01W\0\0\0\0\0\0\x02X"[..]];
+    assert_eq!(chore, r#"{"from":[],"ttl_attributes":[]}"#);
+    assert_eq!(db.pool.0.records[&b"\0\x01O\0\0\0\0\0\0\x02"[..]], "Orders");
+    wait(&mut db, 0);
+    assert_eq!(
+        names_under(&db, EXPIRIES),
+        [[EXPIRIES, &slot, &(NOW + 1).to_be_bytes(), &item].concat()]
+    );
+    let settings = r#"{"region":"x","id":"y","billing":"OnDemand","on_demand_since_ms":1500,"is_protected":true,
+        "throughput":{"maximum":[7,null],"warm":[8,9]},"tags":[["a","b"]],"of_a_later_release":1}"#;
+    db.pool
+        .0
+        .records
+        .insert(b"\0\x02M\0\0\0\0\0"[..].into(), settings.into());
+    let shown = describe(&mut db);
+    let billing = json!({"BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": 1.5});
+    assert_eq!(shown["BillingModeSummary"], billing);
+    assert_eq!(shown["OnDemandThroughput"], json!({"MaxReadRequestUnits": 7}));
+    assert_eq!(shown["DeletionProtectionEnabled"], true);
+    let tags = db.ok("ListTagsOfResource", json!({"ResourceArn": shown["TableArn"]}));
+    assert_eq!(tags["Tags"], json!([{"Key": "a", "Value": "b"}]));
+}
