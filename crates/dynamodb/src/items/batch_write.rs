@@ -1,5 +1,5 @@
-//! BatchWriteItem. A batch is one job. It leaves writes unprocessed only if they would not fit that job with their index
-//! entries, or if they are puts and the disk is full.
+//! BatchWriteItem. A batch is one job. It leaves writes unprocessed only if they would not fit that job with their
+//! index entries, or if they are puts and the disk is full.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

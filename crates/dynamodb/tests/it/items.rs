@@ -12,7 +12,10 @@ pub const MISMATCH: &str = "ValidationException: The provided key element does n
 pub fn db() -> Db {
     let mut db = Db::default();
     create(&mut db, "plain", json!({}));
-    let index = |name: &str, keys: &[&str], projection: Value| json!({"IndexName": name, "KeySchema": schema(keys), "Projection": projection});
+    let index = |name: &str, keys: &[&str], projection: Value| {
+        let keys = schema(keys);
+        json!({"IndexName": name, "KeySchema": keys, "Projection": projection})
+    };
     let defined = [("pk", "S"), ("sk", "N"), ("rank", "N"), ("team", "S")];
     let indexes = json!({
         "KeySchema": schema(&["pk", "sk"]),

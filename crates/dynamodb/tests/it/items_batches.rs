@@ -36,7 +36,8 @@ fn batches_write_and_read_several_tables_by_name_or_arn() {
     let writes = json!({arn: [putting(player.clone())], "plain": [putting(sized("a", 5_000)), deleting("old")]});
     let request =
         json!({"RequestItems": writes, "ReturnConsumedCapacity": "TOTAL", "ReturnItemCollectionMetrics": "SIZE"});
-    let capacity = |indexed: f64, plain: f64| json!([{"TableName": arn, "CapacityUnits": indexed}, {"TableName": "plain", "CapacityUnits": plain}]);
+    let units = |table: &str, units: f64| json!({"TableName": table, "CapacityUnits": units});
+    let capacity = |indexed, plain| [units(arn, indexed), units("plain", plain)];
     let metrics = json!({arn: [{"ItemCollectionKey": key("a"), "SizeEstimateRangeGB": [0.0, 1.0]}]});
     let reply =
         json!({"ConsumedCapacity": capacity(1.0, 6.0), "ItemCollectionMetrics": metrics, "UnprocessedItems": {}});

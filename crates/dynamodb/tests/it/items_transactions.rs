@@ -139,7 +139,8 @@ fn a_full_disk_refuses_a_transaction_instead_of_cancelling_it() {
 #[test]
 fn a_token_applies_its_transaction_once_for_ten_minutes_and_for_one_access_key() {
     let mut db = db();
-    let request = |pk| json!({"TransactItems": [{"Update": increment(pk)}], "ClientRequestToken": "t", "ReturnConsumedCapacity": "TOTAL"});
+    let rest = json!({"ClientRequestToken": "t", "ReturnConsumedCapacity": "TOTAL"});
+    let request = |pk| with(json!({"TransactItems": [{"Update": increment(pk)}]}), rest.clone());
     db.ok("TransactWriteItems", request("a"));
     db.pool.0.change_leader();
     db.pool.0.pass(599_999);
