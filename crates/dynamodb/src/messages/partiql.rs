@@ -69,12 +69,6 @@ pub(crate) fn not_a_condition() -> Error {
     Error::validation("WHERE clause must contain an expression that resolves to a boolean")
 }
 
-pub(crate) fn unknown_type_name(name: &str, types: &str) -> Error {
-    Error::validation(format!(
-        "Invalid attribute type name found; type: {name}, valid types: {{{types}}}"
-    ))
-}
-
 pub(crate) fn set_argument_count(function: &str, at: Position) -> Error {
     Error::validation(format!("{function} must have exactly two arguments at {at}"))
 }

@@ -67,10 +67,7 @@ impl Builder {
             }
             _ => return Err(messages::not_a_condition()),
         };
-        if let (Test::HasType, [_, Operand::Constant(position)]) = (test, &operands[..]) {
-            check_type_name(&self.constants[*position])?;
-        }
-        Term::checked(test, operands, &self.constants, Wording::Newer)
+        Term::checked(test, operands, &self.constants, Wording::Older)
     }
 
     fn operands(&mut self, nodes: &[Node]) -> Result<Vec<Operand>> {
@@ -149,13 +146,4 @@ fn type_of(name: &str) -> Result<Value> {
         _ => return Err(messages::unknown_type(name)),
     };
     Ok(Value::S(own.into()))
-}
-
-/// A statement lists the types in another order than an expression does.
-fn check_type_name(value: &Value) -> Result<()> {
-    const TYPES: [&str; 10] = ["N", "BS", "L", "B", "NULL", "M", "S", "SS", "NS", "BOOL"];
-    match value {
-        Value::S(name) if !TYPES.contains(&name.as_str()) => Err(messages::unknown_type_name(name, &TYPES.join(","))),
-        _ => Ok(()),
-    }
 }

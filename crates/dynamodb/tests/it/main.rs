@@ -12,6 +12,7 @@ mod pages;
 mod pages_add_up;
 mod partiql;
 mod partiql_batches;
+mod partiql_errors;
 mod retries;
 mod tables;
 mod tables_model;
