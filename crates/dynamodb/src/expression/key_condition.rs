@@ -1,5 +1,7 @@
 //! Key conditions: the few conditions that a Query can answer by the order of keys.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, Operand, Term, Test};
@@ -45,21 +47,19 @@ impl KeyCondition {
         if condition.terms.iter().any(|term| matches!(term, Term::Or | Term::Not)) {
             return Err(messages::not_a_key_operator());
         }
-        let mut clauses: Vec<(&str, Test, &[Operand])> = Vec::new();
-        for term in &condition.terms {
-            let Term::Test(test, operands) = term else { continue };
-            let name = attribute_of(operands)?;
-            if clauses.iter().any(|(known, ..)| *known == name) {
-                return Err(messages::two_conditions_on_a_key());
-            }
-            clauses.push((name, *test, operands));
+        let clauses = condition.terms.iter().filter_map(|term| match term {
+            Term::Test(test, operands) => Some((*test, operands)),
+            _ => None,
+        });
+        let mut seen = BTreeSet::new();
+        let mut names = clauses.clone().filter_map(|(_, operands)| attribute_of(operands).ok());
+        if names.any(|name| !seen.insert(name)) {
+            return Err(messages::two_conditions_on_a_key());
         }
-        if clauses.len() > KEY_CONDITIONS_MAX {
+        if seen.len() > KEY_CONDITIONS_MAX {
             return Err(messages::too_many_key_conditions());
         }
-        let tests = clauses.into_iter().map(|(name, test, operands)| {
-            key_test(test, operands, &condition.constants).map(|test| (name.to_owned(), test))
-        });
+        let tests = clauses.map(|(test, operands)| key_test(test, operands, &condition.constants));
         tests.collect::<Result<_>>().map(Self)
     }
 }
@@ -79,19 +79,22 @@ fn attribute_of(operands: &[Operand]) -> Result<&str> {
     name.ok_or_else(messages::no_key_in_a_condition)
 }
 
-fn key_test(test: Test, operands: &[Operand], constants: &[Value]) -> Result<KeyTest> {
+fn key_test(test: Test, operands: &[Operand], constants: &[Value]) -> Result<(String, KeyTest)> {
+    let is_value_first = matches!(operands, [Operand::Constant(_), ..]);
     let test = match test {
-        _ if matches!(operands, [Operand::Path(_), ..]) => test,
-        Test::Lt => Test::Gt,
-        Test::Le => Test::Ge,
-        Test::Gt => Test::Lt,
-        Test::Ge => Test::Le,
-        Test::Between | Test::BeginsWith => return Err(messages::key_is_not_first(test.name())),
-        _ => test,
+        Test::Lt if is_value_first => Test::Gt,
+        Test::Le if is_value_first => Test::Ge,
+        Test::Gt if is_value_first => Test::Lt,
+        Test::Ge if is_value_first => Test::Le,
+        Test::Between | Test::BeginsWith if is_value_first => return Err(messages::key_is_not_first(test.name())),
+        Test::Eq | Test::Lt | Test::Le | Test::Gt | Test::Ge | Test::Between | Test::BeginsWith => test,
+        _ => return Err(messages::not_a_key_operator()),
     };
+    let name = attribute_of(operands)?;
     let values: Vec<_> = operands
         .iter()
         .filter_map(|operand| operand.constant(constants))
         .collect();
-    KeyTest::new(test, &values).ok_or_else(messages::not_a_key_operator)
+    let test = KeyTest::new(test, &values).ok_or_else(messages::not_a_key_operator)?;
+    Ok((name.into(), test))
 }

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::{Action, Condition, Expressions, Form, Operand, Path, Piece, Projection, Step, Term, Test, Update};
+use super::{CONDITION, KEY_CONDITION, PROJECTION, UPDATE};
 use crate::error::Result;
 use crate::json::Json;
 use crate::limits::{CONDITION_OPERANDS_MAX, ITEM_BYTES_MAX};
@@ -22,10 +23,10 @@ fn read(member: &str, text: &str) -> Result<Expressions> {
         }
     }
     let form = match member {
-        "ConditionExpression" | "UpdateExpression" => Form::Update,
+        CONDITION | UPDATE => Form::Update,
         _ => Form::Query,
     };
-    if member == "ProjectionExpression" {
+    if member == PROJECTION {
         request["KeyConditions"] = json!({"k": {"ComparisonOperator": "EQ", "AttributeValueList": [{"S": "k"}]}});
     }
     Expressions::read(&Json::parse(request.to_string().as_bytes())?.json, form)
@@ -67,15 +68,15 @@ fn paths() -> impl Strategy<Value = Path> {
 fn the_deepest_expressions_fit_half_the_stack_of_a_thread() {
     let nested = |open: &str, core: &str, levels| format!("{}{core}{}", open.repeat(levels), ")".repeat(levels));
     let check = move || {
-        let deepest = read("ConditionExpression", &nested("(NOT ", "c = :n", 299)).unwrap();
+        let deepest = read(CONDITION, &nested("(NOT ", "c = :n", 299)).unwrap();
         assert!(deepest.condition.unwrap().holds(&item()));
         for (member, start, open) in [
-            ("ConditionExpression", "", "("),
-            ("ConditionExpression", "", "(a=b OR "),
-            ("ConditionExpression", "", "f("),
-            ("ConditionExpression", "a=", "("),
-            ("UpdateExpression", "SET a=", "("),
-            ("UpdateExpression", "SET a=", "f(a,"),
+            (CONDITION, "", "("),
+            (CONDITION, "", "(a=b OR "),
+            (CONDITION, "", "f("),
+            (CONDITION, "a=", "("),
+            (UPDATE, "SET a=", "("),
+            (UPDATE, "SET a=", "f(a,"),
         ] {
             let error = |levels| {
                 read(member, &format!("{start}{}", nested(open, "c", levels)))
@@ -92,7 +93,7 @@ fn the_deepest_expressions_fit_half_the_stack_of_a_thread() {
 
 #[test]
 fn a_value_is_in_a_job_once_however_often_it_is_used() {
-    let condition = read("ConditionExpression", "a = :l OR b IN (:l, :l) OR c = :l")
+    let condition = read(CONDITION, "a = :l OR b IN (:l, :l) OR c = :l")
         .unwrap()
         .condition
         .unwrap();
@@ -138,7 +139,7 @@ fn what_would_cost_too_much_does_not_decode() {
 proptest! {
     #[test]
     fn any_words_are_refused_or_compile_to_what_a_job_can_carry(
-        member in select(&["ConditionExpression", "UpdateExpression", "KeyConditionExpression", "ProjectionExpression"][..]),
+        member in select(&[CONDITION, UPDATE, KEY_CONDITION, PROJECTION][..]),
         start in select(&["", "SET a = ", "REMOVE ", "a = :n "][..]),
         words in vec(select(&[
             "a", "b[0]", "a.b", ":n", ":l", "#x", "(", ")", ",", "=", "<", "+", "AND", "OR", "NOT", "IN", "BETWEEN",
@@ -157,7 +158,8 @@ proptest! {
         (
             select(&[Test::Ne, Test::Lt, Test::Between, Test::In, Test::HasType, Test::Contains][..]),
             vec(prop_oneof![
-                paths().prop_map(Operand::Path), paths().prop_map(Operand::Size), (0..3_usize).prop_map(Operand::Constant),
+                paths().prop_map(Operand::Path), paths().prop_map(Operand::Size),
+                (0..3_usize).prop_map(Operand::Constant),
             ], 0..4),
         ).prop_map(|(test, operands)| Term::Test(test, operands)),
     ], 0..6)) {

@@ -5,6 +5,9 @@ use serde_json::{Value, json};
 use crate::expressions::{database, passes, request, with};
 use crate::harness::Db;
 
+/// What makes a case of a given size, the largest size that passes, and the error for the next.
+type Limit<'a, T> = (&'a dyn Fn(usize) -> T, usize, &'a str);
+
 /// Without what all errors of a single write begin with. No table is needed for it.
 #[track_caller]
 pub fn refusal(operation: &str, request: Value) -> String {
@@ -200,7 +203,7 @@ fn each_limit_admits_its_value_and_refuses_the_next() {
     let operators = |count: usize| format!("{}size(b) <> :0", "NOT ".repeat(count - 2));
     let candidates = |count: usize| format!("n IN ({})", vec![":2"; count].join(","));
     let levels = |count: usize| format!("{} <> :0", vec!["a"; count].join("."));
-    let cases: [(&dyn Fn(usize) -> String, usize, &str); 4] = [
+    let cases: [Limit<'_, String>; 4] = [
         (
             &padded,
             4_096,
@@ -238,9 +241,9 @@ fn each_limit_admits_its_value_and_refuses_the_next() {
 }
 
 fn with_placeholders(condition: &str, names: Value, values: Value) -> Value {
-    request(
-        json!({"ConditionExpression": condition, "ExpressionAttributeNames": names, "ExpressionAttributeValues": values}),
-    )
+    request(json!({
+        "ConditionExpression": condition, "ExpressionAttributeNames": names, "ExpressionAttributeValues": values,
+    }))
 }
 
 #[test]
@@ -309,7 +312,7 @@ fn placeholders_and_what_they_stand_for_are_bounded() {
             Value::Null,
         )
     };
-    let cases: [(&dyn Fn(usize) -> Value, usize, &str); 3] = [
+    let cases: [Limit<'_, Value>; 3] = [
         (&key, 255, "contains a key that is too long; size of key: 256"),
         (&value, 2 << 20, "ExpressionAttributeValues exceeds max size"),
         (&uses, 9, "stand for more than 262144 bytes"),

@@ -45,7 +45,7 @@ fn a_key_condition_may_have_its_tests_and_their_operands_in_any_order() {
 fn a_key_condition_has_only_what_the_order_of_keys_can_answer() {
     for (texts, end) in [
         (
-            "a = :1 OR b = :1; NOT a = :1; a <> :1; a IN (:1); contains(a, :1)",
+            "a = :1 OR b = :1; NOT a = :1; a <> :1; a IN (b); contains(a.b, :1)",
             "operator used in KeyConditionExpression",
         ),
         (
@@ -57,7 +57,7 @@ fn a_key_condition_has_only_what_the_order_of_keys_can_answer() {
         ("a = b", "Multiple attribute names used in one condition"),
         (":1 = :2", "No key attribute specified"),
         (
-            "begins_with(:x, a); :1 BETWEEN a AND :2",
+            "begins_with(:x, :x); :1 BETWEEN a AND :2",
             "operator must have the key attribute as its first operand",
         ),
     ] {
@@ -106,8 +106,8 @@ fn a_scan_has_the_older_texts_for_its_placeholders() {
     };
     assert_eq!(
         error(Some("a = :v")),
-        "ExpressionAttributeValues contains invalid value: The parameter cannot be converted to a numeric value for key \
-         :v"
+        "ExpressionAttributeValues contains invalid value: The parameter cannot be converted to a numeric value for \
+         key :v"
     );
     assert!(error(None).ends_with("when using expressions: FilterExpression is null"));
 }
