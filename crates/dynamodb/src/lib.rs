@@ -16,6 +16,8 @@ mod caller;
 mod capacity;
 mod error;
 mod expression;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod items;
 mod job;
 mod json;

@@ -1,0 +1,130 @@
+//! A pool with tables and items, and valid requests of every operation to it.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::Value;
+use torc_txn::{Job, Name};
+
+use crate::{Caller, InMemory, Response};
+
+pub(super) const CALLER: Caller<'static> = Caller {
+    access_key: "key",
+    region: "eu-west-1",
+    host: "localhost",
+    attempt: None,
+    is_lenient: true,
+    visible: None,
+};
+
+#[derive(Deserialize)]
+pub(super) struct Sample {
+    pub operation: String,
+    pub body: Value,
+}
+
+pub(super) struct Samples {
+    /// Each succeeds on the pool as it is at first.
+    pub requests: Vec<Sample>,
+    /// Each with the index of its request.
+    pub jobs: Vec<(usize, Job)>,
+    /// The index of a request, and the pointer to a string in it.
+    pub texts: Vec<(usize, String)>,
+    /// Every value in any request, with the last step to it.
+    pub parts: Vec<(String, Value)>,
+    records: BTreeMap<Name, Bytes>,
+}
+
+pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
+    let read = |text| serde_json::from_str::<Vec<Sample>>(text).expect("the samples are JSON");
+    let mut pool = InMemory::default();
+    for Sample { operation, body } in read(include_str!("setup.json")) {
+        let response = send(&mut pool, &operation, body.to_string().as_bytes());
+        assert_eq!(
+            response.status,
+            200,
+            "{operation}: {}",
+            String::from_utf8_lossy(&response.body)
+        );
+        pool.0.sweep();
+    }
+    let requests = read(include_str!("requests.json"));
+    let (mut jobs, mut texts, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+    for (index, sample) in requests.iter().enumerate() {
+        jobs.extend(super::job_of(sample).map(|job| (index, job)));
+        for pointer in pointers(&sample.body) {
+            let part = sample.body.pointer(&pointer).expect("it was found there");
+            parts.push((last_step(&pointer).to_owned(), part.clone()));
+            texts.extend(part.is_string().then_some((index, pointer)));
+        }
+    }
+    Samples {
+        requests,
+        jobs,
+        texts,
+        parts,
+        records: records(&pool),
+    }
+});
+
+pub(super) fn pool() -> InMemory {
+    let mut pool = InMemory::default();
+    pool.0.records = SAMPLES.records.clone();
+    pool
+}
+
+/// Without the database's own, such as its answers to the last calls.
+pub(super) fn records(pool: &InMemory) -> BTreeMap<Name, Bytes> {
+    let mut records = pool.0.records.clone();
+    records.split_off(&[0, 1][..])
+}
+
+pub(super) fn target(operation: &str) -> String {
+    format!("DynamoDB_20120810.{operation}")
+}
+
+pub(super) fn send(pool: &mut InMemory, operation: &str, body: &[u8]) -> Response {
+    pool.request(&target(operation), body, &CALLER)
+}
+
+/// To the value itself, and to all in it.
+pub(super) fn pointers(json: &Value) -> Vec<String> {
+    let children: Vec<(String, &Value)> = match json {
+        Value::Object(members) => (members.iter())
+            .map(|(name, json)| (name.replace('~', "~0").replace('/', "~1"), json))
+            .collect(),
+        Value::Array(elements) => (0..).map(|index: usize| index.to_string()).zip(elements).collect(),
+        _ => Vec::new(),
+    };
+    let mut all = vec![String::new()];
+    for (step, child) in children {
+        all.extend(pointers(child).iter().map(|rest| format!("/{step}{rest}")));
+    }
+    all
+}
+
+pub(super) fn last_step(pointer: &str) -> &str {
+    pointer.rsplit('/').next().unwrap_or_default()
+}
+
+/// Otherwise most edited expressions would fail for them alone.
+pub(super) fn drop_unused_placeholders(json: &mut Value) {
+    let Value::Object(members) = json else {
+        return json
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .for_each(drop_unused_placeholders);
+    };
+    let texts: String = members.values().filter_map(Value::as_str).collect();
+    members.retain(|name, json| match json {
+        Value::Object(placeholders) if name.starts_with("ExpressionAttribute") => {
+            placeholders.retain(|placeholder, _| texts.contains(placeholder));
+            !placeholders.is_empty()
+        }
+        _ => true,
+    });
+    members.values_mut().for_each(drop_unused_placeholders);
+}

@@ -1,0 +1,108 @@
+//! The fuzz targets on seeded bytes, and the golden bytes of the samples.
+
+use super::samples::{self, SAMPLES};
+use crate::Operation;
+use crate::caller::fingerprint;
+
+const SEEDS: u64 = 300;
+
+/// The edits must be mild enough for some to succeed, or only the first checks would be tested.
+fn survives(target: fn(&[u8]) -> usize) {
+    let mut served = 0;
+    for seed in 0..SEEDS {
+        let data: Vec<u8> = (0..6)
+            .flat_map(|block| fingerprint(&[&seed.to_le_bytes(), &[block]]))
+            .collect();
+        served += std::panic::catch_unwind(|| target(&data)).unwrap_or_else(|_| panic!("with the seed {seed}"));
+    }
+    assert!(served as u64 > SEEDS / 20, "only {served} succeeded");
+}
+
+#[test]
+fn edited_requests_are_answered_and_leave_the_tables_readable() {
+    survives(super::request);
+}
+
+#[test]
+fn edited_expressions_are_answered() {
+    survives(super::expression);
+}
+
+#[test]
+fn edited_statements_are_answered() {
+    survives(super::statement);
+}
+
+#[test]
+fn edited_jobs_cause_no_panic() {
+    survives(super::job);
+}
+
+#[test]
+fn damaged_records_cause_no_panic() {
+    survives(super::record);
+}
+
+#[test]
+fn every_operation_has_samples_and_they_succeed() {
+    let mut failures = Vec::new();
+    for sample in &SAMPLES.requests {
+        let response = samples::send(
+            &mut samples::pool(),
+            &sample.operation,
+            sample.body.to_string().as_bytes(),
+        );
+        let text = String::from_utf8_lossy(&response.body);
+        if response.status != 200 || text.contains("\"Error\"") {
+            failures.push(format!("{text} for {}", sample.body));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    for Operation { name, .. } in Operation::all() {
+        assert!(SAMPLES.requests.iter().any(|sample| sample.operation == name), "{name}");
+    }
+}
+
+/// Each title on a line, and below it the bytes, escaped.
+#[track_caller]
+fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u8])>) {
+    let mut text = String::new();
+    for (title, bytes) in entries {
+        text += &format!("{title}\n");
+        for line in bytes
+            .escape_ascii()
+            .to_string()
+            .replace(' ', "\\x20")
+            .as_bytes()
+            .chunks(116)
+        {
+            text += &format!("  {}\n", String::from_utf8_lossy(line));
+        }
+    }
+    assert!(
+        text == golden,
+        "they are now:\n{text}which is not what other releases read"
+    );
+}
+
+/// Nodes of two releases serve side by side during an upgrade.
+#[test]
+fn jobs_keep_their_bytes() {
+    let inventory = crate::inventory(None).job;
+    let jobs = (SAMPLES.jobs.iter()).map(|(index, job)| (SAMPLES.requests[*index].operation.clone(), job));
+    let jobs = jobs.chain([("inventory".into(), &inventory)]);
+    assert_golden(
+        include_str!("jobs.golden"),
+        jobs.map(|(title, job)| (title, &job.as_bytes()[..])),
+    );
+}
+
+#[test]
+fn records_keep_their_names_and_their_bytes() {
+    let records = samples::pool().0.records;
+    let hexadecimal = |name: &[u8]| name.iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_golden(
+        include_str!("records.golden"),
+        records.iter().map(|(name, value)| (hexadecimal(name), &value[..])),
+    );
+}
