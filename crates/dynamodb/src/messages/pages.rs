@@ -132,9 +132,6 @@ pub(crate) fn no_segment() -> Error {
     )
 }
 
-pub(crate) fn segment_too_high(segment: i64, total: i64) -> Error {
-    Error::validation(format!(
-        "The Segment parameter is zero-based and must be less than parameter TotalSegments: Segment: {segment} is \
-         not less than TotalSegments: {total}"
-    ))
+pub(crate) fn segment_too_high() -> Error {
+    Error::validation("The Segment parameter is zero-based and must be less than parameter TotalSegments")
 }

@@ -33,7 +33,7 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
         (None, None) => (0, 1),
         (Some(_), None) => return Err(messages::no_total_segments()),
         (None, Some(_)) => return Err(messages::no_segment()),
-        (Some(segment), Some(total)) if segment >= total => return Err(messages::segment_too_high(segment, total)),
+        (Some(segment), Some(total)) if segment >= total => return Err(messages::segment_too_high()),
         (Some(segment), Some(total)) => (segment as u32, total as u32),
     };
     let page = PageRequest::new(request, start, Expressions::read(request, Form::Scan)?)?;

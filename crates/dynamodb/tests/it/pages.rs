@@ -367,7 +367,7 @@ fn a_start_key_belongs_to_one_segment() {
     assert_eq!(statuses.iter().filter(|status| **status == 200).count(), 1);
     assert!(
         db.error("Scan", request(3))
-            .ends_with("Segment: 3 is not less than TotalSegments: 3")
+            .ends_with("must be less than parameter TotalSegments")
     );
     assert!(
         db.error("Scan", scan(json!({"Segment": 0})))
