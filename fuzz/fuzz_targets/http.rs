@@ -58,7 +58,8 @@ fn check_request(data: &[u8], rights: &Rights) {
             assert!(*rights != *READER || is_for_the_reader(&planned.command));
         }
         Route::Node(request) => assert!(is_admitted && may_ask(rights, &request), "{request:?}"),
-        Route::DynamoDb(..) => assert!(is_admitted),
+        Route::DynamoDb(..) | Route::Buckets => assert!(is_admitted),
+        Route::Table(name) => assert!(is_admitted && rights.may_see(name.split('/').next().expect("a name"))),
         Route::Answer(reply) => {
             assert!(is_admitted || reply.status.is_client_error());
             assert!(method.as_str() == "HEAD" || reply.body.first() == Some(&b'{'));
@@ -83,7 +84,7 @@ fn may_ask(rights: &Rights, request: &NodeRequest) -> bool {
             SecurityRequest::ShowNode => *rights == Rights::Anonymous,
             _ => false,
         },
-        (Rights::Anonymous, _) | (_, NodeRequest::Buckets | NodeRequest::InspectContext(_)) => true,
+        (Rights::Anonymous, _) | (_, NodeRequest::InspectContext(_)) => true,
         (_, NodeRequest::Bucket(bucket)) => *bucket.name == *READABLE,
         _ => false,
     }

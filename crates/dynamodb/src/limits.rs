@@ -7,7 +7,7 @@ pub const REQUEST_BYTES_MAX: usize = 16 << 20;
 pub(crate) const JSON_VALUES_MAX: usize = 1 << 21;
 pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
 /// An item's names and values.
-pub(crate) const ITEM_BYTES_MAX: usize = 400 << 10;
+pub const ITEM_BYTES_MAX: usize = 400 << 10;
 /// Levels of values in an item, of which its attributes are the first.
 pub(crate) const NESTING_MAX: usize = 32;
 pub(crate) const EXPRESSION_BYTES_MAX: usize = 4_096;

@@ -1,4 +1,4 @@
-//! A driver for tests and fuzzing: the whole way of a request, on a pool in memory.
+//! The whole way of a request, on a pool in memory: for tests, fuzzing and the checks of an import.
 
 use torc_txn::{Ending, Languages, Memory};
 

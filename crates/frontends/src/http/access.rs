@@ -110,7 +110,9 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         // The body names the tables, and is checked as at the DynamoDB port.
         E::DynamoDb => Need::Key,
         E::ShowBucket if allows(rights, Need::Monitor).is_ok() => Need::Monitor,
-        E::ShowBucket | E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect => Need::Read(bucket),
+        // An index has the grants of its table.
+        E::ShowBucket => Need::Read(bucket.split_once('/').map_or(bucket, |(table, _)| table)),
+        E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect => Need::Read(bucket),
         E::ExportRecords | E::ExportRecord => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
         E::ImportRecord | E::PutBucket | E::DropBucket => Need::Manage(bucket),

@@ -4,7 +4,7 @@ use torc_core::base::id::{NodeId, Place};
 use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::place_of;
-use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
+use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, StorageClass};
 
 use crate::http::api::{
     BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, PlacementView, RingView,
@@ -15,11 +15,17 @@ use crate::http::problem::Problem;
 use crate::http::reply::HttpReply;
 
 impl BucketsView {
-    /// All buckets of a catalog.
+    /// All buckets of a catalog, which does not know the tables.
     #[must_use]
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
-        let buckets = catalog.iter().map(|bucket| BucketView::of(bucket, ring)).collect();
-        Self { buckets }
+        let mut buckets = Vec::from_iter(catalog.iter().map(|bucket| BucketView::of(bucket, ring)));
+        let pool = buckets.extract_if(.., |bucket| bucket.name == POOL).next();
+        Self {
+            buckets,
+            pool,
+            tables: None,
+            tables_error: None,
+        }
     }
 }
 
@@ -53,6 +59,8 @@ impl BucketView {
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
+            items: None,
+            bytes: None,
         }
     }
 }

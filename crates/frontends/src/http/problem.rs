@@ -212,6 +212,13 @@ impl Problem {
     #[must_use]
     pub(crate) fn no_such_bucket(name: &str) -> Self {
         let name: String = name.chars().take(64).collect();
+        if crate::http::route::is_of_table(&name) {
+            let text = format!(
+                "'{name}' would be a DynamoDB table or index, which this route does not serve; use DynamoDB's port or \
+                 POST /v1/dynamodb/{{operation}}"
+            );
+            return Self::new(Code::NoSuchBucket, text);
+        }
         Self::new(
             Code::NoSuchBucket,
             format!("no bucket is named '{name}'; GET /v1/buckets lists those there are"),

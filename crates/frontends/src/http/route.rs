@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{CONTENT_RANGE, TRANSFER_ENCODING};
 use http::{HeaderMap, Method};
-use torc_core::access::{Permit, Rights};
+use torc_core::access::{Permit, Rights, TABLE_PREFIX};
 use torc_core::base::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog, Mode};
@@ -39,6 +39,10 @@ pub enum Route {
     Node(NodeRequest),
     /// An operation of DynamoDB's API, by its name and its body.
     DynamoDb(String, Bytes),
+    /// `BucketsView::of`, with the tables that the pool lists.
+    Buckets,
+    /// The `BucketView` of a table or a global index, by its name as a bucket.
+    Table(String),
     /// An answer at once.
     Answer(HttpReply),
 }
@@ -46,8 +50,6 @@ pub enum Route {
 /// What the shell answers by itself.
 #[derive(Clone, PartialEq, Debug)]
 pub enum NodeRequest {
-    /// `BucketsView::of`.
-    Buckets,
     /// `BucketView::of`.
     Bucket(Arc<Bucket>),
     /// `ClusterView`.
@@ -201,6 +203,16 @@ pub(crate) fn bucket_of(name: &str, catalog: &Catalog) -> Result<Arc<Bucket>, Pr
     bucket.ok_or_else(|| Problem::no_such_bucket(&decoded))
 }
 
+/// A percent-encoded name, decoded, if it is that of a table or a global index.
+fn table_of(bucket: &str) -> Option<String> {
+    let name = String::from_utf8_lossy(&percent::decode(bucket).ok()?).into_owned();
+    is_of_table(&name).then_some(name)
+}
+
+pub(crate) fn is_of_table(bucket: &str) -> bool {
+    bucket.strip_prefix(TABLE_PREFIX).is_some_and(|name| !name.is_empty())
+}
+
 impl Request<'_> {
     /// The bucket of a percent-encoded name.
     pub(crate) fn bucket(&self, name: &str) -> Result<Arc<Bucket>, Problem> {
@@ -286,7 +298,8 @@ fn dispatch(
             Some(context) => Route::Node(NodeRequest::InspectContext(context)),
             None => return Err(Problem::bad_request("the query parameter 'context' is missing")),
         },
-        Endpoint::ListBuckets => Route::Node(NodeRequest::Buckets),
+        Endpoint::ListBuckets => Route::Buckets,
+        Endpoint::ShowBucket if let Some(table) = table_of(bucket) => Route::Table(table),
         Endpoint::ShowBucket => Route::Node(NodeRequest::Bucket(request.bucket(bucket)?)),
         Endpoint::PutBucket => order(Order::PutBucket(Box::new(BucketChange::parse(bucket, &request)?))),
         Endpoint::DropBucket => order(Order::DropBucket(request.bucket(bucket)?.id)),

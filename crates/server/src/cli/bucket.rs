@@ -5,17 +5,18 @@ use comfy_table::{Table, TableStyle};
 use http::Method;
 use serde_json::{Value, json};
 use torc_core::base::limits::REPLICAS_MAX;
+use torc_core::model::bucket::POOL;
 use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};
 use super::terminal::{note, one_line};
-use super::{Session, cluster, percent, print_line, typed, values};
+use super::{Session, cluster, percent, print_line, tables, typed, values};
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
 pub enum BucketCommand {
-    /// List all buckets
+    /// List all buckets, and DynamoDB's tables and global indexes
     List,
     /// Show one bucket
     Show {
@@ -26,7 +27,7 @@ pub enum BucketCommand {
     Create(Settings),
     /// Change the settings that are named; mode, conflict, durability and storage can't change
     Set(Settings),
-    /// Delete a bucket with all its records
+    /// Delete a bucket, a table or a global index with all its records
     Drop {
         /// Its name
         name: String,
@@ -129,14 +130,18 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 print_line(&answer.to_string());
                 return Ok(());
             }
-            print_line(&table(&typed(&answer)?));
+            let all: BucketsView = typed(&answer)?;
+            print_line(&table(&all));
+            if let Some(why) = all.tables_error {
+                note(&format!("torc: warning: {why}"));
+            }
             Ok(())
         }
         BucketCommand::Show { name } => {
             let bucket = session.json_of(&path(name))?;
             show(&bucket, session)?;
             if !session.json
-                && let Some(group) = session.group_of(name)?
+                && let Some(group) = session.group_of(tables::named_by(name).map_or(name.as_str(), |_| POOL))?
             {
                 print_line(&format!("{:16} {}", "group", one_line(&group.message)));
             }
@@ -144,7 +149,10 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
         }
         BucketCommand::Create(settings) => put(settings, "if-none-match", session),
         BucketCommand::Set(settings) => {
-            ask_about_fewer_copies(settings, session)?;
+            // The node refuses a table, and says what to use.
+            if tables::named_by(&settings.name).is_none() {
+                ask_about_fewer_copies(settings, session)?;
+            }
             put(settings, "if-match", session)?;
             let moves_data = settings.n.is_some() || settings.placement.is_some();
             // The bucket has changed, even if something blocks its moves.
@@ -165,7 +173,10 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 &format!("Delete bucket '{name}' and all its records for good?"),
                 session.json,
             )?;
-            session.send(Intent::Change, Method::DELETE, &path(name), &[], &Value::Null)?;
+            match tables::named_by(name) {
+                Some(table) => tables::delete(table, session)?,
+                None => drop(session.send(Intent::Change, Method::DELETE, &path(name), &[], &Value::Null)?),
+            }
             session.tell(&json!({ "dropped": name }), &format!("bucket '{name}' is dropped"));
             Ok(())
         }
@@ -216,7 +227,7 @@ fn table(all: &BucketsView) -> String {
     let mut table = Table::new();
     let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
     table.load_style(TableStyle::new()).set_header(columns);
-    for bucket in &all.buckets {
+    for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
         let (name, mode, n) = (bucket.name.as_str(), bucket.mode.as_str(), bucket.n.to_string());
         let (durability, storage) = (bucket.durability.as_str(), bucket.storage.as_str());
         table.add_row(
@@ -246,9 +257,12 @@ fn show(answer: &Value, session: &Session) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A consistent bucket has no conflicts, whatever its field says.
+/// A consistent bucket or a table has no conflicts, whatever its field says.
 fn conflict(bucket: &BucketView) -> &str {
-    if bucket.mode == BucketMode::Consistent {
+    if matches!(
+        bucket.mode,
+        BucketMode::Consistent | BucketMode::Table | BucketMode::Index
+    ) {
         "-"
     } else {
         bucket.conflict.as_str()

@@ -12,6 +12,7 @@ use clap::{ArgGroup, Args};
 use http::Method;
 use serde::Deserialize;
 use serde_json::json;
+use torc_core::model::bucket::POOL;
 use torc_frontends::http::api::{BucketMode, BucketView};
 use torc_redis::Piece;
 
@@ -22,11 +23,11 @@ use super::output::Output;
 use super::pieces::Pieces;
 use super::pool::Pool;
 use super::progress::Progress;
-use super::proof::{self, NO_RECORDS, Prover};
+use super::proof::{self, NO_RECORDS, Prover, Sum};
 use super::settings::Settings;
 use super::sources::buckets_in;
 use super::terminal::note;
-use super::{Session, percent, print_line, values};
+use super::{Session, percent, print_line, tables, values};
 use crate::config::home;
 
 /// The file that marks a directory whose export did not finish.
@@ -38,12 +39,15 @@ const PAGE_ITEMS: usize = 1_000;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").args(["bucket", "all"]).required(true))]
 pub struct ExportArgs {
-    /// The bucket
+    /// The bucket, or ddb.NAME for a DynamoDB table
     pub bucket: Option<String>,
     /// The file to write; an older one stays until the new one is complete [default: standard output]
     #[arg(long, short, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
     pub output: Option<PathBuf>,
-    /// Export every bucket, each into a file of its name in this directory, and their settings
+    /// Where to write a table's schema and the check of its items [default: NAME.table.json beside the file of -o]
+    #[arg(long, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
+    pub table: Option<PathBuf>,
+    /// Export every bucket and table, each into a file of its name in this directory, and their settings
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
     /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a
@@ -81,6 +85,13 @@ type Scribes = Pool<Part, Result<Lines, Failure>>;
 
 /// Reads one bucket after another. One that can't be read does not keep the others from being exported.
 pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
+    if let Some(schema) = &args.table {
+        let is_table = args.bucket.as_deref().and_then(tables::named_by).is_some();
+        if !is_table || args.output.as_ref() == Some(schema) {
+            let text = "--table names a file of its own for the schema of a DynamoDB table, ddb.NAME";
+            return Err(Failure::local("bad_request", text));
+        }
+    }
     let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
     let mut scribes = Pool::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
@@ -94,26 +105,46 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         None => Vec::from_iter(args.bucket.clone()),
     };
     for (at, bucket) in buckets.into_iter().enumerate() {
+        if let Some(why) = directory
+            .as_mut()
+            .and_then(|directory| directory.unlisted.take_if(|_| bucket == POOL))
+        {
+            missing.push((bucket, why));
+            continue;
+        }
         let path = args
             .all
             .as_ref()
             .map(|dir| file_of(dir, &bucket))
             .or(args.output.clone());
-        let output = path.map_or_else(|| Ok(Output::stdout()), |path| Output::create(&path));
-        let (mut output, mut prover) = (output.map_err(unwritable)?, Prover::default());
+        let output = path.as_deref().map_or_else(|| Ok(Output::stdout()), Output::create);
+        let output = output.map_err(unwritable)?;
         if has_files && at == 0 {
             scribes.fail_on_signals().map_err(unwritable)?;
         }
-        let write = |lines: Result<Lines, Failure>| {
-            let (lines, mut text) = (lines?, Vec::new());
-            for (line, digest) in &lines {
-                prover.push(line, *digest, &mut text);
-            }
-            progress.add(lines.len() as u64, 0);
-            output.write(&text).map_err(unwritable)
+        let table = match &directory {
+            Some(directory) => directory.settings.tables.get(&bucket).map(String::as_str),
+            None => tables::named_by(&bucket),
         };
-        match copy(&bucket, &args.r, session, &mut scribes, write) {
-            Ok(()) => end(bucket, output, prover, directory.as_mut()).map_err(unwritable)?,
+        let written = match table {
+            Some(table) => {
+                let beside = path.filter(|_| matches!(output, Output::File(..)));
+                let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
+                tables::export::write(table, output, schema, session, |items| {
+                    progress.add(items, 0);
+                    // A signal shows there.
+                    scribes.discard()
+                })
+            }
+            None => write_bucket(&bucket, args, output, session, &mut scribes, &mut progress),
+        };
+        match written {
+            Ok(sum) => {
+                if let Some(directory) = &mut directory {
+                    directory.settings.files.get_or_insert_default().insert(bucket, sum);
+                    directory.write_lists().map_err(unwritable)?;
+                }
+            }
             Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
             Err(why) => {
                 scribes.discard()?;
@@ -137,15 +168,27 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Finishes a bucket whose records are all written.
-fn end(bucket: String, mut output: Output, prover: Prover, directory: Option<&mut Directory<'_>>) -> io::Result<()> {
+fn write_bucket(
+    bucket: &str,
+    args: &ExportArgs,
+    mut output: Output,
+    session: &mut Session,
+    scribes: &mut Scribes,
+    progress: &mut Progress,
+) -> Result<Sum, Failure> {
+    let mut prover = Prover::default();
+    copy(bucket, &args.r, session, scribes, |lines| {
+        let (lines, mut text) = (lines?, Vec::new());
+        for (line, digest) in &lines {
+            prover.push(line, *digest, &mut text);
+        }
+        progress.add(lines.len() as u64, 0);
+        output.write(&text).map_err(unwritable)
+    })?;
     let (last_line, sum) = prover.finish();
-    let needs_mark = sum.records == 0 && directory.is_none();
-    output.write(if needs_mark { NO_RECORDS.as_bytes() } else { &last_line })?;
-    output.finish()?;
-    let Some(directory) = directory else { return Ok(()) };
-    directory.settings.files.get_or_insert_default().insert(bucket, sum);
-    directory.write_lists()
+    let needs_mark = sum.records == 0 && args.all.is_none();
+    let written = output.write(if needs_mark { NO_RECORDS.as_bytes() } else { &last_line });
+    written.and_then(|()| output.finish()).map(|()| sum).map_err(unwritable)
 }
 
 /// A backup of all buckets. Its lists always say which files are new, so a backup that fails or is killed never looks
@@ -153,6 +196,8 @@ fn end(bucket: String, mut output: Output, prover: Prover, directory: Option<&mu
 struct Directory<'a> {
     path: &'a Path,
     settings: Settings,
+    /// Why the tables are unknown. The pool's name then stands for them in the lists, and never gets a file.
+    unlisted: Option<Failure>,
 }
 
 impl<'a> Directory<'a> {
@@ -164,10 +209,20 @@ impl<'a> Directory<'a> {
                  which bucket is which Redis database",
             );
         }
+        let mut unlisted = None;
+        if settings.may_have_tables {
+            settings.tables = tables::export::all(session).unwrap_or_else(|why| {
+                unlisted = Some(why.reworded(|why| format!("its tables can't be listed. {why}")));
+                [(POOL.to_owned(), String::new())].into()
+            });
+        }
         std::fs::create_dir_all(path).map_err(unwritable)?;
         // Such a file may be the only copy of a dropped bucket, so it stays.
         let mut left_over = buckets_in(path).map_err(unwritable)?;
-        left_over.retain(|bucket| settings.kind_of(bucket).is_none());
+        left_over.retain(|bucket| match tables::named_by(bucket) {
+            Some(_) => unlisted.is_none() && !settings.tables.contains_key(bucket),
+            None => settings.kind_of(bucket).is_none(),
+        });
         for bucket in left_over.iter().filter(|_| !session.json) {
             let file = file_of(path, bucket);
             note(&format!(
@@ -176,7 +231,11 @@ impl<'a> Directory<'a> {
             ));
         }
         (settings.files, settings.left_over) = (Some(BTreeMap::new()), left_over);
-        let directory = Self { path, settings };
+        let directory = Self {
+            path,
+            settings,
+            unlisted,
+        };
         directory.write_lists().map_err(unwritable)?;
         Ok(directory)
     }
@@ -342,6 +401,6 @@ fn bad_answer(why: &str) -> Failure {
     Failure::local("bad_answer", why)
 }
 
-fn unwritable(error: io::Error) -> Failure {
+pub fn unwritable(error: io::Error) -> Failure {
     Failure::local("unwritable", format!("cannot write the export: {error}"))
 }

@@ -12,8 +12,9 @@ use super::pieces::Pieces;
 use super::pool::Pool;
 use super::progress::Progress;
 use super::sources::{self, Doubts, Source};
+use super::tables::source::Source as TableSource;
 use super::terminal::note;
-use super::{Session, percent, print_line, values};
+use super::{Session, percent, print_line, tables, values};
 use crate::config::home;
 
 /// The most records and bytes that one connection sends at a time.
@@ -24,11 +25,15 @@ const BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").args(["bucket", "all"]).required(true))]
 pub struct ImportArgs {
-    /// The bucket; of the same kind as the one that was exported
+    /// The bucket, of the same kind as the one that was exported; or ddb.NAME for a DynamoDB table
     pub bucket: Option<String>,
-    /// The file to read [default: standard input]
+    /// The file to read, or the folder of DynamoDB's export to S3 [default: standard input]
     #[arg(value_parser = home::parser())]
     pub file: Option<PathBuf>,
+    /// A table's schema: what `aws dynamodb describe-table` prints, or the schema file of `torc export` [default:
+    /// NAME.table.json beside the file]
+    #[arg(long, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
+    pub table: Option<PathBuf>,
     /// Import every file that `torc export --all` wrote into this directory, and create the buckets that are missing
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
@@ -53,10 +58,10 @@ struct Target {
 
 /// What was merged.
 #[derive(Default)]
-struct Merged {
-    records: u64,
-    /// Records that a consistent bucket did not use.
-    skipped: u64,
+pub struct Merged {
+    pub records: u64,
+    /// Records that a consistent bucket or a table did not use.
+    pub skipped: u64,
 }
 
 /// An import under way.
@@ -72,14 +77,23 @@ struct Import {
 /// Sends lines over several connections; the first that is not merged ends it and is named.
 pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     let (mut doubts, bucket) = (Doubts::new(args.partial), args.bucket.as_deref().unwrap_or_default());
-    let sources = match &args.all {
+    let (file, schema) = (args.file.as_deref(), args.table.as_deref());
+    let (sources, of_tables) = match &args.all {
         Some(dir) => sources::of_directory(dir, &mut doubts, session)?,
-        None => vec![sources::of_file(bucket, args.file.as_deref(), &mut doubts, session)?],
+        None if schema.is_some() || tables::named_by(bucket).is_some() => {
+            let source = TableSource::of_arguments(bucket, file, schema, &mut doubts, session);
+            (Vec::new(), vec![source.map_err(sources::before_anything)?])
+        }
+        None => (vec![sources::of_file(bucket, file, &mut doubts, session)?], Vec::new()),
     };
     doubts.tell();
+    for source in &of_tables {
+        tables::import::create(source, session)?;
+    }
+    let items = of_tables.iter().map(|source| Some(source.records));
     let mut import = Import {
         pool: Pool::start(session, merge_all)?,
-        progress: Progress::new("merged", sources.iter().map(|source| source.records).sum()),
+        progress: Progress::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
         doubts,
         skipped: 0,
         unfinished: Vec::new(),
@@ -93,6 +107,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         import.send(source, &target, session)?;
     }
     import.wait()?;
+    tables::import::send(&of_tables, session, |merged| import.count(merged))?;
     import.doubts.tell();
     let records = import.progress.finish(session.json);
     report(records, import.skipped, &import.unfinished, session.json)

@@ -282,15 +282,25 @@ pub fn not_whole(error: &str, why: &str) -> Failure {
     Failure::local(error, format!("{why}; --partial imports what is there, as it reads"))
 }
 
-fn foreign(line: &[u8], error: &serde_json::Error) -> String {
+/// What is wrong with a file that has JSON, but not a record on each line.
+pub fn misshapen(line: &[u8]) -> Option<&'static str> {
     if line.starts_with(b"[") {
-        return "it begins a JSON array, and an export has a record on each line; `jq -c '.[]'` makes those".into();
+        Some("it begins a JSON array, and an export has a record on each line; `jq -c '.[]'` makes those")
+    } else if line == b"{" {
+        Some("the record is spread over several lines; `jq -c .` puts each on one")
+    } else if line.contains(&b'\r') {
+        Some("the lines end in CR alone; save the file with LF or CRLF")
+    } else {
+        None
     }
-    if line == b"{" {
-        return "the record is spread over several lines; `jq -c .` puts each on one".into();
+}
+
+fn foreign(line: &[u8], error: &serde_json::Error) -> String {
+    if let Some(why) = misshapen(line) {
+        return why.into();
     }
-    if line.contains(&b'\r') {
-        return "the lines end in CR alone; save the file with LF or CRLF".into();
+    if line.starts_with(b"{\"Item\"") {
+        return "it is an item of a DynamoDB table; import it into ddb.NAME".into();
     }
     let told = error.to_string();
     let why = told

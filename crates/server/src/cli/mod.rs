@@ -33,6 +33,7 @@ mod put;
 mod settings;
 mod sources;
 mod status;
+mod tables;
 mod terminal;
 mod text;
 mod tls;
@@ -175,9 +176,9 @@ pub enum Command {
     Admin(admin::AdminArgs),
     /// Show what each replica holds for a key, or what is inside a context
     Inspect(inspect::InspectArgs),
-    /// Write the records of a bucket, or of all, as JSON lines: a backup
+    /// Write the records of a bucket or a table, or of all, as JSON lines: a backup
     Export(export::ExportArgs),
-    /// Merge exported records into a bucket
+    /// Merge exported records into a bucket or a table
     Import(import::ImportArgs),
     /// Load your own CSV, TSV or JSON lines into a bucket
     Load(load::LoadArgs),

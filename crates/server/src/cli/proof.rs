@@ -44,7 +44,7 @@ impl TryFrom<Written> for Sum {
 }
 
 impl Sum {
-    fn add(&mut self, digest: u64) {
+    pub fn add(&mut self, digest: u64) {
         self.records += 1;
         self.check = XxHash3_64::oneshot_with_seed(self.check, &digest.to_be_bytes());
     }

@@ -8,7 +8,7 @@ use std::path::Path;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use torc_core::model::bucket::{Bucket, POOL};
+use torc_core::model::bucket::Bucket;
 use torc_frontends::http::api::Databases;
 
 use super::Session;
@@ -29,6 +29,12 @@ pub struct Settings {
     buckets: Vec<Value>,
     /// Names of buckets, by number; empty if the key lacks `monitor`.
     databases: Databases,
+    /// The names of DynamoDB's tables, by the stems of their files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tables: BTreeMap<String, String>,
+    /// The cluster may have tables that the key can see. Only the leader of their bucket knows for sure.
+    #[serde(skip)]
+    pub may_have_tables: bool,
     /// What the export has written, by bucket. Releases before 0.3.0 wrote no such list.
     pub files: Option<BTreeMap<String, Sum>>,
     /// Buckets that the cluster did not have, whose files were in the directory before.
@@ -39,16 +45,17 @@ pub struct Settings {
 impl Settings {
     /// Those that the cluster has now.
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
-        let mut buckets = session.json_of("/v1/buckets")?["buckets"].take();
-        if let Some(all) = buckets.as_array_mut() {
-            // Its records are reached only through DynamoDB's operations.
-            all.retain(|bucket| bucket["name"] != POOL);
-        }
+        let listed = session.json_of("/v1/buckets")?;
+        let may_have_tables = !listed["tables"].is_null() || !listed["tables_error"].is_null();
         let databases = session
             .cluster_if_granted()?
             .map(|cluster| cluster.databases)
             .unwrap_or_default();
-        serde_json::from_value(json!({ "buckets": buckets, "databases": databases }))
+        serde_json::from_value(json!({ "buckets": listed["buckets"], "databases": databases }))
+            .map(|settings| Self {
+                may_have_tables,
+                ..settings
+            })
             .map_err(|error| Failure::local("bad_answer", format!("the node's buckets or databases: {error}")))
     }
 
@@ -82,9 +89,12 @@ impl Settings {
         !self.databases.is_empty()
     }
 
-    /// The names of the buckets.
+    /// The names of the buckets, and the stems of the tables' files.
     pub fn names(&self) -> impl Iterator<Item = String> {
-        self.buckets.iter().map(|bucket| shown(&bucket["name"]))
+        self.buckets
+            .iter()
+            .map(|bucket| shown(&bucket["name"]))
+            .chain(self.tables.keys().cloned())
     }
 
     fn bucket(&self, name: &str) -> Option<&Value> {

@@ -5,15 +5,19 @@ use std::io::{self, Seek};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-use torc_core::model::bucket::Bucket;
+use torc_core::model::bucket::{Bucket, POOL};
 
-use super::Session;
 use super::export::{INCOMPLETE, file_of};
 use super::failure::Failure;
 use super::lines::{Reader, not_whole};
 use super::proof::Sum;
 use super::settings::{self, Settings};
+use super::tables::source::Source as TableSource;
 use super::terminal::{note, shell_word};
+use super::{Session, tables};
+
+/// Those of buckets, and those of tables.
+pub type Sources = (Vec<Source>, Vec<TableSource>);
 
 /// What to read into a bucket.
 pub struct Source {
@@ -47,7 +51,7 @@ impl Doubts {
         }
     }
 
-    fn found_gap(&mut self, why: String) -> Result<(), Failure> {
+    pub fn found_gap(&mut self, why: String) -> Result<(), Failure> {
         if !self.allows_part {
             return Err(not_whole("incomplete", &why));
         }
@@ -154,7 +158,8 @@ pub fn of_file(
     let Some(kind) = Settings::of_cluster(session)?.kind_of(bucket).or_else(of_unused) else {
         let advice = if Path::new(bucket).is_dir() {
             format!(
-                "for the directory of that name run `torc import --all {}`",
+                "for the directory of that name run `torc import --all {0}`, or if it is DynamoDB's export to S3, \
+                 `torc import ddb.NAME {0}`",
                 shell_word(bucket)
             )
         } else {
@@ -181,11 +186,11 @@ pub fn of_file(
 }
 
 /// The files of a directory. Once they are found good, the buckets that are missing are created.
-pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> Result<Vec<Source>, Failure> {
+pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> Result<Sources, Failure> {
     let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
-    let sources = checked(dir, then.as_ref(), &now, doubts).map_err(before_anything)?;
+    let sources = checked(dir, then.as_ref(), &now, doubts, session).map_err(before_anything)?;
     let Some(then) = then else { return Ok(sources) };
-    for Source { bucket, .. } in sources.iter().filter(|source| now.kind_of(&source.bucket).is_none()) {
+    for Source { bucket, .. } in sources.0.iter().filter(|source| now.kind_of(&source.bucket).is_none()) {
         then.create(bucket, session)?;
         note(&format!("bucket '{bucket}' is created"));
     }
@@ -199,7 +204,13 @@ pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> R
     Ok(sources)
 }
 
-fn checked(dir: &Path, then: Option<&Settings>, now: &Settings, doubts: &mut Doubts) -> Result<Vec<Source>, Failure> {
+fn checked(
+    dir: &Path,
+    then: Option<&Settings>,
+    now: &Settings,
+    doubts: &mut Doubts,
+    session: &mut Session,
+) -> Result<Sources, Failure> {
     if let Ok(lacking) = std::fs::read_to_string(dir.join(INCOMPLETE)) {
         let lacking = lacking.trim();
         doubts.found_gap(format!(
@@ -219,12 +230,24 @@ fn checked(dir: &Path, then: Option<&Settings>, now: &Settings, doubts: &mut Dou
     }
     if buckets.is_empty() {
         let text = format!(
-            "{} holds no file of a bucket; `torc export --all` writes them",
+            "{} holds no file of a bucket; `torc export --all` writes them, and `torc import ddb.NAME DIR` reads \
+             DynamoDB's export to S3",
             dir.display()
         );
         return Err(Failure::local("unreadable", text));
     }
-    let (mut sources, mut has_proof) = (Vec::new(), false);
+    let mut tables = Vec::new();
+    for stem in Vec::from_iter(buckets.extract_if(.., |bucket| tables::named_by(bucket).is_some())) {
+        let listed = then.and_then(|then| then.files.as_ref()?.get(&stem).copied());
+        tables.push(TableSource::of_backup(
+            &stem,
+            file_of(dir, &stem),
+            listed,
+            doubts,
+            session,
+        )?);
+    }
+    let (mut sources, mut has_proof) = (Vec::new(), !tables.is_empty());
     for (bucket, kind) in buckets.iter().zip(kinds(&buckets, dir, then, now)?) {
         let mut source = Source::open(bucket, kind, Some(&file_of(dir, bucket)))?;
         source.listed = then.and_then(|then| then.files.as_ref()?.get(bucket).copied());
@@ -240,13 +263,14 @@ fn checked(dir: &Path, then: Option<&Settings>, now: &Settings, doubts: &mut Dou
             file.display()
         ))?;
     }
-    Ok(sources)
+    Ok((sources, tables))
 }
 
 fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Doubts) -> Result<(), Failure> {
     for bucket in then.names() {
         let file = file_of(dir, &bucket).display().to_string();
         match (&then.files, buckets.contains(&bucket)) {
+            _ if bucket == POOL => doubts.found_gap("the export could not list DynamoDB's tables".into())?,
             // Those releases told their users to move a file away to leave its bucket out.
             (None, false) => doubts.gaps.push(format!("{file} is missing")),
             (Some(_), false) => doubts.found_gap(format!("{file} is missing"))?,
@@ -299,7 +323,7 @@ fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings
     Ok(kinds)
 }
 
-fn before_anything(failure: Failure) -> Failure {
+pub fn before_anything(failure: Failure) -> Failure {
     failure.reworded(|why| format!("nothing was imported: {why}"))
 }
 

@@ -14,6 +14,16 @@ use crate::http::api::words::words;
 pub struct BucketsView {
     /// By id.
     pub buckets: Vec<BucketView>,
+    // Neither it nor the tables are among `buckets`, whose readers expect that the other routes serve each of them.
+    /// The bucket that holds DynamoDB's tables, once it is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<BucketView>,
+    /// DynamoDB's tables by name, each followed by its global indexes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables: Option<Vec<BucketView>>,
+    /// Why the tables are not listed, if the pool did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables_error: Option<String>,
 }
 
 /// `GET /v1/buckets/{bucket}`.
@@ -41,13 +51,22 @@ pub struct BucketView {
     pub siblings_max: u32,
     /// Where the replicas are placed.
     pub placement: PlacementView,
+    /// How many items a table or an index has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub items: Option<u64>,
+    /// Their size, as DynamoDB counts it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
 }
 
 words! {
-    /// Whether a bucket takes writes whenever a node can, or only those that a majority agrees on.
+    /// Whether a bucket takes writes whenever a node can, or only those that a majority agrees on; or that it is
+    /// one of DynamoDB's tables or global indexes.
     BucketMode {
         Available = "available",
         Consistent = "consistent",
+        Table = "table",
+        Index = "index",
     }
 }
 
@@ -98,6 +117,7 @@ pub struct BucketSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = ["available", "consistent", null]))]
     pub mode: Option<BucketMode>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub n: Option<u8>,

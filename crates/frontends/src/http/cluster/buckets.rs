@@ -15,7 +15,7 @@ use torc_core::model::quorum::QuorumSize;
 
 use crate::http::api::{BucketMode, BucketSettings, ConflictRule, DurabilityLevel, PlacementView, StorageKind};
 use crate::http::problem::{Code, Problem};
-use crate::http::route::Request;
+use crate::http::route::{Request, is_of_table};
 use crate::http::{object, percent};
 
 const SPREAD: &str = "spread";
@@ -41,6 +41,12 @@ pub struct BucketChange {
 impl BucketChange {
     pub(crate) fn parse(name: &str, request: &Request<'_>) -> Result<Self, Problem> {
         let name = String::from_utf8_lossy(&percent::decode(name).unwrap_or_default()).into_owned();
+        if is_of_table(&name) {
+            return Err(Problem::bad_request(format!(
+                "DynamoDB's CreateTable and UpdateTable create and change tables and indexes; all have the copies of \
+                 the bucket '{POOL}', which `torc bucket set {POOL} --n N` changes"
+            )));
+        }
         // The pool's copies can be changed, but nobody creates it by its name.
         let is_of_pool = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
         if !Bucket::is_name(&name) && !is_of_pool {

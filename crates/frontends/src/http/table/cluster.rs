@@ -44,9 +44,9 @@ pub(super) const BUCKET: Resource = Resource {
     operations: &[
         show(
             Endpoint::ShowBucket,
-            "One bucket.",
+            "One bucket, table or global index.",
             &[ok("Its settings.", &[], Content::Json("Bucket"))],
-            &[Code::BadRequest, Code::NoSuchBucket],
+            &[Code::BadRequest, Code::NoSuchBucket, Code::Unavailable],
         ),
         Operation {
             method: Method::PUT,

@@ -294,7 +294,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
             Endpoint::ListBuckets,
             "All buckets.",
             &[ok("All of them.", &[], Content::Json("Buckets"))],
-            &[Code::BadRequest],
+            &[Code::BadRequest, Code::Busy],
         )],
     },
     cluster::BUCKET,

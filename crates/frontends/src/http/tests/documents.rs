@@ -32,7 +32,10 @@ pub(super) fn held<T: Serialize + DeserializeOwned + PartialEq + Debug>(document
 #[test]
 fn buckets_are_shown_with_the_copies_there_are() {
     let server = Server::new();
-    assert_eq!(server.node_request("GET", "/v1/buckets", b""), NodeRequest::Buckets);
+    assert!(matches!(
+        server.route(&http::Method::GET, "/v1/buckets", &[], b""),
+        Route::Buckets
+    ));
     let body = held(&BucketsView::of(&server.catalog, &server.ring), "Buckets");
     let names: Vec<&str> = body["buckets"]
         .as_array()

@@ -125,7 +125,9 @@ impl Server {
         let reply = match self.route(&method, target, pairs, body) {
             Route::Answer(reply) => reply,
             Route::Command(planned) => self.run(planned),
-            route @ (Route::Node(_) | Route::DynamoDb(..)) => panic!("{method} {target} asks the shell: {route:?}"),
+            route @ (Route::Node(_) | Route::DynamoDb(..) | Route::Buckets | Route::Table(_)) => {
+                panic!("{method} {target} asks the shell: {route:?}")
+            }
         };
         hold(&method, target, &reply);
         reply

@@ -128,7 +128,10 @@ fn every_row_is_routed_to_what_it_says() {
             let target = format!("{path}?{}", needed(operation, ""));
             let context = [("torc-context", &nothing_seen(&server, &target)[..])];
             let route = server.route(&operation.method, &target, &context, &body_of(operation));
-            let is_planned = matches!(route, Route::Command(_) | Route::Node(_) | Route::DynamoDb(..));
+            let is_planned = matches!(
+                route,
+                Route::Command(_) | Route::Node(_) | Route::DynamoDb(..) | Route::Buckets | Route::Table(_)
+            );
             match operation.endpoint {
                 Endpoint::OpenApi => assert!(matches!(route, Route::Answer(reply) if reply.status == 200)),
                 Endpoint::SetPace(work) => {

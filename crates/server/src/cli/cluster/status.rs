@@ -38,8 +38,8 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     for line in used.map(group_line).chain(work(&cluster, &reports)) {
         say(&line);
     }
-    let BucketsView { buckets } = session.read("/v1/buckets")?;
-    for BucketView { name, n, n_wanted, .. } in buckets {
+    let BucketsView { buckets, pool, .. } = session.read("/v1/buckets")?;
+    for BucketView { name, n, n_wanted, .. } in buckets.into_iter().chain(pool) {
         if cluster.state == ClusterState::Settled && n < n_wanted {
             say(&format!("Bucket {name} has {n} of {n_wanted} copies: add nodes."));
         }

@@ -15,10 +15,10 @@ use torc_core::node::Node;
 use torc_core::protocol::work::Work;
 use torc_frontends::http::api::{BlockReason, CircuitState, TransferKind};
 use torc_frontends::http::{
-    ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
-    GroupView, HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem,
-    QueuesView, RingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView, inspect_context,
-    may_stop, percent_encode_into, rfc3339,
+    ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, CacheView, ClockView, ClusterView, GroupView,
+    HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem, QueuesView,
+    RingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView, inspect_context, may_stop,
+    percent_encode_into, rfc3339,
 };
 
 use torc_store::Budget;
@@ -37,11 +37,6 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         Box::pin(admin::look_at_groups(shell)).await;
     }
     let reply = match request {
-        NodeRequest::Buckets => {
-            let mut all = BucketsView::of(shell.common.ring().catalog(), &shell.common.ring());
-            all.buckets.retain(|bucket| rights.may_see(&bucket.name));
-            HttpReply::document(&all)
-        }
         NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring())),
         NodeRequest::Cluster => {
             let name = &shell.common.config.cluster;

@@ -134,7 +134,7 @@ async fn answer(shell: &Shell, path: &str, rights: &Rights) -> HttpReply {
     ) {
         Route::Node(request) => Box::pin(status::answer(shell, request, &Method::GET, rights)).await,
         Route::Answer(reply) => reply,
-        Route::Command(_) | Route::DynamoDb(..) => Problem::no_such_path().reply(),
+        Route::Command(_) | Route::DynamoDb(..) | Route::Buckets | Route::Table(_) => Problem::no_such_path().reply(),
     }
 }
 

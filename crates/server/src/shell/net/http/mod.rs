@@ -2,6 +2,7 @@
 //! HTTP port and the DynamoDB port differ only in how a request is answered.
 
 mod body;
+mod buckets;
 mod dynamodb;
 mod guard;
 
@@ -233,6 +234,12 @@ async fn reply(
             ))
             .await
         }
+        Route::Buckets => Box::pin(buckets::list(shard, client, rights))
+            .await
+            .for_method(&head.method),
+        Route::Table(name) => Box::pin(buckets::show_table(shard, client, &name))
+            .await
+            .for_method(&head.method),
         Route::Node(request) => {
             if let (NodeRequest::Security(request), Some(audited)) = (&request, audited) {
                 audited.action += &request.details();

@@ -147,7 +147,7 @@ async fn perform(
     let may_write = call.job.may_write();
     let is_retry = may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
     client.holds(call.job.as_bytes().len());
-    let response = match outcome(shard, client, call).await {
+    let response = match outcome(shard, client, call, None).await {
         Ok(Outcome::Replies(replies, _)) => operation.respond(&replies),
         Ok(Outcome::Failed(failure)) => frontend::failed(&failure, is_retry).into(),
         Ok(_) => unreachable!("a call ends with replies or a failure"),
@@ -171,7 +171,7 @@ async fn perform(
 
 /// Asks the leader. A read that may be stale turns to this node's own records if the leader is silent, which
 /// serve for as long as they do for any stale read.
-pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call) -> Result<Outcome> {
+pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call, timeout_ms: Option<u32>) -> Result<Outcome> {
     let ask = async |stale, timeout_ms| -> Result<Outcome> {
         let options = Options {
             stale,
@@ -190,5 +190,5 @@ pub async fn outcome(shard: &Shard, client: &Rc<Client>, call: &Call) -> Result<
             outcome => return Ok(outcome),
         }
     }
-    ask(call.may_be_stale, None).await
+    ask(call.may_be_stale, timeout_ms).await
 }

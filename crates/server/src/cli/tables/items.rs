@@ -1,0 +1,133 @@
+//! Files of items in DynamoDB's JSON, one `{"Item":…}` on each line, plain or in gzip. Lines have nothing else, so that
+//! AWS can import them; their count and check are in the schema file.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::path::Path;
+
+use flate2::bufread::MultiGzDecoder;
+use serde_json::Value;
+
+use crate::cli::failure::Failure;
+use crate::cli::lines::misshapen;
+use crate::cli::proof::{self, Sum};
+use crate::cli::sources::unreadable;
+use crate::cli::text::Text;
+
+/// More than the largest item has, however JSON escapes it.
+const LINE_BYTES_MAX: usize = 8 << 20;
+/// A schema file or a manifest.
+const DOCUMENT_BYTES_MAX: usize = 64 << 20;
+
+pub struct Item {
+    pub line: u64,
+    /// Its attributes, as [`canonical`] writes them.
+    pub json: String,
+}
+
+/// An item's JSON, the same however a program has formatted it. The item is added to the sum.
+pub fn canonical(mut item: Value, sum: &mut Sum) -> String {
+    item.sort_all_objects();
+    let json = item.to_string();
+    sum.add(proof::digest("", "", &json));
+    json
+}
+
+pub struct Reader<'a> {
+    text: Text<Box<dyn Read>>,
+    origin: &'a str,
+    line: u64,
+    pub sum: Sum,
+    /// Where the file ends too early, if it does.
+    pub cut: Option<String>,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(file: File, origin: &'a str) -> Result<Self, Failure> {
+        let mut file = BufReader::new(file);
+        let start = file.fill_buf().map_err(|error| unreadable(origin, &error))?;
+        let source: Box<dyn Read> = if start.starts_with(b"\x1f\x8b") {
+            Box::new(MultiGzDecoder::new(file))
+        } else {
+            Box::new(file)
+        };
+        Ok(Self {
+            text: Text::new(source, None),
+            origin,
+            line: 0,
+            sum: Sum::default(),
+            cut: None,
+        })
+    }
+
+    pub fn next(&mut self) -> Result<Option<Item>, Failure> {
+        let mut bytes = Vec::new();
+        loop {
+            bytes.clear();
+            self.line += 1;
+            match (self.text.by_ref().take(LINE_BYTES_MAX as u64)).read_until(b'\n', &mut bytes) {
+                Ok(0) => return Ok(None),
+                Ok(LINE_BYTES_MAX) => return Err(self.bad(&format!("it is longer than {LINE_BYTES_MAX} bytes"))),
+                Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
+                    self.cut = Some(format!("{}: its gzip stream is cut short", self.origin));
+                    return Ok(None);
+                }
+                Err(error) if error.kind() == ErrorKind::InvalidData => return Err(self.bad(&error.to_string())),
+                Err(error) => return Err(unreadable(self.origin, &error)),
+            }
+            // Concatenated files have byte order marks in the middle.
+            let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
+            if text.is_empty() {
+                continue;
+            }
+            return match serde_json::from_slice(text) {
+                Ok(line) => self.item(line).map(Some),
+                Err(error) if error.is_eof() && !bytes.ends_with(b"\n") => {
+                    self.cut = Some(at_line(self.line, self.origin, "the file is cut short in this line"));
+                    Ok(None)
+                }
+                Err(error) => Err(self.bad(misshapen(text).unwrap_or(&format!("it is not JSON ({error})")))),
+            };
+        }
+    }
+
+    fn item(&mut self, mut line: Value) -> Result<Item, Failure> {
+        if line.as_object().is_some_and(|members| members.len() == 1) && line["Item"].is_object() {
+            let json = canonical(line["Item"].take(), &mut self.sum);
+            return Ok(Item { line: self.line, json });
+        }
+        Err(self.bad(if line.is_array() {
+            "it is a JSON array, and a table's file has an item on each line; `jq -c '.[]'` makes those"
+        } else if line["Items"].is_array() {
+            "it is the answer of a scan; `jq -c '{Item: .Items[]}'` makes lines of it"
+        } else if line["record"].is_string() {
+            "it is of the export of a bucket, not of a table"
+        } else {
+            r#"it must be {"Item":{…}} in DynamoDB's JSON, and have no other field"#
+        }))
+    }
+
+    pub fn bad(&self, why: &str) -> Failure {
+        Failure::local("bad_line", at_line(self.line, self.origin, why))
+    }
+}
+
+pub fn at_line(line: u64, origin: &str, why: &str) -> String {
+    format!("line {line} of {origin}: {why}")
+}
+
+/// A schema file or a manifest, however it was saved.
+pub fn whole_text(path: &Path) -> Result<String, Failure> {
+    let read = || -> io::Result<String> {
+        let mut text = String::new();
+        (Text::new(File::open(path)?, None).take(DOCUMENT_BYTES_MAX as u64 + 1)).read_to_string(&mut text)?;
+        if text.len() > DOCUMENT_BYTES_MAX {
+            return Err(io::Error::other(format!(
+                "it is longer than {DOCUMENT_BYTES_MAX} bytes"
+            )));
+        }
+        Ok(text)
+    };
+    read().map_err(|error| unreadable(&path.display().to_string(), &error))
+}
