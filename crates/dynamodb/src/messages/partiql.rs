@@ -26,12 +26,6 @@ pub(crate) fn source_too_long() -> Error {
     Error::validation("A path may contain at most 2 components in the FROM clause")
 }
 
-pub(crate) fn table_name() -> Error {
-    Error::validation(
-        "Table name should be within the length [3, 255] and only contain 'a-z', 'A-Z', '0-9', '-', '_', '.'.",
-    )
-}
-
 pub(crate) fn insert_into_index(at: Position) -> Error {
     Error::validation(format!(
         "FROM clause may only contain a single table name in data manipulation statements at {at}"
@@ -50,10 +44,6 @@ pub(crate) fn duplicate_column(name: &str) -> Error {
     Error::validation(format!("Duplicate identifiers in select clause: {name}"))
 }
 
-pub(crate) fn unsupported_clause(clause: &str, at: Position) -> Error {
-    Error::validation(format!("Unsupported clause: {clause} at {at}"))
-}
-
 /// In a `Condition` or an `Update`.
 pub(crate) fn unsupported_operator(kind: &str, operator: &str) -> Error {
     Error::validation(format!(
@@ -63,10 +53,6 @@ pub(crate) fn unsupported_operator(kind: &str, operator: &str) -> Error {
 
 pub(crate) fn unknown_function(name: &str, at: Position) -> Error {
     Error::validation(format!("Unrecognized function: {name} at {at}"))
-}
-
-pub(crate) fn not_a_condition() -> Error {
-    Error::validation("WHERE clause must contain an expression that resolves to a boolean")
 }
 
 pub(crate) fn set_argument_count(function: &str, at: Position) -> Error {
@@ -280,4 +266,16 @@ pub(crate) fn unknown_type(name: &str) -> Error {
 
 pub(crate) fn returning_of_insert() -> Error {
     Error::validation("An INSERT has no RETURNING clause")
+}
+
+pub(crate) fn table_name() -> Error {
+    Error::validation("A table's name has 3 to 255 letters, digits, '-', '_' and '.'")
+}
+
+pub(crate) fn unsupported_clause(clause: &str, at: Position) -> Error {
+    Error::validation(format!("A statement can't have the clause {clause}, at {at}"))
+}
+
+pub(crate) fn not_a_condition() -> Error {
+    Error::validation("WHERE needs a condition, such as a comparison")
 }
