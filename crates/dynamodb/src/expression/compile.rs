@@ -106,7 +106,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
                     let formula = self.formula(name, last(&mut stack, operands), is_nested)?;
                     stack.push(formula);
                 }
-                Node::Action(section) => actions.push(self.action(section, std::mem::take(&mut stack))?),
+                Node::Action(section) => actions.push(self.action(section, std::mem::take(&mut stack))),
                 Node::EndOfSection(section) if sections.contains(&section) => {
                     return Err(messages::repeated_section(section));
                 }
@@ -114,7 +114,12 @@ impl<'a, 'request> Compiler<'a, 'request> {
                 Node::Test(..) | Node::Logic(_) => {}
             }
         }
-        Update::new(actions, self.constants)
+        if actions.iter().any(|(_, action)| action.is_err()) {
+            // An overlap comes before a wrong operand of ADD or DELETE.
+            check_disjoint(actions.iter().map(|(target, _)| target))?;
+        }
+        let actions = actions.into_iter().map(|(target, action)| Ok((target, action?)));
+        Update::new(actions.collect::<Result<_>>()?, self.constants)
     }
 
     fn parse(&self, text: &'a str, grammar: fn(&mut Parser<'a>) -> Parsed<()>) -> Result<Vec<Node<'a>>> {
@@ -210,7 +215,7 @@ impl<'a, 'request> Compiler<'a, 'request> {
     }
 
     /// The operands are the target and, unless it is `REMOVE`, a value.
-    fn action(&self, section: &str, operands: Vec<Vec<Piece>>) -> Result<(Path, Action)> {
+    fn action(&self, section: &str, operands: Vec<Vec<Piece>>) -> (Path, Result<Action>) {
         let mut pieces = operands.into_iter().flatten();
         let Some(Piece::Path(target)) = pieces.next() else {
             unreachable!("the grammar begins an action with a path");
@@ -220,12 +225,12 @@ impl<'a, 'request> Compiler<'a, 'request> {
             ("ADD" | "DELETE", &[Piece::Constant(position)]) => match (section, &self.constants[position]) {
                 ("ADD", Value::N(_) | Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Add(position),
                 (_, Value::Ss(_) | Value::Ns(_) | Value::Bs(_)) => Action::Delete(position),
-                (_, value) => return Err(messages::action_type(section, value)),
+                (_, value) => return (target, Err(messages::action_type(section, value))),
             },
             (_, []) => Action::Remove,
             _ => Action::Set(formula),
         };
-        Ok((target, action))
+        (target, Ok(action))
     }
 }
 

@@ -198,6 +198,14 @@ fn reserved_words_come_first_and_overlaps_last_and_the_rest_from_left_to_right()
 }
 
 #[test]
+fn an_overlap_comes_before_a_wrong_operand_of_add() {
+    check(
+        "UpdateExpression",
+        &[("ADD a :x REMOVE a", "path one: [a], path two: [a]")],
+    );
+}
+
+#[test]
 fn each_limit_admits_its_value_and_refuses_the_next() {
     let padded = |bytes: usize| format!("{:<bytes$}", "n = :2");
     let operators = |count: usize| format!("{}size(b) <> :0", "NOT ".repeat(count - 2));
