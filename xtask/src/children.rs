@@ -109,6 +109,15 @@ pub fn start(command: &mut Command, name: &str) -> anyhow::Result<Child> {
         .with_context(|| format!("cannot start `{name}`"))
 }
 
+/// A child whose process group ends when this is dropped.
+pub struct Running(pub Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        end_group(&mut self.0);
+    }
+}
+
 /// Sends a signal to a child, unless it has ended.
 pub fn signal(child: &mut Child, signal: Signal) {
     if matches!(child.try_wait(), Ok(None)) {
@@ -240,6 +249,21 @@ pub fn memory_bytes(pid: u32, field: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kilobytes = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
     kilobytes.unwrap_or(0) * 1_024
+}
+
+/// The processor time that these processes have used, in microseconds.
+pub fn cpu_us(pids: &[u32]) -> anyhow::Result<f64> {
+    let mut ticks = 0.0;
+    for pid in pids {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+        let fields = stat
+            .rsplit_once(')')
+            .context("a process has a name")?
+            .1
+            .split_whitespace();
+        ticks += fields.skip(11).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()?;
+    }
+    Ok(ticks * 1e6 / rustix::param::clock_ticks_per_second() as f64)
 }
 
 #[cfg(test)]

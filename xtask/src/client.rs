@@ -11,6 +11,18 @@ use ureq::{Agent, RequestBuilder};
 /// Longer than any request of the load is allowed to take at the server.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
 
+/// What every request of DynamoDB's protocol has. The signature has the form of one, and is not valid.
+pub const DYNAMODB_HEADERS: &[(&str, &str)] = &[
+    ("Content-Type", "application/x-amz-json-1.0"),
+    ("X-Amz-Date", "20260101T000000Z"),
+    (
+        "Authorization",
+        "AWS4-HMAC-SHA256 Credential=test/20260101/us-east-1/dynamodb/aws4_request, \
+         SignedHeaders=content-type;host;x-amz-date;x-amz-target, \
+         Signature=0000000000000000000000000000000000000000000000000000000000000000",
+    ),
+];
+
 /// An answer: status, the context if there was one, and the body.
 #[derive(Debug)]
 pub struct Answer {
@@ -98,6 +110,18 @@ impl Client {
         let answer = read(answer).map_err(|error| anyhow!("{method} {url} {body}: {error}"))?;
         ensure!(answer.status < 300, "{method} {url} {body}: {}", answer.body.trim());
         Ok(serde_json::from_str(&answer.body).unwrap_or_default())
+    }
+
+    /// An operation of DynamoDB's protocol, at a server that takes any signature. It has to succeed.
+    pub fn dynamodb(&self, address: &str, operation: &str, request: &Value) -> anyhow::Result<Value> {
+        let mut post = self.agent.post(format!("http://{address}/"));
+        for (name, value) in DYNAMODB_HEADERS {
+            post = post.header(*name, *value);
+        }
+        let post = post.header("X-Amz-Target", format!("DynamoDB_20120810.{operation}"));
+        let answer = read(post.send(request.to_string())).map_err(|error| anyhow!("{operation}: {error}"))?;
+        ensure!(answer.status == 200, "{operation}: {}", answer.body);
+        Ok(serde_json::from_str(&answer.body)?)
     }
 
     /// A node's metrics, each summed over its labels; none if it does not answer.

@@ -6,9 +6,11 @@ mod children;
 mod ci;
 mod client;
 mod dist;
+mod dynamodb;
 mod frameworks;
 mod fuzz;
 mod hosts;
+mod leader;
 mod packages;
 mod redis_suite;
 mod server;
@@ -52,6 +54,8 @@ enum Task {
     Hosts(hosts::Options),
     /// Let real frameworks and clients work on three nodes while these are killed.
     Frameworks(frameworks::Options),
+    /// Check the DynamoDB port with real clients, with moto's tests, and against dynalite and moto.
+    Dynamodb(dynamodb::Options),
     /// Fuzz every parser that reads bytes from outside.
     Fuzz(fuzz::Options),
     /// Run units of Redis's own test suite against a cluster, and write docs/reference/redis-suite.md.
@@ -84,6 +88,7 @@ fn main() -> ExitCode {
         Task::Dist(options) => dist::run(&root, &options),
         Task::Bench(options) => bench::run(&root, &options),
         Task::Frameworks(options) => frameworks::run(&root, &options),
+        Task::Dynamodb(options) => dynamodb::run(&root, &options),
         Task::Fuzz(options) => fuzz::run(&root, &options),
         Task::Chaos(options) => chaos::run(&root, &options),
         Task::Hosts(options) => hosts::run(&root, &options),

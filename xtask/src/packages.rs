@@ -1,4 +1,4 @@
-//! Programs that tasks need: present, installed from Debian, PyPI or npm, or asked for in plain words.
+//! Programs that tasks need: present, installed from Debian, PyPI, npm or conda-forge, or asked for in plain words.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -51,6 +51,12 @@ pub fn ensure(programs: &[Program]) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The same for pairs of a command and its package.
+pub fn ensure_all(programs: &[(&'static str, &'static str)]) -> anyhow::Result<()> {
+    let programs = programs.iter().map(|&(command, package)| Program { command, package });
+    ensure(&programs.collect::<Vec<_>>())
+}
+
 /// Installs packages with apt-get.
 pub fn install(packages: &[&str]) -> anyhow::Result<()> {
     let list = packages.join(" ");
@@ -97,6 +103,21 @@ pub fn from_npm(folder: &Path, list: &str) -> anyhow::Result<()> {
         npm.args(["--no-audit", "--no-fund", "--prefix"]).arg(folder);
         children::run(npm.args(list.lines()), INSTALL_TIME_MAX)
     })
+}
+
+/// Gives the folder below `target/tools` in which `package`, such as `helm=3`, has the file or folder `wanted`.
+pub fn from_conda_forge(root: &Path, package: &str, wanted: &str) -> anyhow::Result<PathBuf> {
+    let folder = root.join("target/tools").join(package.replace('=', "-"));
+    if !folder.join(wanted).exists() {
+        if !is_present("micromamba") {
+            bail!("`{wanted}` is missing, and there is no `micromamba` to install conda-forge's {package}");
+        }
+        println!("installing {package}");
+        let mut create = Command::new("micromamba");
+        create.args("create --yes --quiet --override-channels --channel conda-forge --prefix".split(' '));
+        children::run(create.arg(&folder).arg(package), INSTALL_TIME_MAX)?;
+    }
+    Ok(folder)
 }
 
 fn unless_installed(folder: &Path, list: &str, install: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {

@@ -1,5 +1,5 @@
-//! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when
-//! dropped.
+//! The servers that tasks run: Redis, etcd, dynalite or this tree's own Torc, on free ports with a folder of its own,
+//! ended when dropped.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -79,6 +79,8 @@ pub enum Kind {
     ThreeRedis,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
+    /// dynalite, with its tables in memory.
+    Dynalite,
 }
 
 impl Kind {
@@ -97,7 +99,7 @@ pub struct Server {
     durability: Durability,
     base_port: u16,
     children: Vec<Child>,
-    /// Where its nodes speak the Redis protocol; those of etcd: gRPC.
+    /// Where its nodes speak the Redis protocol; those of etcd: gRPC; dynalite: DynamoDB's.
     pub addresses: Vec<String>,
     /// Where the nodes of `torc dev` speak HTTP.
     pub http: Vec<String>,
@@ -177,6 +179,20 @@ impl Server {
         self.base_port + 9
     }
 
+    /// Where its nodes speak DynamoDB's protocol.
+    pub fn dynamodb(&self) -> Vec<String> {
+        let offset = match self.kind {
+            Kind::Dynalite => 0,
+            _ if self.http.is_empty() => 4,
+            // The first node of `torc dev` is ten ports up.
+            _ => 14,
+        };
+        let nodes = (0..).take(self.addresses.len());
+        nodes
+            .map(|node| format!("127.0.0.1:{}", self.base_port + 10 * node + offset))
+            .collect()
+    }
+
     /// kill -9, then the same again on the same folder.
     pub fn kill_and_restart(&mut self) -> anyhow::Result<()> {
         for child in &mut self.children {
@@ -214,6 +230,7 @@ impl Server {
                 }
             }
             Kind::ThreeEtcd => self.launch_etcd()?,
+            Kind::Dynalite => self.launch_dynalite()?,
             Kind::Torc => self.launch_torc("")?,
             Kind::TorcWithin(mib) => self.launch_torc(&format!("memory_max = \"{mib}MiB\""))?,
             Kind::TorcOfShards(shards) => self.launch_torc(&format!("shards = {shards}"))?,
@@ -264,6 +281,23 @@ impl Server {
             self.add(logged(&mut command, &folder.join("etcd.log"))?, "etcd", port)?;
         }
         Ok(())
+    }
+
+    fn launch_dynalite(&mut self) -> anyhow::Result<()> {
+        let (mut command, port) = (Command::new(&self.program), self.base_port);
+        command.args([
+            "--host",
+            "127.0.0.1",
+            "--port",
+            &port.to_string(),
+            "--createTableMs",
+            "0",
+        ]);
+        self.add(
+            logged(&mut command, &self.folder.join("dynalite.log"))?,
+            "dynalite",
+            port,
+        )
     }
 
     fn launch_torc(&mut self, more: &str) -> anyhow::Result<()> {
@@ -330,6 +364,7 @@ impl Server {
                 Kind::ThreeEtcd => Client::new()
                     .json("GET", &format!("http://{address}/health"), None)
                     .is_ok(),
+                Kind::Dynalite => TcpStream::connect(address).is_ok(),
                 // It answers no PING without a key, and `torc dev` has waited for it.
                 Kind::TorcDevSecured => true,
                 _ => answers(address),
@@ -384,6 +419,15 @@ pub fn at_socket(program: &Path, folder: &Path, words: &str) -> anyhow::Result<S
     let mut command = Command::new(program);
     command.current_dir(folder).env_remove("TORC_PROFILE");
     children::said(command.args(["--addr", "unix:admin.sock"]).args(words.split(' ')))
+}
+
+/// Makes `folder` exist and be empty.
+pub fn emptied(folder: PathBuf) -> anyhow::Result<PathBuf> {
+    if folder.exists() {
+        std::fs::remove_dir_all(&folder).with_context(|| format!("cannot empty {}", folder.display()))?;
+    }
+    std::fs::create_dir_all(&folder)?;
+    Ok(folder)
 }
 
 /// All that the program says is added to a file.

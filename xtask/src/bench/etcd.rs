@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use serde::Serialize;
 
 use super::case::{Case, Operation};
@@ -16,7 +16,7 @@ use super::grpc::Channel;
 use super::load::{Generator, Measurement};
 use super::{Bench, Results};
 use crate::chaos::Draw;
-use crate::children;
+use crate::children::{self, cpu_us};
 use crate::packages::{self, Program};
 use crate::server::{Durability, Kind, Server};
 
@@ -116,20 +116,6 @@ fn load(like: &Generator, etcd: &Server, case: &Case, channels: usize) -> anyhow
         p99_9_us,
         peak_memory_bytes: etcd.pids.iter().map(|pid| children::memory_bytes(*pid, "VmHWM:")).sum(),
     })
-}
-
-fn cpu_us(pids: &[u32]) -> anyhow::Result<f64> {
-    let mut ticks = 0.0;
-    for pid in pids {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        let fields = stat
-            .rsplit_once(')')
-            .context("a process has a name")?
-            .1
-            .split_whitespace();
-        ticks += fields.skip(11).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()?;
-    }
-    Ok(ticks * 1e6 / rustix::param::clock_ticks_per_second() as f64)
 }
 
 impl AgainstEtcd {

@@ -1,12 +1,13 @@
 //! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has
 //! five times more data than memory, three that repair what differs between them, one with more threads, three of which
-//! one is killed, a consistent bucket against etcd, and what keys and TLS cost.
+//! one is killed, a consistent bucket against etcd, what keys and TLS cost, and the DynamoDB port against dynalite.
 //!
 //! Runs alternate (Redis, Torc, Redis, Torc, …), so that a machine that slows down slows both; what is compared are
 //! medians. Every result stands beside the disk's fdatasync rate; directories in memory are refused.
 
 mod case;
 mod comparison;
+mod dynamodb;
 mod etcd;
 mod failover;
 mod grpc;
@@ -68,6 +69,9 @@ pub struct Options {
     /// Keys of the nodes in the anti-entropy benchmark.
     #[arg(long, default_value_t = 1_000_000)]
     repair_keys: u64,
+    /// Items of the large table in the part `dynamodb`.
+    #[arg(long, default_value_t = 10_000_000)]
+    table_items: u64,
 }
 
 /// What is measured.
@@ -91,6 +95,8 @@ enum Part {
     Etcd,
     /// What keys and TLS cost one node, and Valkey.
     Security,
+    /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.
+    Dynamodb,
 }
 
 impl Options {
@@ -147,6 +153,8 @@ pub struct Results {
     pub etcd: Option<etcd::AgainstEtcd>,
     /// The cost of keys and TLS.
     pub security: Option<security::Costs>,
+    /// The DynamoDB port.
+    pub dynamodb: Option<dynamodb::Port>,
 }
 
 /// Builds, measures, prints, and writes `target/bench/bench.json` and `bench.md`.
@@ -204,6 +212,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         failover: None,
         etcd: None,
         security: None,
+        dynamodb: None,
     };
     // What was measured before a failure is still written.
     let measured = bench.measure(root, options, &mut results);
@@ -259,6 +268,9 @@ impl Bench {
         if options.wants(Part::Security) && !self.self_check {
             results.security = Some(security::measure(root, self, options.before.as_deref())?);
         }
+        if options.wants(Part::Dynamodb) && !self.self_check {
+            dynamodb::measure(root, self, options.table_items, results)?;
+        }
         Ok(())
     }
 
@@ -309,11 +321,6 @@ impl Bench {
     }
 
     fn fresh(&self, name: &str) -> anyhow::Result<PathBuf> {
-        let folder = self.data.join(name);
-        if folder.exists() {
-            std::fs::remove_dir_all(&folder).with_context(|| format!("cannot empty {}", folder.display()))?;
-        }
-        std::fs::create_dir_all(&folder)?;
-        Ok(folder)
+        server::emptied(self.data.join(name))
     }
 }

@@ -96,6 +96,9 @@ pub fn markdown(results: &Results) -> String {
     if let Some(security) = &results.security {
         security.append(&mut text);
     }
+    if let Some(port) = &results.dynamodb {
+        port.append(&mut text);
+    }
     text
 }
 

@@ -19,7 +19,7 @@ const SHELL_SCRIPTS: [&str; 5] = [
 ];
 
 pub fn lint(root: &Path) -> anyhow::Result<String> {
-    let (folder, sources) = (root.join("target/linters"), root.join("xtask/frameworks"));
+    let folder = root.join("target/linters");
     let needed = [
         ("python3", "python3"),
         ("node", "nodejs"),
@@ -29,16 +29,26 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
     ensure(&needed.map(|(command, package)| Program { command, package }))?;
     from_pypi(&folder.join("python"), RUFF)?;
     from_npm(&folder.join("node"), ESLINT)?;
-    let run = |command: &mut Command| {
-        children::run_aside(command.current_dir(&sources), &folder.join("output.txt"), STEP_TIME_MAX)
+    let run = |place: &str, command: &mut Command| {
+        children::run_aside(
+            command.current_dir(root.join(place)),
+            &folder.join("output.txt"),
+            STEP_TIME_MAX,
+        )
     };
-    run(Command::new(folder.join("python/bin/ruff")).args(["check", "--no-cache"]))?;
-    let checks = root.join("deploy/checks");
-    run(Command::new(folder.join("python/bin/ruff"))
-        .args(["check", "--no-cache"])
-        .arg(checks))?;
+    for place in ["xtask/frameworks", "xtask/dynamodb", "deploy/checks"] {
+        run(
+            place,
+            Command::new(folder.join("python/bin/ruff")).args(["check", "--no-cache"]),
+        )?;
+    }
     let modules = folder.join("node/node_modules");
-    run(Command::new(modules.join(".bin/eslint")).env("NODE_PATH", &modules))?;
-    run(Command::new("shellcheck").args(SHELL_SCRIPTS.map(|script| root.join(script))))?;
+    for place in ["xtask/frameworks", "xtask/dynamodb"] {
+        run(
+            place,
+            Command::new(modules.join(".bin/eslint")).env("NODE_PATH", &modules),
+        )?;
+    }
+    run(".", Command::new("shellcheck").args(SHELL_SCRIPTS))?;
     Ok(String::new())
 }

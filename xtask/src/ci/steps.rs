@@ -11,7 +11,7 @@ use super::programs::{Kind, Program};
 use super::{Round, clients, previous, testing};
 use crate::children::cargo;
 use crate::simulator::Job;
-use crate::{children, packages, simulator, tidy};
+use crate::{children, dynamodb, packages, simulator, tidy};
 
 pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Seeds of the sweep that every run has.
@@ -66,6 +66,11 @@ pub const PLAN: &[Round] = &[
             step("frameworks", &[], frameworks),
             step("prometheus", &[], prometheus),
             step("redis-suite", &[], redis_suite),
+            step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
+            step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
+            step("dynamodb-differential", &[], |root| {
+                dynamodb::step(root, "differential")
+            }),
             step("dist", &[], crate::dist::step),
             step("failing-calls", &[], failing_calls),
             step("judge", &[], judge),

@@ -2,15 +2,8 @@
 
 use std::ffi::OsString;
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
-use anyhow::ensure;
-
-use crate::children;
 use crate::packages::{self, Program};
-
-const INSTALL_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// A command, and the package that has it.
 #[derive(Clone, Copy)]
@@ -28,24 +21,9 @@ pub fn provide(root: &Path, tools: impl Iterator<Item = Tool>) -> anyhow::Result
             Tool::Debian(command, package) => packages::ensure(&[Program { command, package }])?,
             Tool::Conda(command, _) if packages::is_present(command) => {}
             Tool::Conda(command, package) => {
-                let folder = root.join("target/tools").join(package.replace('=', "-"));
-                if !folder.join("bin").join(command).exists() {
-                    from_conda_forge(command, package, &folder)?;
-                }
-                path.push(folder.join("bin"));
+                path.push(packages::from_conda_forge(root, package, &format!("bin/{command}"))?.join("bin"));
             }
         }
     }
     Ok(std::env::join_paths(path)?)
-}
-
-fn from_conda_forge(command: &str, package: &str, folder: &Path) -> anyhow::Result<()> {
-    ensure!(
-        packages::is_present("micromamba"),
-        "there is no `{command}` on the path, and no `micromamba` to install conda-forge's {package}"
-    );
-    println!("installing {package}");
-    let mut create = Command::new("micromamba");
-    create.args("create --yes --quiet --override-channels --channel conda-forge --prefix".split(' '));
-    children::run(create.arg(folder).arg(package), INSTALL_TIME_MAX)
 }

@@ -6,16 +6,17 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal};
 
-use super::settled_leader;
+use super::BUCKET;
 use super::subject::{Subject, Work};
 use super::tools::Tools;
-use crate::children;
+use crate::children::{self, Running};
+use crate::leader::Leader;
 use crate::server::{Durability, Kind, Server};
 
 /// A name, a program below `failover/`, its argument, and what it does.
@@ -53,14 +54,6 @@ struct Trial<'a> {
     /// For each subject: its longest pause and its errors in each event.
     rows: Vec<String>,
     failures: Vec<String>,
-}
-
-struct Proxy(Child);
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        children::end_group(&mut self.0);
-    }
 }
 
 pub fn run(tools: &Tools, torc: &Path) -> anyhow::Result<()> {
@@ -121,7 +114,7 @@ impl Trial<'_> {
         self.hold(|_| false)?;
         self.until_all_go_on()?;
         self.server.start_node(node)?;
-        settled_leader(&self.server)?;
+        Leader::settled(&self.server, BUCKET)?;
         self.end_event(None)
     }
 
@@ -133,7 +126,7 @@ impl Trial<'_> {
         until(|| lock.try_lock_shared().is_ok()).context("the node does not stop")?;
         drop(lock);
         self.server.start_node(node)?;
-        settled_leader(&self.server)?;
+        Leader::settled(&self.server, BUCKET)?;
         self.end_event(Some("a restart"))
     }
 
@@ -243,7 +236,7 @@ impl Trial<'_> {
 }
 
 /// Gives its address too.
-fn start_proxy(server: &Server, folder: &Path) -> anyhow::Result<(Proxy, String)> {
+fn start_proxy(server: &Server, folder: &Path) -> anyhow::Result<(Running, String)> {
     let block = PAGE
         .split("```haproxy\n")
         .nth(1)
@@ -267,7 +260,7 @@ fn start_proxy(server: &Server, folder: &Path) -> anyhow::Result<(Proxy, String)
         .arg("-f")
         .arg(file)
         .stderr(std::fs::File::create(folder.join("haproxy.txt"))?);
-    Ok((Proxy(children::start(&mut command, "haproxy")?), address))
+    Ok((Running(children::start(&mut command, "haproxy")?), address))
 }
 
 fn until(holds: impl Fn() -> bool) -> anyhow::Result<()> {

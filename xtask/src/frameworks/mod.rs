@@ -12,11 +12,10 @@ mod tools;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
-use serde_json::Value;
+use anyhow::{Context, ensure};
 
 use crate::children;
-use crate::client::Client;
+use crate::leader::Leader;
 use crate::server::{self, Durability, Kind, Server};
 use tools::Tools;
 
@@ -33,9 +32,10 @@ const PROGRAMS: &[&str] = &[
 ];
 const FAILOVER: &str = "failover";
 const SECURED: &str = "secured";
+/// The bucket behind database 0.
+const BUCKET: &str = "redis";
 
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(300);
-const HEALING_TIME_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default, clap::Args)]
 pub struct Options {
@@ -98,52 +98,15 @@ fn take_turn(server: &mut Server, program: &str, tools: &Tools) -> anyhow::Resul
         .collect();
     let flushed = children::ask("redis-cli", &["-u", &urls[0], "FLUSHDB"]);
     ensure!(flushed.as_deref() == Some("OK"), "FLUSHDB answered {flushed:?}");
-    let (leader, term) = settled_leader(server)?;
-    urls.remove(leader);
+    let leader = Leader::settled(server, BUCKET)?;
+    urls.remove(leader.node);
 
     let (mut command, folder) = (tools.command(program), tools.emptied("program")?);
     command
         .current_dir(&folder)
         .env("REDIS_URLS", urls.join(" "))
-        .env("LEADER_PID", server.pids[leader].to_string());
+        .env("LEADER_PID", server.pids[leader.node].to_string());
     children::run_aside(&mut command, &folder.join("output.txt"), PROGRAM_TIME_MAX)?;
 
-    ensure!(group(server, leader).is_none(), "the leader is still alive");
-    let new_term = group(server, (leader + 1) % 3).and_then(|group| group["copy"]["term"].as_u64());
-    ensure!(new_term > Some(term), "no other node has taken over");
-    server.start_node(leader)?;
-    settled_leader(server).map(|_| leader)
-}
-
-/// The leader and its term, once all nodes name the same and have a whole copy.
-fn settled_leader(server: &Server) -> anyhow::Result<(usize, u64)> {
-    let is_settled = |group: &Value| group["state"] == "serving" && group["copy"]["whole"] == true;
-    let started = Instant::now();
-    loop {
-        let groups = [0, 1, 2].map(|node| group(server, node).unwrap_or_default());
-        if groups
-            .iter()
-            .all(|group| is_settled(group) && group["leader"] == groups[0]["leader"])
-        {
-            let leader = (0..3).find(|node| groups[0]["leader"] == format!("n{}", node + 1));
-            return leader
-                .zip(groups[0]["copy"]["term"].as_u64())
-                .context("the status names no leader and term");
-        } else if started.elapsed() > HEALING_TIME_MAX {
-            bail!("the group has not settled: {}", Value::from(groups));
-        }
-        std::thread::sleep(Duration::from_millis(200));
-    }
-}
-
-/// What a node says of the group behind database 0, if it answers.
-fn group(server: &Server, node: usize) -> Option<Value> {
-    let status = Client::new()
-        .json("GET", &format!("http://{}/v1/status", server.http[node]), None)
-        .ok()?;
-    status["groups"]
-        .as_array()?
-        .iter()
-        .find(|group| group["bucket"] == "redis")
-        .cloned()
+    leader.revive(server).map(|()| leader.node)
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use crate::children;
-use crate::packages::{self, Program};
+use crate::packages::{self, ensure_all};
+use crate::server;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(600);
 /// Commands, and the Debian packages that have them.
@@ -115,16 +116,6 @@ impl Tools {
 
     /// An empty folder of this name.
     pub fn emptied(&self, name: &str) -> anyhow::Result<PathBuf> {
-        let folder = self.folder.join(name);
-        if folder.exists() {
-            std::fs::remove_dir_all(&folder)?;
-        }
-        std::fs::create_dir_all(&folder)?;
-        Ok(folder)
+        server::emptied(self.folder.join(name))
     }
-}
-
-fn ensure_all(programs: &[(&'static str, &'static str)]) -> anyhow::Result<()> {
-    let programs = programs.iter().map(|&(command, package)| Program { command, package });
-    packages::ensure(&programs.collect::<Vec<_>>())
 }

@@ -1,0 +1,165 @@
+//! The clients and peers of the DynamoDB port, installed below `target`, and the environment in which they run.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+
+use crate::packages::{self, ensure_all};
+use crate::{children, server};
+
+const BUILD_TIME_MAX: Duration = Duration::from_secs(20 * 60);
+/// Variables that could name an account, another endpoint or a proxy begin like this.
+const FOREIGN: &[&str] = &[
+    "AWS_",
+    "BOTO_",
+    "MOTO_",
+    "PYNAMODB_",
+    "TF_",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "ALL_PROXY",
+];
+const SETTINGS: &[(&str, &str)] = &[
+    ("AWS_ACCESS_KEY_ID", "test"),
+    ("AWS_SECRET_ACCESS_KEY", "test"),
+    ("AWS_REGION", "us-east-1"),
+    ("AWS_DEFAULT_REGION", "us-east-1"),
+    ("AWS_EC2_METADATA_DISABLED", "true"),
+    ("AWS_CONFIG_FILE", "/dev/null"),
+    ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"),
+    ("CHECKPOINT_DISABLE", "1"),
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+pub struct Tools {
+    pub root: PathBuf,
+    /// Where the programs are.
+    pub sources: PathBuf,
+    /// Where libraries, data and logs go.
+    pub folder: PathBuf,
+}
+
+impl Tools {
+    /// What comes from PyPI and npm.
+    pub fn install(root: &Path) -> anyhow::Result<Self> {
+        let (sources, folder) = (root.join("xtask/dynamodb"), root.join("target/dynamodb"));
+        ensure_all(&[("python3", "python3"), ("node", "nodejs"), ("npm", "npm")])?;
+        let list = |name: &str| std::fs::read_to_string(sources.join(name));
+        packages::from_pypi(&folder.join("python"), &list("pypi.txt")?)?;
+        packages::from_npm(&folder.join("node"), &list("npm.txt")?)?;
+        let root = root.to_owned();
+        Ok(Self { root, sources, folder })
+    }
+
+    pub fn dynalite(&self) -> PathBuf {
+        self.folder.join("node/node_modules/.bin/dynalite")
+    }
+
+    /// The source package of the installed moto: its wheel has no tests.
+    pub fn unpack_moto(&self) -> anyhow::Result<PathBuf> {
+        let list = std::fs::read_to_string(self.sources.join("pypi.txt"))?;
+        let pinned = list.lines().find(|line| line.starts_with("moto=="));
+        let pinned = pinned.context("pypi.txt names no version of moto")?;
+        let name = pinned.replace("==", "-");
+        let package = self.folder.join(&name);
+        if !package.exists() {
+            let partial = self.emptied("partial")?;
+            let mut pip = Command::new(self.folder.join("python/bin/python3"));
+            self.build_in(
+                &partial,
+                pip.args("-m pip download --no-deps --no-binary moto".split(' '))
+                    .arg(pinned),
+            )?;
+            let parts = [
+                "setup.cfg",
+                "tests/__init__.py",
+                "tests/conftest.py",
+                "tests/test_dynamodb",
+                "tests/test_s3/__init__.py",
+            ];
+            let mut tar = Command::new("tar");
+            tar.arg("-xzf").arg(format!("{name}.tar.gz"));
+            self.build_in(&partial, tar.args(parts.map(|part| format!("{name}/{part}"))))?;
+            std::fs::rename(partial.join(&name), &package)?;
+            std::fs::remove_dir_all(partial)?;
+        }
+        Ok(package)
+    }
+
+    /// Runs a program, named by its path below the sources.
+    pub fn python(&self, program: &str) -> Command {
+        let mut command = Command::new(self.folder.join("python/bin/python3"));
+        command.arg(self.sources.join(program));
+        command
+    }
+
+    /// Lints and builds the program in Go, and runs it.
+    pub fn go(&self) -> anyhow::Result<Command> {
+        ensure_all(&[("go", "golang-go")])?;
+        let (sources, built) = (self.sources.join("clients/go"), self.folder.join("with_go"));
+        let unformatted = children::said(Command::new("gofmt").arg("-l").arg(&sources))?;
+        ensure!(unformatted.is_empty(), "run gofmt on {unformatted}");
+        self.build_in(
+            &sources,
+            Command::new("go").args(["build", "-buildvcs=false", "-o"]).arg(&built),
+        )?;
+        self.build_in(&sources, Command::new("go").arg("vet"))?;
+        Ok(Command::new(built))
+    }
+
+    /// Lints and builds a program in Java, and runs it.
+    pub fn java(&self, class: &str) -> anyhow::Result<Command> {
+        ensure_all(&[("javac", "default-jdk-headless"), ("mvn", "maven")])?;
+        let (sources, built) = (self.sources.join("clients/java"), self.folder.join("java"));
+        let (pom, stamp) = (std::fs::read(sources.join("pom.xml"))?, built.join("pom.xml"));
+        if std::fs::read(&stamp).ok().as_ref() != Some(&pom) {
+            let mut maven = Command::new("mvn");
+            maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies"]);
+            self.build_in(
+                &sources,
+                maven.arg(format!("-DoutputDirectory={}", self.emptied("java")?.display())),
+            )?;
+            std::fs::write(stamp, pom)?;
+        }
+        let classes = format!("{0}:{0}/*", built.display());
+        let mut javac = Command::new("javac");
+        javac
+            .args(["-Xlint:all,-classfile,-path", "-Werror", "-cp", &classes, "-d"])
+            .arg(&built);
+        self.build_in(&sources, javac.args(["Cluster.java", &format!("{class}.java")]))?;
+        let mut java = Command::new("java");
+        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &classes, class]);
+        Ok(java)
+    }
+
+    /// Makes `address` the endpoint of every service of AWS, and takes away all that could lead elsewhere.
+    pub fn aim<'a>(&self, command: &'a mut Command, address: &str) -> &'a mut Command {
+        for (name, _) in std::env::vars_os() {
+            let capitals = name.to_string_lossy().to_uppercase();
+            if FOREIGN.iter().any(|start| capitals.starts_with(start)) {
+                command.env_remove(name);
+            }
+        }
+        command
+            .envs(SETTINGS.iter().copied())
+            .env("AWS_ENDPOINT_URL", format!("http://{address}"))
+            .env("HOME", &self.folder)
+            .env("NODE_PATH", self.folder.join("node/node_modules"))
+            .env("PYTHONPYCACHEPREFIX", self.folder.join("pycache"))
+    }
+
+    /// An empty folder of this name.
+    pub fn emptied(&self, name: &str) -> anyhow::Result<PathBuf> {
+        server::emptied(self.folder.join(name))
+    }
+
+    fn build_in(&self, place: &Path, command: &mut Command) -> anyhow::Result<()> {
+        children::run_aside(
+            command.current_dir(place),
+            &self.folder.join("build.txt"),
+            BUILD_TIME_MAX,
+        )
+    }
+}
