@@ -90,14 +90,13 @@ fn without_the_pools_majority_the_other_buckets_are_listed_and_the_gap_is_told()
     let mut cluster = with_orders(3, "");
     cluster[1].kill();
     cluster[2].kill();
+    // For a few seconds the node may still answer from its own replica, also after a listing that has failed.
     eventually("the tables are missed", WAIT, || {
-        cluster[0].json("/v1/buckets")["tables_error"].is_string()
+        let began = Instant::now();
+        let listed = torc(&cluster, &["bucket", "list"]);
+        assert!(done(&listed).contains("default") && began.elapsed() < WAIT / 4);
+        err(&listed).contains("tables can't be listed") && cluster[0].get("/v1/buckets/ddb.Orders").status == 503
     });
-    let began = Instant::now();
-    let listed = torc(&cluster, &["bucket", "list"]);
-    assert!(began.elapsed() < WAIT / 4);
-    assert!(done(&listed).contains("default") && err(&listed).contains("tables can't be listed"));
-    cluster[0].get("/v1/buckets/ddb.Orders").expect(503);
 
     let backup = cluster.dir.path().join("backup");
     let export = torc(
