@@ -1,5 +1,4 @@
 //! From the text of a statement and its parameters to a [`Statement`]. Errors of syntax come before all others.
-//!
 //! ```text
 //! SELECT * | path, … FROM table[.index] [WHERE condition] [ORDER BY key [ASC | DESC], …]
 //! INSERT INTO table VALUE item
