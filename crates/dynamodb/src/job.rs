@@ -7,6 +7,7 @@ use torc_txn::{Job, JobWriter, Language};
 use crate::caller::{Attempt, Need};
 use crate::error::Result;
 use crate::language::DynamoDb;
+use crate::mutants::{Mutant, active};
 use crate::names::Place;
 use crate::pool::Pool;
 use crate::reply::Reply;
@@ -113,7 +114,8 @@ impl Call {
         let attempt = attempt.filter(|_| mode == Mode::Write);
         let out = std::mem::take(writer.out());
         *writer.out() = postcard::to_extend(&Envelope { attempt, request }, out).expect("its lengths are known");
-        let (job, may_be_stale) = (writer.finish(), mode == Mode::EventualRead);
+        let job = writer.finish();
+        let may_be_stale = mode == Mode::EventualRead || active(Mutant::ConsistentReadStale);
         Self {
             job,
             needs,

@@ -15,6 +15,12 @@ pub enum Mutant {
     BackfillSkipsItem,
     /// Writes ignore an index that is backfilling.
     BackfillingIndexIgnored,
+    /// A follower may answer a read with `ConsistentRead`.
+    ConsistentReadStale,
+    /// A transaction is applied although a `ConditionCheck` fails.
+    FailedCheckIgnored,
+    /// The next table gets the number of a dropped one whose items are still there.
+    DroppedItemsKept,
 }
 
 impl Mutant {
@@ -25,6 +31,9 @@ impl Mutant {
         Self::OldEntryKept,
         Self::BackfillSkipsItem,
         Self::BackfillingIndexIgnored,
+        Self::ConsistentReadStale,
+        Self::FailedCheckIgnored,
+        Self::DroppedItemsKept,
     ];
 }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use torc_sim::run::run;
 use torc_sim::sweep::sweep;
+use torc_sim::{access, consistent};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -13,8 +14,8 @@ const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--
     N [NAME…] | scenarios --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
-/// A sweep that names no range runs one seed about access for so many others.
-const SEEDS_PER_ACCESS_SEED: u64 = 5;
+/// A sweep that names no range runs one seed about access and one about tables for so many others.
+const SEEDS_PER_SPECIAL_SEED: u64 = 5;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -66,12 +67,17 @@ fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
 }
 
 fn ordinary_sweep_command(seeds: u64) -> ExitCode {
-    let code = sweep_command(0, seeds);
-    if code != ExitCode::SUCCESS {
-        return code;
+    let mut code = sweep_command(0, seeds);
+    for (subject, first) in [
+        ("access", access::SEEDS_FROM),
+        ("tables", consistent::tables::SEEDS_FROM),
+    ] {
+        if code == ExitCode::SUCCESS {
+            println!("about {subject}:");
+            code = sweep_command(first, seeds.div_ceil(SEEDS_PER_SPECIAL_SEED));
+        }
     }
-    println!("about access:");
-    sweep_command(torc_sim::access::SEEDS_FROM, seeds.div_ceil(SEEDS_PER_ACCESS_SEED))
+    code
 }
 
 fn sweep_command(first: u64, seeds: u64) -> ExitCode {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use torc_core::base::mutants::{Mutant, plant};
+use torc_dynamodb::mutants as tables;
 use torc_txn::mutants as commands;
 
 use crate::checkers::Violation;
@@ -27,6 +28,8 @@ pub enum Bug {
     Consistent(Mutant),
     /// In the commands of a consistent bucket.
     Command(commands::Mutant),
+    /// In DynamoDB's operations.
+    Table(tables::Mutant),
 }
 
 impl Bug {
@@ -37,6 +40,7 @@ impl Bug {
             .map(Self::Available)
             .chain(consistent)
             .chain(commands::Mutant::ALL.map(Self::Command))
+            .chain(tables::Mutant::ALL.iter().copied().map(Self::Table))
     }
 
     /// As the command line names it.
@@ -45,18 +49,21 @@ impl Bug {
         match self {
             Self::Available(mutant) | Self::Consistent(mutant) => format!("{mutant:?}"),
             Self::Command(mutant) => format!("{mutant:?}"),
+            Self::Table(mutant) => format!("{mutant:?}"),
         }
     }
 
     /// Runs a seed with the bug, or without it.
     fn run(self, is_planted: bool, seed: u64) -> Option<Violation> {
-        let (in_core, in_commands) = match self {
-            _ if !is_planted => (None, None),
-            Self::Available(mutant) | Self::Consistent(mutant) => (Some(mutant), None),
-            Self::Command(mutant) => (None, Some(mutant)),
+        let (in_core, in_commands, in_tables) = match self {
+            _ if !is_planted => (None, None, None),
+            Self::Available(mutant) | Self::Consistent(mutant) => (Some(mutant), None, None),
+            Self::Command(mutant) => (None, Some(mutant), None),
+            Self::Table(mutant) => (None, None, Some(mutant)),
         };
         plant(in_core);
         commands::ACTIVE.set(in_commands);
+        tables::ACTIVE.set(in_tables);
         match self {
             // Only its scenario writes more than a disk takes.
             Self::Available(mutant) | Self::Consistent(mutant @ Mutant::IgnoresBackpressure) => judge(mutant, seed),
@@ -69,6 +76,7 @@ impl Bug {
                     None => of_run,
                 }
             }
+            Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,
             Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
         }
     }

@@ -18,6 +18,7 @@ use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
 use crate::messages::items as messages;
+use crate::mutants::{Mutant, active};
 use crate::names::Place;
 use crate::operations::Compiled;
 use crate::pool::Pool;
@@ -121,6 +122,7 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
         let written = match write.apply(pool, table, name, usage.consumed(&write.table)).await {
             Ok(written) => written,
             Err(failure) if failure.error.kind == ErrorKind::ServiceUnavailable => return Err(failure.error),
+            Err(_) if matches!(write.action, Action::Check(_)) && active(Mutant::FailedCheckIgnored) => continue,
             Err(failure) => {
                 failures.push(Some(failure));
                 continue;

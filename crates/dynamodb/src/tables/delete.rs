@@ -7,6 +7,7 @@ use crate::error::Result;
 use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::messages::tables as messages;
+use crate::mutants::{Mutant, active};
 use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
@@ -40,7 +41,11 @@ impl Task for DeleteTable {
             return Err(messages::protected());
         }
         pool.delete_schema(&table.name);
-        numbers::give_up(pool, table.number, table.ttl_attributes().cloned().collect()).await?;
+        if active(Mutant::DroppedItemsKept) {
+            numbers::free(pool, table.number);
+        } else {
+            numbers::give_up(pool, table.number, table.ttl_attributes().cloned().collect()).await?;
+        }
         for (number, _) in table.global_indexes() {
             numbers::give_up(pool, number, Vec::new()).await?;
         }

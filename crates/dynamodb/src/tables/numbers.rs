@@ -9,6 +9,7 @@ use crate::error::Result;
 use crate::limits::TABLES_MAX;
 use crate::messages::jobs::damaged;
 use crate::messages::tables as messages;
+use crate::mutants::{Mutant, active};
 use crate::names::{self, Number};
 use crate::pool::Pool;
 use crate::sweep::chores;
@@ -45,6 +46,7 @@ pub(super) async fn take(pool: &Pool, table: &str) -> Result<Number> {
     if live >= TABLES_MAX {
         return Err(messages::too_many_tables());
     }
+    let next = if active(Mutant::DroppedItemsKept) { FIRST } else { next };
     let number = match first_free(pool, next.max(FIRST)).await {
         Some(number) => number,
         None => first_free(pool, FIRST).await.ok_or_else(messages::numbers_used_up)?,

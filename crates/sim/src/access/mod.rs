@@ -25,7 +25,7 @@ use crate::run::Report;
 use crate::world::faults::Faults;
 use crate::world::{Alarm, Event, Happening, World};
 
-/// All seeds from this one on are about access.
+/// All seeds from this one up to those about tables are about access.
 pub const SEEDS_FROM: u64 = 4_000_000_000;
 /// From this one on, nodes go back to plain links even while the cluster is being secured, which operators must not do.
 /// Some of these runs expose a secret.

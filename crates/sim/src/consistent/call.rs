@@ -54,6 +54,8 @@ pub(crate) struct Call {
     pub host: usize,
     pub shape: Shape,
     pub orders: Vec<Order>,
+    /// A call to the pool has no orders. This describes its request and its answer.
+    pub about: String,
     pub began_us: u64,
     /// `u64::MAX` while its fate is unknown.
     pub ended_us: u64,
@@ -61,6 +63,19 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    pub(crate) fn new(number: usize, host: usize, shape: Shape, began_us: u64) -> Self {
+        Self {
+            number,
+            host,
+            shape,
+            orders: Vec::new(),
+            about: String::new(),
+            began_us,
+            ended_us: u64::MAX,
+            fate: Fate::Unknown,
+        }
+    }
+
     pub(crate) fn is_read(&self) -> bool {
         matches!(self.shape, Shape::Read | Shape::Stale | Shape::Watch)
     }
@@ -134,6 +149,9 @@ impl fmt::Display for Call {
         )?;
         if *fate != Fate::Unknown {
             write!(f, " at {:.6} s", self.ended_us as f64 / 1e6)?;
+        }
+        if !self.about.is_empty() {
+            write!(f, ", {}", self.about)?;
         }
         Ok(())
     }

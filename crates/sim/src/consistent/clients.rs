@@ -35,7 +35,6 @@ pub(crate) struct Clients {
     pub calls: Vec<Call>,
     /// The numbers of calls without an answer.
     pub open: BTreeMap<RequestId, usize>,
-    /// A leader that a fault has hit. A write that it can't commit would keep it from answering stale reads.
     pub only_reads_at: Option<usize>,
     clients: Vec<Client>,
     rng: Rng,
@@ -61,7 +60,7 @@ impl Clients {
     }
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
-    pub(crate) fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
+    pub(crate) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
         if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -89,15 +88,10 @@ impl Clients {
         orders: Vec<Order>,
         world: &mut World,
     ) -> Option<RequestId> {
-        let (number, began_us, wait_ms) = (self.calls.len(), world.now_us, wait_ms(&shape));
+        let (number, wait_ms) = (self.calls.len(), wait_ms(&shape));
         let call = Call {
-            number,
-            host,
-            shape,
             orders,
-            began_us,
-            ended_us: u64::MAX,
-            fate: Fate::Unknown,
+            ..Call::new(number, host, shape, world.now_us)
         };
         let options = Options {
             timeout_ms: Some(TIMEOUT_MS),
@@ -118,12 +112,7 @@ impl Clients {
         Some(request)
     }
 
-    pub(crate) fn on_reply(
-        &mut self,
-        request: RequestId,
-        outcome: &Outcome,
-        world: &mut World,
-    ) -> Result<(), Violation> {
+    pub(crate) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<(), Violation> {
         let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
         let error = call.end(outcome, world.now_us);
         let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));

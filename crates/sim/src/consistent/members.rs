@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::records;
 use torc_core::model::key::RecordKey;
@@ -14,11 +14,12 @@ use torc_redis::Memory;
 use twox_hash::XxHash3_64;
 
 use crate::checkers::Violation;
-use crate::consistent::{BUCKET, LOG, view};
+use crate::consistent::view;
 use crate::world::World;
 use crate::world::membership::Standing;
 
 pub(crate) struct Members {
+    bucket: BucketId,
     /// The committed entries, each with the digest of all records after it.
     pub log: Vec<(Entry, u64)>,
     /// When the last one was committed.
@@ -40,8 +41,9 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(bucket: BucketId) -> Self {
         Self {
+            bucket,
             log: Vec::new(),
             committed_us: 0,
             records: Memory::new(None),
@@ -52,6 +54,10 @@ impl Members {
             member_ids: Vec::new(),
             lost: Vec::new(),
         }
+    }
+
+    pub(crate) fn group(&self) -> GroupId {
+        GroupId::of(self.bucket)
     }
 
     /// A host has lost its disk, or has an older one.
@@ -115,7 +121,7 @@ impl Members {
     }
 
     fn check_entry(&mut self, host: usize, index: u64, voters: &[NodeId], world: &World) -> Result<(), Violation> {
-        let bytes = world.hosts[host].disk.asked_entry(LOG, index);
+        let bytes = world.hosts[host].disk.asked_entry(self.group(), index);
         let entry = match (self.log.get(index as usize - 1), bytes.and_then(Entry::from_bytes)) {
             (None, Some(entry)) => entry,
             (Some((known, _)), entry) if entry.as_ref().is_none_or(|entry| entry == known) => return Ok(()),
@@ -123,13 +129,13 @@ impl Members {
         };
         let holds = |node: &&NodeId| {
             let other = world.index_of(**node);
-            world.hosts[other].disk.durable_entry(LOG, index) == bytes
+            world.hosts[other].disk.durable_entry(self.group(), index) == bytes
                 || self.forgetful.contains(&other)
                 || world.is_removed(other)
         };
         let is_held_by = |voters: &[NodeId]| 2 * voters.iter().filter(holds).count() > voters.len();
         // The leader may have begun the next change of voters in the same step.
-        let later = (index..).map_while(|index| world.hosts[host].disk.asked_entry(LOG, index));
+        let later = (index..).map_while(|index| world.hosts[host].disk.asked_entry(self.group(), index));
         let mut named = later.filter_map(|bytes| voters_of(&Entry::from_bytes(bytes)?));
         if !is_held_by(voters) && !is_held_by(&self.voters.1) && !named.any(|voters| is_held_by(&voters)) {
             return Violation::new(
@@ -146,7 +152,7 @@ impl Members {
         let mut sum = self.log.last().map_or(0, |last| last.1);
         if let Content::Data(data) = &entry.content {
             let read = records::read_entry(data, |name, value| {
-                let key = records::key_of(BUCKET, name);
+                let key = records::key_of(self.bucket, name);
                 let records = &mut self.records.records;
                 sum ^= records
                     .remove(name)
@@ -182,7 +188,7 @@ impl Members {
     /// this entry as committed.
     pub(crate) fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
-        let part = cluster.part(cluster.place_of_group(LOG)?)?;
+        let part = cluster.part(cluster.place_of_group(self.group())?)?;
         // Its successor may vote already, but the operator can still call that off.
         if let Some(replica) = part.replicas.iter().find(|replica| cluster.was_removed(**replica)) {
             return Some(format!("{replica:?} was removed, and is still a replica"));

@@ -10,18 +10,19 @@ pub(crate) mod plan;
 mod replay;
 mod shown;
 mod strikes;
+pub mod tables;
+mod workload;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use torc_core::base::id::{BucketId, GroupId};
+use torc_core::base::id::BucketId;
 use torc_core::cluster::group_view::GroupView;
 
 use crate::checkers::{Violation, bounds, damage, moving};
-use crate::consistent::call::{Call, Fate, JOURNAL, Shape};
-use crate::consistent::clients::Clients;
+use crate::consistent::call::Call;
 use crate::consistent::members::Members;
-use crate::consistent::model::{KINDS, Order};
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::workload::Workload;
 use crate::rng::Rng;
 use crate::run::Report;
 use crate::workloads::operator::Operator;
@@ -33,7 +34,6 @@ use crate::world::{Alarm, Happening, World};
 pub const SEEDS_FROM: u64 = 3_000_000_000;
 
 const BUCKET: BucketId = BucketId(1);
-const LOG: GroupId = GroupId::of(BUCKET);
 const STREAM: u64 = 42;
 /// The time that the group has to converge after the last fault, in microseconds.
 const REST_US_MAX: u64 = 200_000_000;
@@ -41,9 +41,9 @@ const REST_US_MAX: u64 = 200_000_000;
 const STEPS_MAX: u64 = 1_000_000;
 
 /// A seed being run.
-struct Run {
+struct Run<W> {
     world: World,
-    clients: Clients,
+    clients: W,
     members: Members,
     faults: Faults,
     operator: Operator,
@@ -53,15 +53,23 @@ struct Run {
     harmed_at: Option<u64>,
 }
 
-pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_trace: bool) -> Report {
+pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
+    if world.setup.has_tables() {
+        run_with::<tables::Clients>(plan, world, tells_trace)
+    } else {
+        run_with::<clients::Clients>(plan, world, tells_trace)
+    }
+}
+
+fn run_with<W: Workload>(plan: &GroupPlan, mut world: World, tells_trace: bool) -> Report {
     let until_us = world.setup.hostile_us;
     world
         .hosts
         .iter_mut()
         .for_each(|host| host.disk.page_records_max = plan.page_records_max);
     let mut run = Run {
-        clients: Clients::new(plan, &mut world),
-        members: Members::new(),
+        clients: W::begin(plan, &mut world),
+        members: Members::new(world.setup.called_bucket()),
         faults: Faults::new(&mut world, until_us),
         operator: Operator::new(&mut world, until_us),
         rng: Rng::new(world.setup.seed, STREAM),
@@ -71,17 +79,18 @@ pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_trace: bool) -> Repo
     };
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
     let views = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", view(host, &run.world)));
-    let lines = run.clients.calls.iter().map(Call::to_string).chain(views);
+    let lines = run.clients.calls().iter().map(Call::to_string).chain(views);
     let trace = tells_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
     Report::of(&run.world, ended, trace.into_iter().collect())
 }
 
 /// The group as a running host sees it.
 fn view(host: usize, world: &World) -> Option<GroupView> {
-    world.hosts[host].node.as_ref()?.groups().pop()
+    let mut views = world.hosts[host].node.as_ref()?.groups().into_iter();
+    views.find(|view| view.bucket == world.setup.called_bucket())
 }
 
-impl Run {
+impl<W: Workload> Run<W> {
     fn play(&mut self) -> Result<(), Violation> {
         self.go_on_for(self.world.setup.hostile_us)?;
         self.ambushes.clear();
@@ -138,11 +147,9 @@ impl Run {
         for happening in std::mem::take(&mut self.world.happenings) {
             match happening {
                 Happening::Replied(request, outcome) => {
-                    let number = self.clients.open[&request];
-                    self.clients.on_reply(request, &outcome, &mut self.world)?;
-                    shown::check(&self.clients.calls[number], &mut self.members, &self.world.setup)?;
+                    (self.clients).on_reply(request, &outcome, &mut self.members, &mut self.world)?;
                 }
-                Happening::HungUp(request) => drop(self.clients.open.remove(&request)),
+                Happening::HungUp(request) => self.clients.on_hung_up(request),
                 Happening::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
                 _ => {}
             }
@@ -160,24 +167,10 @@ impl Run {
             }
         }
         if self.members.log.is_empty() {
-            self.ask(hosts[0], Shape::Read, Vec::new())?;
+            W::found(self, hosts[0])?;
         }
         self.check_rest()?;
-        for &host in &hosts {
-            self.ask(host, Shape::Pipeline, Vec::new())?;
-        }
-        let reads = |number| KINDS.map(|(kind, read, _)| Order::new(read, &format!("{kind}{number}"), 0, 0));
-        self.ask(
-            hosts[0],
-            Shape::Read,
-            (0..self.world.setup.load.keys).flat_map(reads).collect(),
-        )?;
-        let journal = self.ask(hosts[0], Shape::Read, vec![Order::new("LRANGE K 0 -1", JOURNAL, 0, 0)]);
-        self.clients
-            .calls
-            .iter_mut()
-            .for_each(|call| call.orders.retain(|order| order.key != JOURNAL));
-        replay::check(&self.clients.calls, &order::check(&self.clients.calls, &journal?[0])?)
+        W::judge(self, &hosts)
     }
 
     fn check_rest(&self) -> Result<(), Violation> {
@@ -196,7 +189,7 @@ impl Run {
             let has_log = disk
                 .durable()
                 .logs
-                .get(&LOG)
+                .get(&members.group())
                 .is_some_and(|log| !log.head.is_empty() || !log.entries.is_empty());
             match view(host, world).and_then(|view| view.copy) {
                 Some(copy) if is_voter && copy.stored == copy.last => {
@@ -208,18 +201,5 @@ impl Run {
             }
         }
         Ok(())
-    }
-
-    /// Makes a call, and waits for its answers.
-    fn ask(&mut self, host: usize, shape: Shape, orders: Vec<Order>) -> Result<Vec<Vec<i64>>, Violation> {
-        let (number, count) = (self.clients.calls.len(), orders.len());
-        let request = self.clients.send(host, shape, orders, &mut self.world);
-        while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
-            self.go_on_for(10_000)?;
-        }
-        match self.clients.calls.get(number).map(|call| &call.fate) {
-            Some(Fate::Ran(_, answers)) if answers.len() == count => Ok(answers.clone()),
-            fate => Violation::new("rest", format!("host {host} does not serve: {fate:?}")),
-        }
     }
 }

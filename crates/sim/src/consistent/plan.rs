@@ -1,10 +1,11 @@
 //! The random parameters that a seed draws for the simulation of a consistent bucket.
 
+use torc_core::base::id::BucketId;
 use torc_core::consistent::Budget;
-use torc_core::model::bucket::Bucket;
+use torc_core::model::bucket::{Bucket, POOL_ID};
 
-use crate::consistent::BUCKET;
 use crate::consistent::model::DRIFT_PPM_MAX;
+use crate::consistent::{BUCKET, tables};
 use crate::rng::Rng;
 use crate::setup::changes::{Action, RingPlan};
 use crate::setup::{FaultKind, Setup, draw_network};
@@ -93,6 +94,18 @@ impl Setup {
         ];
         self.network = draw_network(rng, true);
         (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), 24_000_000);
+    }
+
+    /// True if clients call the pool. It begins with the replicas of the bucket that the setup names.
+    #[must_use]
+    pub(crate) fn has_tables(&self) -> bool {
+        self.seed >= tables::SEEDS_FROM
+    }
+
+    /// The consistent bucket that clients call.
+    #[must_use]
+    pub(crate) fn called_bucket(&self) -> BucketId {
+        if self.has_tables() { POOL_ID } else { BUCKET }
     }
 
     /// True if a consistent bucket must be able to bear the loss of a disk.

@@ -9,7 +9,7 @@ use crate::consistent::members::Members;
 use crate::setup::Setup;
 
 /// Judges a call that has just ended.
-pub(crate) fn check(call: &Call, members: &mut Members, setup: &Setup) -> Result<(), Violation> {
+pub(crate) fn check_majority(call: &Call, members: &Members, setup: &Setup) -> Result<(), Violation> {
     if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
         return Ok(());
     }
@@ -26,10 +26,11 @@ pub(crate) fn check(call: &Call, members: &mut Members, setup: &Setup) -> Result
             format!("its answer is in no entry, so a repeat would run: {call}"),
         );
     }
-    check_read(call, &mut members.records)
+    Ok(())
 }
 
-fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
+/// Judges a call in the language of Redis that has just ended.
+pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
     let (Fate::Ran(place, answers), true) = (&call.fate, call.is_read()) else {
         return Ok(());
     };

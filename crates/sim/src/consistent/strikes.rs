@@ -6,7 +6,8 @@
 
 use torc_core::cluster::group_view::MemberView;
 
-use crate::consistent::{LOG, Run, view};
+use crate::consistent::workload::Workload;
+use crate::consistent::{Run, view};
 use crate::setup::FaultKind;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
@@ -26,7 +27,7 @@ const MOMENTS: [Moment; 8] = [
     |_, after| !after.is_caught_up,
 ];
 
-impl Run {
+impl<W: Workload> Run<W> {
     /// The time for the next fault has come.
     pub(super) fn on_fault(&mut self) {
         if self.world.now_us >= self.world.setup.hostile_us {
@@ -70,7 +71,11 @@ impl Run {
     /// A host that has dropped its log and still has records may crash.
     pub(super) fn interrupt_clearing(&mut self, host: usize) {
         let (setup, disk) = (&self.world.setup, &self.world.hosts[host].disk);
-        let is_clearing = disk.durable().logs.get(&LOG).is_some_and(|log| log.head.len() == 1);
+        let is_clearing = disk
+            .durable()
+            .logs
+            .get(&self.members.group())
+            .is_some_and(|log| log.head.len() == 1);
         if is_clearing && self.world.now_us < setup.hostile_us && !setup.is_calm() && self.rng.percent(3) {
             self.world.kill(host, Death::Machine, 10_000);
         }
@@ -103,7 +108,7 @@ impl Run {
             }
             _ => {
                 if self.leader() == Some(host) {
-                    self.clients.only_reads_at = self.rng.percent(60).then_some(host);
+                    self.clients.only_read_at(self.rng.percent(60).then_some(host));
                 }
                 self.world
                     .trace

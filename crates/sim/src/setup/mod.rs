@@ -286,7 +286,7 @@ impl Setup {
             compares_late: false,
             contexts,
         };
-        if seed >= access::SEEDS_FROM {
+        if seed >= access::SEEDS_FROM && !setup.has_tables() {
             setup.make_about_access();
             return setup;
         }

@@ -6,6 +6,7 @@ use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, Obstacle, Part, PartId, Phase, Planner, Replicas};
+use torc_core::model::bucket::POOL_ID;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
@@ -100,6 +101,7 @@ impl Operator {
             Action::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
             Action::Resize => {
                 let bucket = world.setup.buckets[self.rng.index(world.setup.buckets.len())].id;
+                let bucket = if world.setup.has_tables() { POOL_ID } else { bucket };
                 return world
                     .ring
                     .cluster()

@@ -58,7 +58,10 @@ impl World {
         let nonce = twox_hash::XxHash3_64::oneshot_with_seed(now_us, &[host as u8]) | 1;
         let image = this.disk.boot(nonce);
         let mut out = Outbox::new();
-        let languages = torc_redis::Redis::default().into();
+        let mut languages = torc_txn::Languages::from(torc_redis::Redis::default());
+        if self.setup.has_tables() {
+            languages = languages.with(crate::consistent::tables::Journaling);
+        }
         let mut node = Node::new(
             seed,
             boot_state(&image, nonce),

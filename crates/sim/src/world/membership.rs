@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Snapshot};
@@ -30,19 +31,20 @@ pub(crate) enum Standing {
 pub(super) fn founding(setup: &Setup) -> Snapshot {
     let founder = |host| match setup.access {
         Some(_) => handshakes::member(host),
-        None => member(host, setup.dcs),
+        None => member(host, setup),
     };
     let members = (0..setup.nodes).map(founder).collect();
     let cluster = Cluster::found(setup.seed, setup.partitions, members, setup.buckets.clone());
     Snapshot::founding(cluster, NodeId(1), setup.seed)
 }
 
-fn member(host: usize, dcs: usize) -> Member {
-    let number = host + 1;
+fn member(host: usize, setup: &Setup) -> Member {
+    let (number, dcs) = (host + 1, setup.dcs);
     Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
         // Neighbours are in different racks, also those of one data centre.
         rack: format!("r{}", number / dcs % 3).into(),
+        features: if setup.has_tables() { features::ALL } else { 0 },
         ..Member::named(&format!("n{number}"))
     }
 }
@@ -110,7 +112,7 @@ impl World {
             .cluster
             .member(id)
             .cloned()
-            .unwrap_or_else(|| member(host, self.setup.dcs));
+            .unwrap_or_else(|| member(host, &self.setup));
         match snapshot.cluster.admit(&own) {
             Arrival::Known(known) if known == id => {
                 let log = snapshot.log_of(id, self.rng.draw());
@@ -175,7 +177,7 @@ impl World {
         };
         let mut losses = Vec::new();
         for other in 0..self.hosts.len() {
-            if let Some(id) = cluster.named(&member(other, 1).name) {
+            if let Some(id) = cluster.named(&member(other, &self.setup).name) {
                 self.hosts[other].id = id;
                 self.index_of.insert(id, other);
             } else if self.ring.member(self.hosts[other].id).is_some() {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use torc_sim::consistent::SEEDS_FROM;
+use torc_sim::consistent::{SEEDS_FROM, tables};
 use torc_sim::run::run;
 
 fn hash_in_another_process(seed: u64) -> String {
@@ -16,7 +16,16 @@ fn hash_in_another_process(seed: u64) -> String {
 
 #[test]
 fn one_seed_gives_one_trace_in_two_processes() {
-    for seed in [1, 7, 23, 42, 99, SEEDS_FROM, torc_sim::access::SEEDS_FROM] {
+    for seed in [
+        1,
+        7,
+        23,
+        42,
+        99,
+        SEEDS_FROM,
+        torc_sim::access::SEEDS_FROM,
+        tables::SEEDS_FROM,
+    ] {
         let first = hash_in_another_process(seed);
         assert_eq!(first, hash_in_another_process(seed), "seed {seed}");
         assert_eq!(

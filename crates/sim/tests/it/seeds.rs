@@ -1,7 +1,7 @@
 //! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups
 //! or workloads gives them other runs: then they are only seeds among others.
 
-use torc_sim::consistent::SEEDS_FROM;
+use torc_sim::consistent::{SEEDS_FROM, tables};
 use torc_sim::run::run;
 
 fn is_clean(seed: u64) {
@@ -272,6 +272,11 @@ fn a_clock_that_jumps_while_a_put_waits_stamps_nothing() {
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
+}
+
+#[test]
+fn the_first_runs_about_tables_are_clean() {
+    (tables::SEEDS_FROM..tables::SEEDS_FROM + 20).for_each(is_clean);
 }
 
 /// A node was wiped, and got a new member id. Then another one came back on an old disk, which remembered only the

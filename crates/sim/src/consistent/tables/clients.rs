@@ -1,0 +1,263 @@
+//! The clients of tables. Each has one request in flight and retries it as an SDK does: at any node, with the same
+//! invocation id or `ClientRequestToken`. Some attempts are held up on their way to a node, and some answers are lost.
+
+use std::collections::BTreeMap;
+
+use torc_core::base::id::RequestId;
+use torc_core::model::bucket::POOL_ID;
+use torc_core::model::command::{self, Command, Options};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_dynamodb::{Caller, Operation, Plan, Response};
+
+use crate::checkers::{Violation, bounds};
+use crate::consistent::call::{Call, Fate, Shape};
+use crate::consistent::plan::GroupPlan;
+use crate::consistent::tables::draw::Draw;
+use crate::consistent::tables::journal;
+use crate::consistent::tables::request::{Answer, Request};
+use crate::rng::Rng;
+use crate::setup::FaultKind;
+use crate::world::{Alarm, Event, World};
+
+const STREAM: u64 = 50;
+const TIMEOUT_MS: u32 = 5_000;
+const ATTEMPTS_MAX: u32 = 4;
+const ACCESS_KEY: &str = "simulator";
+
+/// A request, with all its attempts.
+pub(super) struct Invocation {
+    pub request: Request,
+    /// Its attempts carry an invocation id and their number.
+    pub has_id: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Attempt {
+    pub invocation: usize,
+    /// From 1 on.
+    pub number: u32,
+    /// `None` while it is unknown, and if the pool could not serve.
+    pub answer: Option<Answer>,
+}
+
+#[derive(Clone, Default)]
+struct Client {
+    /// Counts its alarms. Only the last one holds.
+    wait: u64,
+    /// The attempt that it waits for, or will repeat.
+    attempt: Option<Attempt>,
+    request: Option<RequestId>,
+    sequel: Option<Request>,
+}
+
+pub(crate) struct Clients {
+    /// The attempts that have reached a node.
+    pub(super) calls: Vec<Call>,
+    /// For each call.
+    pub(super) attempts: Vec<Attempt>,
+    pub(super) invocations: Vec<Invocation>,
+    /// The numbers of calls without an answer.
+    pub(super) open: BTreeMap<RequestId, usize>,
+    pub(super) only_reads_at: Option<usize>,
+    /// Attempts that are still on their way to a node.
+    late: Vec<Attempt>,
+    clients: Vec<Client>,
+    draw: Draw,
+    rng: Rng,
+    /// As with the setting `dynamodb.stale_reads`.
+    has_stale_reads: bool,
+    /// Attempts that are held up, and answers that are lost, in percent.
+    mishaps: u64,
+}
+
+impl Clients {
+    pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
+        let (count, mut rng) = (world.setup.load.clients, Rng::new(world.setup.seed, STREAM));
+        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        Self {
+            calls: Vec::new(),
+            attempts: Vec::new(),
+            invocations: Vec::new(),
+            open: BTreeMap::new(),
+            only_reads_at: None,
+            late: Vec::new(),
+            clients: vec![Client::default(); count],
+            draw: Draw::new(plan, &world.setup),
+            has_stale_reads: rng.percent(50),
+            mishaps: rng.pick(&[0, 5, 20]),
+            rng,
+        }
+    }
+
+    /// A client makes its next attempt. The answer to its last one is still judged if it comes.
+    pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
+        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+            return;
+        }
+        if !self.late.is_empty() && self.rng.percent(10) {
+            let (attempt, host) = (self.late.remove(0), self.rng.index(world.hosts.len()));
+            self.send(host, attempt, world);
+        }
+        let host = self.rng.index(world.hosts.len());
+        let attempt = self.next_attempt(client, host);
+        self.clients[client].attempt = Some(attempt.clone());
+        let request = if self.rng.percent(self.mishaps) {
+            self.late.push(attempt);
+            None
+        } else {
+            self.send(host, attempt, world)
+        };
+        self.clients[client].request = request;
+        let patience_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.wake(client, patience_us, world);
+    }
+
+    fn next_attempt(&mut self, client: usize, host: usize) -> Attempt {
+        let last = self.clients[client].attempt.take();
+        if let Some(last) =
+            last.filter(|last| last.number < ATTEMPTS_MAX && self.invocations[last.invocation].may_repeat())
+        {
+            return Attempt {
+                number: last.number + 1,
+                ..last
+            };
+        }
+        let request = if self.only_reads_at == Some(host) {
+            self.draw.read()
+        } else {
+            let sequel = self.clients[client].sequel.take();
+            sequel.unwrap_or_else(|| self.draw.request(self.invocations.len()))
+        };
+        let has_id = self.rng.percent(if request.has_token() { 30 } else { 90 });
+        self.invoke(request, has_id)
+    }
+
+    pub(super) fn invoke(&mut self, request: Request, has_id: bool) -> Attempt {
+        self.invocations.push(Invocation { request, has_id });
+        Attempt {
+            invocation: self.invocations.len() - 1,
+            number: 1,
+            answer: None,
+        }
+    }
+
+    /// `None` if nobody listens at that host.
+    pub(super) fn send(&mut self, host: usize, attempt: Attempt, world: &mut World) -> Option<RequestId> {
+        let (number, invocation) = (self.calls.len(), &self.invocations[attempt.invocation]);
+        let planned = invocation.plan(&attempt);
+        let command = Command::Call(command::Call {
+            bucket: POOL_ID,
+            job: journal::wrapped(number, &planned.job),
+            wait_ms: 0,
+            options: Options {
+                timeout_ms: Some(TIMEOUT_MS),
+                stale: planned.may_be_stale && self.has_stale_reads,
+                ..Options::default()
+            },
+        });
+        let id = world.request(host, command)?;
+        let request = &invocation.request;
+        let shape = match (request.is_read(), request.allows_stale() && self.has_stale_reads) {
+            (true, true) => Shape::Stale,
+            (true, false) => Shape::Read,
+            (false, _) => Shape::Transaction(None),
+        };
+        self.calls.push(Call {
+            about: format!("attempt {} of {}: {request:?}", attempt.number, attempt.invocation),
+            ..Call::new(number, host, shape, world.now_us)
+        });
+        self.attempts.push(attempt);
+        self.open.insert(id, number);
+        Some(id)
+    }
+
+    /// Answers the number of the call that has ended.
+    pub(super) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<usize, Violation> {
+        let number = self.open.remove(&request).expect("only these clients ask");
+        let call = &mut self.calls[number];
+        let is_explained = match outcome {
+            Outcome::Replies(replies, _) => {
+                let (response, place) = journal::read_reply(replies);
+                call.fate = place.map_or(Fate::NotApplied, |place| Fate::Ran(place, Vec::new()));
+                self.note(number, &response);
+                is_explained(response.status, place.is_none(), world)
+            }
+            Outcome::Failed(failure) => {
+                if failure.certainty == Certainty::NotApplied {
+                    call.fate = Fate::NotApplied;
+                }
+                !world.setup.is_calm() || world.is_removed(call.host)
+            }
+            other => panic!("a call is answered with {other:?}"),
+        };
+        let call = &mut self.calls[number];
+        if call.fate != Fate::Unknown {
+            call.ended_us = world.now_us;
+        }
+        if !is_explained {
+            return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
+        }
+        bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
+        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+            let Attempt { invocation, answer, .. } = &self.attempts[number];
+            if let Some(answer) = answer.as_ref().filter(|_| !self.rng.percent(self.mishaps)) {
+                self.clients[client].attempt = None;
+                self.clients[client].sequel = self.draw.sequel(&self.invocations[*invocation].request, answer);
+            }
+            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
+            self.wake(client, think_us, world);
+        }
+        Ok(number)
+    }
+
+    /// Keeps the first response that is known of a call.
+    pub(super) fn note(&mut self, number: usize, response: &Response) {
+        if self.attempts[number].answer.is_none() && response.status < 500 {
+            let answer = Answer::of(response);
+            self.calls[number].about += &format!(" => {answer:?}");
+            self.attempts[number].answer = Some(answer);
+        }
+    }
+
+    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
+        self.clients[client].wait += 1;
+        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
+        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
+    }
+}
+
+impl Invocation {
+    /// False if a repeat would be a new request.
+    fn may_repeat(&self) -> bool {
+        self.has_id || self.request.has_token()
+    }
+
+    /// What the port does with an attempt.
+    fn plan(&self, attempt: &Attempt) -> torc_dynamodb::Call {
+        let (name, json) = self.request.json();
+        let (body, id) = (json.to_string().into_bytes(), attempt.invocation.to_be_bytes());
+        let of_sdk = || torc_dynamodb::Attempt::new(ACCESS_KEY, &id, &name, &body, attempt.number);
+        let caller = Caller {
+            access_key: ACCESS_KEY,
+            region: "us-east-1",
+            attempt: self.has_id.then(of_sdk),
+            ..Caller::default()
+        };
+        match Operation::of_target(&format!("DynamoDB_20120810.{name}")).and_then(|it| it.plan(&body, &caller)) {
+            Ok(Plan::Call(call)) => call,
+            other => panic!("{name} {json} is planned as {other:?}"),
+        }
+    }
+}
+
+/// True if this status is an answer, or a fault of this run may cause it.
+fn is_explained(status: u16, is_taken_back: bool, world: &World) -> bool {
+    let explains = |fault: &FaultKind| match fault {
+        FaultKind::DiskFull => status == 503,
+        // A scan can't say which file is damaged, so the leader serves on until a scrub has found that.
+        FaultKind::BitFlip => is_taken_back && world.hosts.iter().any(|host| host.disk.was_damaged),
+        FaultKind::FailingReads | FaultKind::FailingSync | FaultKind::Pause => is_taken_back,
+        _ => false,
+    };
+    (status < 500 && !is_taken_back) || world.setup.faults.iter().any(explains)
+}

@@ -1,0 +1,146 @@
+//! Simulation of the pool. Clients send DynamoDB's JSON, and create, fill, index and drop two tables, under the faults
+//! and checkers of any consistent bucket. Their first call creates the pool.
+
+mod clients;
+mod draw;
+mod journal;
+mod model;
+mod replay;
+mod request;
+
+use torc_core::base::id::RequestId;
+use torc_core::model::outcome::Outcome;
+
+use crate::checkers::Violation;
+use crate::consistent::call::{Call, Fate};
+use crate::consistent::members::Members;
+use crate::consistent::plan::GroupPlan;
+use crate::consistent::workload::Workload;
+use crate::consistent::{Run, order, shown};
+use crate::world::World;
+pub(crate) use clients::Clients;
+pub(crate) use journal::Journaling;
+use request::{Answer, Index, Query, Request, Source, TABLES};
+
+/// All seeds from this one on are about tables.
+pub const SEEDS_FROM: u64 = 5_000_000_000;
+
+impl Workload for Clients {
+    fn begin(plan: &GroupPlan, world: &mut World) -> Self {
+        Self::new(plan, world)
+    }
+
+    fn calls(&self) -> &[Call] {
+        &self.calls
+    }
+
+    fn only_read_at(&mut self, host: Option<usize>) {
+        self.only_reads_at = host;
+    }
+
+    fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
+        self.go_on(client, wait, world);
+    }
+
+    fn on_reply(
+        &mut self,
+        request: RequestId,
+        outcome: &Outcome,
+        members: &mut Members,
+        world: &mut World,
+    ) -> Result<(), Violation> {
+        let number = self.end(request, outcome, world)?;
+        let (call, length) = (&self.calls[number], journal::length(&members.records.records));
+        shown::check_majority(call, members, &world.setup)?;
+        if matches!(call.fate, Fate::Ran(place, _) if place > length) {
+            return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
+        }
+        Ok(())
+    }
+
+    fn on_hung_up(&mut self, request: RequestId) {
+        self.open.remove(&request);
+    }
+
+    fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
+        run.ask(
+            host,
+            Request::TransactGet(vec![request::Key {
+                table: TABLES[0],
+                p: 0,
+                s: 0,
+            }]),
+        )
+        .map(drop)
+    }
+
+    /// Both tables are there in the end, and each with its global index.
+    fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
+        for (&host, table) in hosts.iter().flat_map(|host| TABLES.map(|table| (host, table))) {
+            run.ask(
+                host,
+                Request::Create {
+                    table,
+                    has_index: false,
+                },
+            )?;
+            run.ask(host, Request::AddIndex(table))?;
+        }
+        for (table, index) in TABLES
+            .into_iter()
+            .flat_map(|table| Index::ALL.map(|index| (table, index)))
+        {
+            let source = Source {
+                table,
+                index,
+                is_consistent: index != Index::Global,
+            };
+            if !run.ask(hosts[0], Request::Scan(source.clone()))?.error.is_empty() {
+                return Violation::new("rest", format!("{source:?} is not served"));
+            }
+            for (partition, is_forwards) in (0..draw::PARTITIONS).flat_map(|at| [(at, true), (at, false)]) {
+                let (source, limit, after) = (source.clone(), 100, None);
+                run.ask(
+                    hosts[0],
+                    Request::Query(Query {
+                        source,
+                        partition,
+                        is_forwards,
+                        limit,
+                        after,
+                    }),
+                )?;
+            }
+        }
+        let (clients, mut journal) = (&mut run.clients, Vec::new());
+        for (number, response) in journal::entries(&run.members.records.records) {
+            clients.note(number, &response);
+            journal.push(number as i64);
+        }
+        replay::check(
+            &order::check(&clients.calls, &journal)?,
+            &clients.attempts,
+            &clients.invocations,
+        )
+    }
+}
+
+impl Run<Clients> {
+    /// Sends a request, and waits for its answer.
+    fn ask(&mut self, host: usize, request: Request) -> Result<Answer, Violation> {
+        let (number, attempt) = (self.clients.calls.len(), self.clients.invoke(request, false));
+        let request = self.clients.send(host, attempt, &mut self.world);
+        while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
+            self.go_on_for(10_000)?;
+        }
+        match self
+            .clients
+            .attempts
+            .get(number)
+            .and_then(|attempt| attempt.answer.clone())
+        {
+            Some(answer) => Ok(answer),
+            None => Violation::new("rest", format!("host {host} does not serve")),
+        }
+    }
+}
