@@ -9,6 +9,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 pub struct Caller<'a> {
     /// From the signature, whether or not that was verified.
     pub access_key: &'a str,
+    /// The port has seen to it that it fits into an ARN.
     pub region: &'a str,
     /// The request's `Host`.
     pub host: &'a str,

@@ -29,6 +29,8 @@ pub(crate) struct Parsed<'a> {
     pub json: Json<'a>,
     /// What lay too deep for any valid request has become null.
     pub is_cut: bool,
+    /// As [`Json::count`] has it.
+    pub values: usize,
 }
 
 impl<'a> Json<'a> {
@@ -45,9 +47,19 @@ impl<'a> Json<'a> {
             Ok(json) => Ok(Parsed {
                 json,
                 is_cut: tally.is_cut.get(),
+                values: tally.values.get(),
             }),
             Err(_) if tally.values.get() > JSON_VALUES_MAX => Err(messages::too_many_values()),
             Err(_) => Err(messages::not_json()),
+        }
+    }
+
+    /// Itself and the values within it.
+    pub(crate) fn count(&self) -> usize {
+        1 + match self {
+            Self::List(elements) => elements.iter().map(Self::count).sum(),
+            Self::Object(members) => members.iter().map(|(_, value)| value.count()).sum(),
+            _ => 0,
         }
     }
 

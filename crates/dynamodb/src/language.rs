@@ -14,8 +14,9 @@ pub struct DynamoDb;
 impl Language for DynamoDb {
     const ID: LanguageId = LanguageId(1);
 
+    /// A job declares no key, and `run` refuses a malformed one. So none is decoded twice.
     fn check(&self, job: Job) -> Option<Job> {
-        Envelope::of(&job).map(|_| job)
+        Some(job)
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {

@@ -40,6 +40,7 @@ mod sweep;
 mod tables;
 mod ttl;
 mod value;
+mod work;
 
 pub use caller::{Access, Attempt, Caller, Need, TableNames};
 pub use error::{Error, ErrorKind, Result};

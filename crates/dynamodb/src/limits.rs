@@ -5,6 +5,9 @@ pub const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// The values in a request's JSON, of any type. It is Torc's own limit, which bounds the memory of their tree. The
 /// largest item has 819,200 at most.
 pub(crate) const JSON_VALUES_MAX: usize = 1 << 21;
+/// The same, without the items that it puts. Torc's own too: the leader decodes those one at a time, but all the rest
+/// at once.
+pub(crate) const OTHER_JSON_VALUES_MAX: usize = 1 << 19;
 pub(crate) const ATTRIBUTE_NAME_BYTES_MAX: usize = 65_535;
 /// An item's names and values.
 pub const ITEM_BYTES_MAX: usize = 400 << 10;
@@ -24,6 +27,8 @@ pub(crate) const KEY_CONDITIONS_MAX: usize = 8;
 pub(crate) const PARENTHESES_MAX: usize = 400;
 /// Torc's own, for the leader's time. No expression is long enough to reach it, but a legacy filter may be.
 pub(crate) const CONDITION_OPERANDS_MAX: usize = 8_192;
+/// Torc's own, for the leader's time: `AttributesToGet` or `AttributeUpdates`. No expression has room for so many.
+pub(crate) const LEGACY_ATTRIBUTES_MAX: usize = 8_192;
 /// Torc's own, for the size of a job: what `#names` stand for, from their second use on.
 pub(crate) const REPEATED_NAME_BYTES_MAX: usize = 256 << 10;
 pub(crate) const PARTITION_KEY_BYTES_MAX: usize = 2_048;
@@ -31,8 +36,13 @@ pub(crate) const SORT_KEY_BYTES_MAX: usize = 1_024;
 pub(crate) const TABLE_NAME_BYTES_MAX: usize = 255;
 /// A page ends with the item that brings the items read to this size.
 pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
-/// Torc's own, for the leader's time: the work of a page, in units of about a microsecond.
-pub(crate) const PAGE_WORK_MAX: usize = 250_000;
+/// Torc's own, for the leader's time: the work of a page or a BatchGetItem, in units of about a microsecond. It is well
+/// below the 250 ms after which a node answers a read from its own records, and enough for a full page of items of 100
+/// bytes with a filter.
+pub(crate) const PAGE_WORK_MAX: usize = 100_000;
+/// Torc's own, for the leader's time: the work on the items of any one request. A job that is stopped for its time
+/// instead gets an error that SDKs retry.
+pub(crate) const JOB_WORK_MAX: usize = 1_000_000;
 /// Torc's own, for the leader's time: the scans of a page. The store passes a few thousand deleted records in each.
 pub(crate) const PAGE_SCANS_MAX: usize = 256;
 /// The keys and ranges of keys that one SELECT reads.

@@ -39,7 +39,7 @@ const COUNTS: u8 = b'C';
 const SETTINGS: u8 = b'M';
 /// Of the pool: the dates at which items expire.
 pub(crate) const EXPIRIES: u8 = b'D';
-/// Of the pool: how many numbers are in use.
+/// Of the pool: how many numbers are in use, and its salt.
 const CENSUS: u8 = b'N';
 /// Of the pool: the table of each number that is taken.
 const OWNERS: u8 = b'O';
@@ -121,6 +121,11 @@ pub(crate) fn owner(number: Number) -> Name {
 /// What follows the place.
 pub(crate) fn rest(name: &[u8]) -> &[u8] {
     name.get(8..).unwrap_or_default()
+}
+
+/// The lowest name above this one.
+pub(crate) fn after(name: &[u8]) -> Name {
+    [name, &[0]].concat().into()
 }
 
 /// The lowest name of a number or a space, and the first beyond it.

@@ -4,8 +4,9 @@ use crate::caller::Caller;
 use crate::error::Result;
 use crate::job::{Call, Request};
 use crate::json::{Json, Parsed};
+use crate::limits::OTHER_JSON_VALUES_MAX;
 use crate::reply::{Reply, Response};
-use crate::{messages, model, refused};
+use crate::{items, messages, model, refused};
 
 /// What a request compiles to.
 pub(crate) enum Compiled {
@@ -20,7 +21,7 @@ pub(crate) type Compile = fn(&Json<'_>, &Caller<'_>) -> Result<Compiled>;
 /// Each part of the crate lists its operations by name.
 const PARTS: &[&[(&str, Compile)]] = &[
     crate::tables::OPERATIONS,
-    crate::items::OPERATIONS,
+    items::OPERATIONS,
     crate::pages::OPERATIONS,
     crate::partiql::OPERATIONS,
 ];
@@ -51,8 +52,12 @@ impl Operation {
     }
 
     pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<Plan> {
-        let Parsed { json, is_cut } = Json::parse(body)?;
+        let Parsed { json, is_cut, values } = Json::parse(body)?;
         model::check(self.name, &json)?;
+        let is_over = |values: usize| values > OTHER_JSON_VALUES_MAX;
+        if is_over(values) && is_over(values - items::put_by(&json).map(Json::count).sum::<usize>()) {
+            return Err(messages::model::too_many_other_values());
+        }
         let compiled = (self.compile)(&json, caller)?;
         // What is too deep is usually an attribute value, whose error has come in its turn.
         if is_cut {

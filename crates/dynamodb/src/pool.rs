@@ -1,7 +1,7 @@
 //! A job's access to the pool: the tables' schemas and counts. Schemas are records like any other, so a change of one
 //! is ordered with the writes to its table.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -23,6 +23,8 @@ struct Decoded(RefCell<BTreeMap<String, (Bytes, Rc<Table>)>>);
 
 pub(crate) struct Pool {
     pub tx: Rc<Tx>,
+    /// See [`Self::spend`].
+    pub spent_ns: Cell<usize>,
     /// Most jobs use one table, and several times.
     last: RefCell<Option<Rc<Table>>>,
 }
@@ -39,8 +41,8 @@ pub(crate) struct Count {
 
 impl Pool {
     pub(crate) fn new(tx: Rc<Tx>) -> Self {
-        let last = RefCell::default();
-        Self { tx, last }
+        let (spent_ns, last) = Default::default();
+        Self { tx, spent_ns, last }
     }
 
     /// The table of an operation on items.
@@ -58,12 +60,12 @@ impl Pool {
         } else {
             None
         };
-        let table = record.map(|record| self.decode(name, &record)).transpose()?;
+        let table = record.map(|record| self.decode_schema(name, &record)).transpose()?;
         self.last.replace(table.clone());
         Ok(table)
     }
 
-    pub(crate) fn decode(&self, name: &str, record: &Bytes) -> Result<Rc<Table>> {
+    pub(crate) fn decode_schema(&self, name: &str, record: &Bytes) -> Result<Rc<Table>> {
         let memo = self.tx.memo::<Decoded>();
         let mut decoded = memo.0.borrow_mut();
         if let Some((_, table)) = decoded.get(name).filter(|known| known.0 == record) {

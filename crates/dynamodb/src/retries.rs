@@ -2,7 +2,7 @@
 //! counts for ten minutes of the group's time. Numbers are LEB128.
 //!
 //! ```text
-//! name:     pool | 'A' | place | id (16)
+//! name:     pool | 'A' | place | 'A' for an attempt, or 'T' for a token | id (16)
 //! attempt:  time | its number | then, unless the reply is `{}`: unprocessed writes | HTTP status | reply
 //! token:    time | hash of the request (16) | the reply to a repeat
 //! ```
@@ -35,6 +35,8 @@ const PASS_GAP_MS: u64 = KEPT_MS / 2;
 /// For each record that is stored during a pass, the pass reads at least so many. Under a steady load of any rate, half
 /// of those are then old enough, and there are a third more records than ten minutes bring.
 const READS_PER_RECORD: usize = 2;
+const ATTEMPT: u8 = b'A';
+const TOKEN: u8 = b'T';
 
 /// How a write has ended.
 #[derive(Debug, Default, PartialEq)]
@@ -48,7 +50,7 @@ struct Ending {
 
 /// Runs a write, unless another attempt of it has ended before. Answers the HTTP status and the body.
 pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u16, Reply) {
-    let name = names::at(POOL, REPLIES, request.place(pool).await, &attempt.id);
+    let name = name(place(pool, request, attempt).await, ATTEMPT, attempt.id);
     let is_retry = attempt.number > 1;
     // The first attempt may arrive last.
     let record = if is_retry || !active(Mutant::FirstAttemptUnchecked) {
@@ -82,6 +84,21 @@ pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u
         }
         (status, _) => (status.unwrap_or(200), ending.body),
     }
+}
+
+/// An item's place depends on its table's keys. A request that writes to other tables too must find its record
+/// whatever has become of that one.
+async fn place(pool: &Pool, request: &Request, attempt: Attempt) -> Place {
+    let needs = request.needs();
+    if needs.iter().all(|need| need.table == needs[0].table) {
+        request.place(pool).await
+    } else {
+        Hash(attempt.id).place()
+    }
+}
+
+fn name(place: Place, kind: u8, id: [u8; 16]) -> Name {
+    names::at(POOL, REPLIES, place, &[&[kind][..], &id].concat())
 }
 
 async fn run(pool: &Pool, request: &Request) -> Result<(Reply, Unprocessed)> {
@@ -157,7 +174,7 @@ impl Token {
     }
 
     fn name(&self) -> Name {
-        names::at(POOL, REPLIES, Hash(self.id).place(), &self.id)
+        name(Hash(self.id).place(), TOKEN, self.id)
     }
 }
 

@@ -20,7 +20,8 @@ use crate::value::{Item, Scalar, Value};
 pub(crate) struct Table {
     pub name: String,
     pub number: Number,
-    /// Keys the hashes, so that no list of keys crowds one slot in every table.
+    /// Keys the hashes, so that no list of keys crowds one slot in every table. A later table of this name has the
+    /// same, so a retry finds the record of its first attempt.
     pub salt: u64,
     /// One attribute in the partition key, and at most one in the sort key.
     pub keys: Keys,
@@ -30,6 +31,9 @@ pub(crate) struct Table {
     /// Attributes that did so earlier. Items may have expiry records for them until the sweep has been through.
     #[serde(default)]
     pub former_ttls: Vec<String>,
+    /// Against deletion. It is not among the settings, since a table whose settings are damaged can be deleted.
+    #[serde(default)]
+    pub is_protected: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,13 +3,16 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+use memchr::memmem;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::path::Path;
 use crate::error::Result;
 use crate::limits::CONDITION_OPERANDS_MAX;
 use crate::messages::expressions as messages;
+use crate::pool::Pool;
 use crate::value::{Item, Value};
+use crate::work::VISIT_NS;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Condition {
@@ -100,14 +103,18 @@ impl Condition {
         })
     }
 
-    /// What `holds` counts as for `Tx::work`, with an item of so many bytes: each test may read all of them.
-    pub(crate) fn work(&self, item_bytes: usize) -> usize {
-        self.operands().count() / 16 + self.terms.len() * item_bytes / 2_048
-    }
-
-    /// An absent item is an empty one.
-    pub(crate) fn holds(&self, item: &Item) -> bool {
-        self.evaluate(item) == Some(true)
+    /// An absent item is an empty one. Each test may read all of an item, so it pauses between them, and fails once the
+    /// job has no work left.
+    pub(crate) async fn holds(&self, pool: &Pool, item: &Item) -> Result<bool> {
+        let mut stack = Vec::new();
+        for term in &self.terms {
+            pool.spend(self.work_ns(term, item)).await;
+            pool.check_work()?;
+            if self.evaluate(term, item, &mut stack).is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(stack == [true])
     }
 
     fn operands(&self) -> impl Iterator<Item = &Operand> {
@@ -117,21 +124,32 @@ impl Condition {
         })
     }
 
-    fn evaluate(&self, item: &Item) -> Option<bool> {
-        if let [Term::Test(test, operands)] = self.terms.as_slice() {
-            return self.test(*test, operands, item);
-        }
-        let mut stack: Vec<bool> = Vec::new();
-        for term in &self.terms {
-            let outcome = match term {
-                Term::Test(test, operands) => self.test(*test, operands, item) == Some(true),
-                Term::And => stack.pop()? & stack.pop()?,
-                Term::Or => stack.pop()? | stack.pop()?,
-                Term::Not => !stack.pop()?,
+    /// No test takes longer than it takes to read its operands once.
+    fn work_ns(&self, term: &Term, item: &Item) -> usize {
+        let Term::Test(test, operands) = term else {
+            return VISIT_NS;
+        };
+        let reads_values = !matches!(test, Test::Exists | Test::NotExists | Test::HasType);
+        let work_ns = |operand: &Operand| {
+            let (value, path_ns) = match operand {
+                Operand::Path(path) | Operand::Size(path) => (path.get(item), path.work_ns()),
+                Operand::Constant(position) => (self.constants.get(*position), VISIT_NS),
             };
-            stack.push(outcome);
-        }
-        stack.pop().filter(|_| stack.is_empty())
+            path_ns + value.filter(|_| reads_values).map_or(0, |value| value.weight(VISIT_NS))
+        };
+        VISIT_NS + operands.iter().map(work_ns).sum::<usize>()
+    }
+
+    /// `None` if the stack lacks what the term takes.
+    pub(super) fn evaluate(&self, term: &Term, item: &Item, stack: &mut Vec<bool>) -> Option<()> {
+        let outcome = match term {
+            Term::Test(test, operands) => self.test(*test, operands, item) == Some(true),
+            Term::And => stack.pop()? & stack.pop()?,
+            Term::Or => stack.pop()? | stack.pop()?,
+            Term::Not => !stack.pop()?,
+        };
+        stack.push(outcome);
+        Some(())
     }
 
     /// `None` is false too: an operand is missing, or of another type.
@@ -196,11 +214,9 @@ fn begins_with(whole: &Value, prefix: &Value) -> bool {
 }
 
 fn contains(whole: &Value, part: &Value) -> bool {
-    // The search in strings takes linear time; comparing every window of a slice would not.
-    let as_text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
     match (whole, part) {
-        (Value::S(whole), Value::S(part)) => part.len() <= whole.len() && whole.contains(part),
-        (Value::B(whole), Value::B(part)) => part.len() <= whole.len() && as_text(whole).contains(&as_text(part)),
+        (Value::S(whole), Value::S(part)) => memmem::find(whole.as_bytes(), part.as_bytes()).is_some(),
+        (Value::B(whole), Value::B(part)) => memmem::find(whole, part).is_some(),
         (Value::Ss(members), Value::S(member)) => members.contains(member),
         (Value::Ns(members), Value::N(member)) => members.contains(member),
         (Value::Bs(members), Value::B(member)) => members.contains(member),

@@ -10,7 +10,7 @@ use super::update::{Action, Piece, Update};
 use super::{Expressions, Form};
 use crate::error::Result;
 use crate::json::Json;
-use crate::limits::KEY_CONDITIONS_MAX;
+use crate::limits::{KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX};
 use crate::messages::expressions as messages;
 use crate::messages::invalid_parameter;
 use crate::messages::values::empty_name;
@@ -69,6 +69,13 @@ fn entries<'a, 'body>(request: &'a Json<'body>, member: &str) -> Vec<(&'a str, &
     entries
 }
 
+fn check_count(member: &str, attributes: usize) -> Result<()> {
+    if attributes > LEGACY_ATTRIBUTES_MAX {
+        return Err(messages::too_many_attributes(member));
+    }
+    Ok(())
+}
+
 fn path(name: &str) -> Result<Path> {
     if name.is_empty() {
         return Err(invalid_parameter(empty_name().message));
@@ -80,6 +87,7 @@ fn projection(request: &Json<'_>) -> Result<Option<Projection>> {
     let Some(names) = request.list("AttributesToGet") else {
         return Ok(None);
     };
+    check_count("AttributesToGet", names.len())?;
     let (mut seen, mut paths) = (BTreeSet::new(), Vec::new());
     for name in names.iter().filter_map(Json::as_text) {
         if !seen.insert(name) {
@@ -91,6 +99,10 @@ fn projection(request: &Json<'_>) -> Result<Option<Projection>> {
 }
 
 fn update(request: &Json<'_>) -> Result<Update> {
+    check_count(
+        "AttributeUpdates",
+        request.map("AttributeUpdates").map_or(0, <[_]>::len),
+    )?;
     let (mut actions, mut constants) = (Vec::new(), Vec::new());
     for (name, json) in entries(request, "AttributeUpdates") {
         let value = json.get("Value").map(Value::from_json).transpose()?;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::messages::expressions as messages;
 use crate::value::{Item, Value};
+use crate::work::VISIT_NS;
 
 /// In their order, the paths into a value follow the path of that value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,6 +36,12 @@ impl Path {
             (Value::L(elements), Step::Index(index)) => elements.get(*index as usize),
             _ => None,
         })
+    }
+
+    /// What [`Self::get`] counts as.
+    pub(super) fn work_ns(&self) -> usize {
+        let names = (0..self.levels()).map(|depth| self.key_at(depth).map_or(0, str::len));
+        names.map(|bytes| VISIT_NS + bytes).sum()
     }
 
     /// The name by which it leaves the map at this depth. The item is at depth 0.

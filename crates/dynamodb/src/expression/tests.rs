@@ -53,6 +53,11 @@ fn item() -> Item {
     ])
 }
 
+fn holds(condition: &Condition) -> bool {
+    let (item, mut stack) = (item(), Vec::new());
+    (condition.terms.iter()).all(|term| condition.evaluate(term, &item, &mut stack).is_some()) && stack == [true]
+}
+
 fn paths() -> impl Strategy<Value = Path> {
     let step = prop_oneof![
         select(&["a", "b"][..]).prop_map(|name| Step::Key(name.into())),
@@ -69,7 +74,7 @@ fn the_deepest_expressions_fit_half_the_stack_of_a_thread() {
     let nested = |open: &str, core: &str, levels| format!("{}{core}{}", open.repeat(levels), ")".repeat(levels));
     let check = move || {
         let deepest = read(CONDITION, &nested("(NOT ", "c = :n", 299)).unwrap();
-        assert!(deepest.condition.unwrap().holds(&item()));
+        assert!(holds(&deepest.condition.unwrap()));
         for (member, start, open) in [
             (CONDITION, "", "("),
             (CONDITION, "", "(a=b OR "),
@@ -165,7 +170,7 @@ proptest! {
     ], 0..6)) {
         let tests = terms.iter().filter(|term| matches!(term, Term::Test(..))).count();
         let joints = terms.iter().filter(|term| matches!(term, Term::And | Term::Or)).count();
-        let holds = Condition::new(terms, vec![number(1)]).unwrap().holds(&item());
+        let holds = holds(&Condition::new(terms, vec![number(1)]).unwrap());
         prop_assert!(!holds || tests == joints + 1);
     }
 
@@ -180,7 +185,7 @@ proptest! {
         let (old, names) = (item(), actions.iter().map(|(path, _)| path.attribute.clone()).collect::<Vec<_>>());
         let update = Update::new(actions, vec![number(1), Value::L(vec![Value::Null])]);
         if let Ok(new) = update.and_then(|update| update.apply(&old)) {
-            for name in old.keys().chain(new.keys()).filter(|name| !names.contains(name)) {
+            for name in (old.iter().chain(new.iter()).map(|(name, _)| name)).filter(|name| !names.contains(name)) {
                 prop_assert_eq!(old.get(name), new.get(name));
             }
         }

@@ -1,7 +1,6 @@
 //! Updates, and the items that they make. All that an update reads, also a position in a list, is of the old item.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -144,9 +143,7 @@ impl Update {
             changes.push((path, change));
         }
         changes.sort_unstable_by_key(|(path, _)| *path);
-        let mut new = old.clone();
-        self.change_members(&mut new, &mut changes, 0)?;
-        Ok(new)
+        self.change_members(old.clone(), &mut changes, 0)
     }
 
     fn constant(&self, position: usize) -> Result<&Value> {
@@ -172,14 +169,18 @@ impl Update {
     }
 
     /// The changes are sorted, and all lead into this map.
-    fn change_members(&self, members: &mut Item, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<()> {
+    fn change_members(&self, members: Item, changes: &mut [(&Path, Change<'_>)], depth: usize) -> Result<Item> {
+        let mut new = Vec::with_capacity(members.len() + 1);
+        let mut rest = members.into_iter().peekable();
         for changes in changes.chunk_by_mut(|(one, _), (other, _)| one.key_at(depth) == other.key_at(depth)) {
             let name = changes[0].0.key_at(depth).ok_or_else(messages::invalid_target)?;
-            let (name, old) =
-                (members.remove_entry(name)).map_or_else(|| (name.into(), None), |(name, old)| (name, Some(old)));
-            members.extend(self.changed(old, changes, depth + 1)?.map(|new| (name, new)));
+            new.extend(std::iter::from_fn(|| rest.next_if(|(own, _)| own.as_str() < name)));
+            let (name, old) = (rest.next_if(|(own, _)| own == name))
+                .map_or_else(|| (name.into(), None), |(name, old)| (name, Some(old)));
+            new.extend(self.changed(old, changes, depth + 1)?.map(|value| (name, value)));
         }
-        Ok(())
+        new.extend(rest);
+        Ok(new.into())
     }
 
     /// What is set beyond the end is appended, in the order of its indexes.
@@ -201,10 +202,7 @@ impl Update {
         let (path, change) = &mut changes[0];
         if path.levels() > depth {
             return Ok(Some(match old {
-                Some(Value::M(mut members)) => {
-                    self.change_members(&mut members, changes, depth)?;
-                    Value::M(members)
-                }
+                Some(Value::M(members)) => Value::M(self.change_members(members, changes, depth)?),
                 Some(Value::L(list)) => Value::L(self.change_list(list, changes, depth)?),
                 _ => return Err(messages::invalid_target()),
             }));
@@ -222,28 +220,23 @@ impl Update {
         }
     }
 
-    fn add(&self, mut old: Value, more: &Value) -> Result<Value> {
-        match (&mut old, more) {
-            (Value::N(old), Value::N(more)) => *old = old.plus(*more)?,
-            (Value::Ss(old), Value::Ss(more)) => old.extend(more.iter().cloned()),
-            (Value::Ns(old), Value::Ns(more)) => old.extend(more),
-            (Value::Bs(old), Value::Bs(more)) => old.extend(more.iter().cloned()),
-            (Value::L(old), Value::L(more)) => old.extend_from_slice(more),
+    fn add(&self, old: Value, more: &Value) -> Result<Value> {
+        Ok(match (old, more) {
+            (Value::N(old), Value::N(more)) => Value::N(old.plus(*more)?),
+            (Value::Ss(old), Value::Ss(more)) => Value::Ss(old.with(more)),
+            (Value::Ns(old), Value::Ns(more)) => Value::Ns(old.with(more)),
+            (Value::Bs(old), Value::Bs(more)) => Value::Bs(old.with(more)),
+            (Value::L(old), Value::L(more)) => Value::L(old.into_iter().chain(more.iter().cloned()).collect()),
             _ => return Err(self.wrong_type()),
-        }
-        Ok(old)
+        })
     }
 
     /// An emptied set goes away.
     fn delete(&self, old: Value, unwanted: &Value) -> Result<Option<Value>> {
-        fn without<T: Ord>(mut set: BTreeSet<T>, unwanted: &BTreeSet<T>) -> Option<BTreeSet<T>> {
-            set.retain(|member| !unwanted.contains(member));
-            Some(set).filter(|set| !set.is_empty())
-        }
         match (old, unwanted) {
-            (Value::Ss(old), Value::Ss(unwanted)) => Ok(without(old, unwanted).map(Value::Ss)),
-            (Value::Ns(old), Value::Ns(unwanted)) => Ok(without(old, unwanted).map(Value::Ns)),
-            (Value::Bs(old), Value::Bs(unwanted)) => Ok(without(old, unwanted).map(Value::Bs)),
+            (Value::Ss(old), Value::Ss(unwanted)) => Ok(old.without(unwanted).map(Value::Ss)),
+            (Value::Ns(old), Value::Ns(unwanted)) => Ok(old.without(unwanted).map(Value::Ns)),
+            (Value::Bs(old), Value::Bs(unwanted)) => Ok(old.without(unwanted).map(Value::Bs)),
             _ => Err(self.wrong_type()),
         }
     }

@@ -1,5 +1,7 @@
 //! A conditional write of one item, on its own or within a transaction.
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
 
@@ -7,9 +9,9 @@ use crate::caller::{Access, Need};
 use crate::capacity::{Consumed, write_units};
 use crate::error::{Error, Result};
 use crate::expression::{Condition, Update};
-use crate::items::TableName;
 use crate::items::keys::{self, Source};
 use crate::items::write::{Change, Image, needs_old_attributes};
+use crate::items::{TableName, Wanted};
 use crate::json::Json;
 use crate::limits::ITEM_BYTES_MAX;
 use crate::messages::items as messages;
@@ -18,6 +20,7 @@ use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::Table;
 use crate::value::{Item, StoredItem, item_from_json, item_size};
+use crate::work::VISIT_NS;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Write {
@@ -31,9 +34,9 @@ pub(crate) struct Write {
 /// Each has an item or a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Action {
-    Put(#[serde(with = "packed")] Item),
+    Put(StoredItem),
     /// It fails if the item exists.
-    Insert(#[serde(with = "packed")] Item),
+    Insert(StoredItem),
     Update(Item, Update),
     Delete(Item),
     Check(Item),
@@ -71,19 +74,28 @@ pub(super) fn attributes(request: &Json<'_>, member: &str) -> Result<Item> {
     item_from_json(request.get(member).unwrap_or(&Json::Null))
 }
 
-pub(super) fn check_size(item: &Item) -> Result<()> {
-    if item_size(item) > ITEM_BYTES_MAX {
+pub(super) fn check_size(item: &StoredItem) -> Result<()> {
+    if item.size() > ITEM_BYTES_MAX {
         return Err(messages::item_too_large());
     }
     Ok(())
 }
 
 impl Action {
-    /// Its item or its key.
-    pub(crate) fn attributes(&self) -> &Item {
-        let (Self::Put(item) | Self::Insert(item) | Self::Update(item, _) | Self::Delete(item) | Self::Check(item)) =
-            self;
-        item
+    /// Its key, or what its item has of the keys of the table and its indexes.
+    pub(crate) async fn keys(&self, pool: &Pool, table: &Table) -> Result<Cow<'_, Item>> {
+        match self {
+            Self::Put(item) | Self::Insert(item) => pool.decode_keys(table, item).await.map(Cow::Owned),
+            Self::Update(key, _) | Self::Delete(key) | Self::Check(key) => Ok(Cow::Borrowed(key)),
+        }
+    }
+
+    /// Of its item or its key.
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Put(item) | Self::Insert(item) => item.size(),
+            Self::Update(key, _) | Self::Delete(key) | Self::Check(key) => item_size(key),
+        }
     }
 
     pub(super) fn check_size(&self) -> Result<()> {
@@ -106,29 +118,46 @@ impl Action {
 impl Write {
     /// The grant to write includes reading, so a condition or a returned item needs no other.
     pub(crate) fn need(&self) -> Need {
-        self.table.need(match self.action {
-            Action::Check(_) => Access::Read,
-            _ => Access::Write,
-        })
+        self.table
+            .need(if self.is_check() { Access::Read } else { Access::Write })
     }
 
-    pub(crate) async fn place(&self, pool: &Pool) -> Place {
-        keys::place(pool, &self.table.name, self.action.attributes()).await
+    pub(super) fn is_check(&self) -> bool {
+        matches!(self.action, Action::Check(_))
+    }
+
+    pub(crate) async fn place(&self, pool: &Pool) -> Option<Place> {
+        let table = pool.table(&self.table.name).await.ok()?;
+        Some(keys::place(&table, &*self.action.keys(pool, &table).await.ok()?))
+    }
+
+    /// `ItemCollectionMetrics`, once it has been applied.
+    pub(super) async fn metrics(&self, pool: &Pool, table: &Table, wanted: Wanted) -> Result<Option<Reply>> {
+        if !wanted.has_metrics || self.is_check() {
+            return Ok(None);
+        }
+        Ok(wanted
+            .metrics(pool, table, &*self.action.keys(pool, table).await?)
+            .await)
     }
 
     /// [`Self::check`] and [`Self::apply`].
     pub(crate) async fn perform(&self, pool: &Pool, consumed: &mut Consumed) -> std::result::Result<Written, Failure> {
         let table = pool.table(&self.table.name).await?;
-        self.apply(pool, &table, &self.check(&table)?, consumed).await
+        self.apply(pool, &table, &self.check(pool, &table).await?, consumed)
+            .await
     }
 
     /// Checks all that needs no item, and answers the item's name.
-    pub(crate) fn check(&self, table: &Table) -> Result<Name> {
+    pub(crate) async fn check(&self, pool: &Pool, table: &Table) -> Result<Name> {
+        let given = self.action.keys(pool, table).await?;
         let name = match &self.action {
-            Action::Put(item) | Action::Insert(item) => keys::name_of_new_item(table, item)?,
-            other => keys::name_of_key(table, other.attributes())?,
+            Action::Put(_) | Action::Insert(_) => keys::name_of_new_item(table, &given)?,
+            _ => keys::name_of_key(table, &given)?,
         };
         if let Action::Update(_, update) = &self.action {
+            let comparisons = update.targets().count() * table.key_attributes().count();
+            pool.spend(comparisons * VISIT_NS).await;
             check_update(table, update)?;
         }
         Ok(name)
@@ -149,48 +178,41 @@ impl Write {
         let is_update = matches!(self.action, Action::Update(..));
         let before = match &old {
             Some(old) if is_update || self.condition.is_some() || needs_old_attributes(table) => {
-                pool.tx.work(old.size() / 128).await;
-                old.decode()?
+                pool.decode(old).await?
             }
             _ => Item::new(),
         };
-        if let Some(condition) = &self.condition {
-            pool.tx
-                .work(condition.work(old.as_ref().map_or(0, StoredItem::size)))
-                .await;
-        }
-        self.test(&old, &before)?;
-        let updated = match &self.action {
-            Action::Update(_, update) if old.is_some() => Some(update.apply(&before)?),
-            Action::Update(key, update) => Some(update.apply(key)?).filter(|_| !update.only_removes()),
-            _ => None,
-        };
+        self.test(pool, &old, &before).await?;
         let (after, source) = match &self.action {
-            Action::Put(item) | Action::Insert(item) => (Some(item), Source::Item),
-            Action::Update(..) | Action::Delete(_) => (updated.as_ref(), Source::Update),
+            Action::Put(item) | Action::Insert(item) => (Some(pool.decode(item).await?), Source::Item),
+            Action::Update(_, update) if old.is_some() => (Some(update.apply(&before)?), Source::Update),
+            Action::Update(key, update) => (
+                Some(update.apply(key)?).filter(|_| !update.only_removes()),
+                Source::Update,
+            ),
+            Action::Delete(_) => (None, Source::Update),
             Action::Check(_) => {
                 consumed.add(None, write_units(old.as_ref().map_or(0, StoredItem::size)));
                 let (new, updated) = (old.clone(), None);
                 return Ok(Written { old, new, updated });
             }
         };
-        let new = after.map(StoredItem::new);
-        let change = Change::new(
-            table,
-            name,
-            Image::of(&old, Some(&before)),
-            Image::of(&new, after),
-            source,
-        )?;
+        // A put's item is encoded again too, since a peer may have sent it with a false size or out of order.
+        let new = match &after {
+            Some(after) => Some(pool.encode(after).await),
+            None => None,
+        };
+        let (old_image, new_image) = (Image::of(&old, Some(&before)), Image::of(&new, after.as_ref()));
+        let change = Change::new(pool, table, name, old_image, new_image, source).await?;
         change.apply(pool, consumed).await;
-        let updated = updated.map(|after| (before, after));
+        let updated = after.filter(|_| is_update).map(|after| (before, after));
         Ok(Written { old, new, updated })
     }
 
-    fn test(&self, old: &Option<StoredItem>, attributes: &Item) -> std::result::Result<(), Failure> {
+    async fn test(&self, pool: &Pool, old: &Option<StoredItem>, attributes: &Item) -> std::result::Result<(), Failure> {
         let error = match (&self.action, &self.condition) {
             (Action::Insert(_), _) if old.is_some() => messages::duplicate_item(),
-            (_, Some(condition)) if !condition.holds(attributes) => messages::condition_failed(),
+            (_, Some(condition)) if !condition.holds(pool, attributes).await? => messages::condition_failed(),
             _ => return Ok(()),
         };
         let item = old.clone().filter(|_| self.shows_old);
@@ -212,22 +234,5 @@ fn check_update(table: &Table, update: &Update) -> Result<()> {
     match (update.targets()).find(|path| !path.steps.is_empty() && is_index_key(&path.attribute)) {
         Some(path) => Err(messages::path_into_index_key(&path.attribute)),
         None => Ok(()),
-    }
-}
-
-/// A whole item travels in its stored form, which spares two allocations for each attribute.
-pub(super) mod packed {
-    use serde::de::Error;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    use crate::value::{Item, StoredItem};
-
-    pub(crate) fn serialize<To: Serializer>(item: &Item, to: To) -> Result<To::Ok, To::Error> {
-        to.serialize_bytes(&StoredItem::new(item).0)
-    }
-
-    pub(crate) fn deserialize<'a, From: Deserializer<'a>>(from: From) -> Result<Item, From::Error> {
-        let stored = StoredItem(<&[u8]>::deserialize(from)?.to_vec().into());
-        stored.decode().map_err(|_| Error::custom("a malformed item"))
     }
 }

@@ -1,4 +1,4 @@
-//! BatchGetItem.
+//! BatchGetItem. It leaves keys unprocessed once it has read too many bytes, or has done the work of a page.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::items::usage::Usage;
 use crate::items::{Request, TableName, keys};
 use crate::job::{Mode, Task};
 use crate::json::Json;
-use crate::limits::{BATCH_READ_BYTES_MAX, BATCH_READS_MAX, JOB_MARGIN_BYTES};
+use crate::limits::{BATCH_READ_BYTES_MAX, BATCH_READS_MAX, JOB_MARGIN_BYTES, PAGE_WORK_MAX};
 use crate::messages::items as messages;
 use crate::operations::Compiled;
 use crate::pool::Pool;
@@ -79,7 +79,7 @@ impl Part {
         };
         Ok(Self {
             table,
-            keys,
+            keys: keys.into_iter().map(keys::bounded).collect(),
             projection,
             given,
         })
@@ -140,6 +140,7 @@ impl Task for BatchGet {
                     (usage.consumed(&part.table)).add(None, read_units(size, part.is_consistent()));
                     items.extend(item);
                     read += 1;
+                    is_full = pool.work() >= PAGE_WORK_MAX;
                 }
             }
             responses = responses.with(part.table.as_given(), items);

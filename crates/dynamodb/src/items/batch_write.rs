@@ -1,5 +1,5 @@
 //! BatchWriteItem. A batch is one job. It leaves writes unprocessed only if they would not fit that job with their
-//! index entries, or if they are puts and the disk is full.
+//! index entries, if the job has no work left, or if they are puts and the disk is full.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use torc_txn::Name;
 
 use crate::caller::{Access, Caller, Need};
 use crate::error::Result;
-use crate::items::action::{check_size, packed};
+use crate::items::action::check_size;
 use crate::items::keys::{self, Source};
 use crate::items::usage::Usage;
 use crate::items::write::{Change, Image, needs_old_attributes};
@@ -36,8 +36,7 @@ pub(crate) struct BatchWrite {
 struct WriteRequest {
     is_put: bool,
     /// The item of a put, or the key of a deletion.
-    #[serde(with = "packed")]
-    attributes: Item,
+    attributes: StoredItem,
 }
 
 /// A bit for each write that was not applied, from the lowest on in the order of the request.
@@ -49,8 +48,7 @@ struct Checked<'a> {
     table_name: &'a TableName,
     table: Rc<Table>,
     name: Name,
-    attributes: &'a Item,
-    new: Option<StoredItem>,
+    request: &'a WriteRequest,
 }
 
 pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
@@ -73,6 +71,7 @@ impl WriteRequest {
             _ => return Err(messages::not_one_write()),
         };
         let attributes = item_from_json_in(attributes.unwrap_or(&Json::Null), Wording::Older)?;
+        let attributes = StoredItem::new(&if is_put { attributes } else { keys::bounded(attributes) });
         if is_put {
             check_size(&attributes)?;
         }
@@ -102,11 +101,11 @@ impl BatchWrite {
         let (mut all, mut names) = (Vec::new(), BTreeSet::new());
         for (table_name, writes) in &self.parts {
             let table = pool.table(&table_name.name).await?;
-            for WriteRequest { is_put, attributes } in writes {
+            for request @ WriteRequest { is_put, attributes } in writes {
                 let name = if *is_put {
-                    keys::name_of_new_item(&table, attributes)?
+                    keys::name_of_new_item(&table, &pool.decode_keys(&table, attributes).await?)?
                 } else {
-                    keys::name_of_key(&table, attributes)?
+                    keys::name_of_key(&table, &pool.decode(attributes).await?)?
                 };
                 if !names.insert(name.clone()) {
                     return Err(messages::batch_repeats_key());
@@ -115,8 +114,7 @@ impl BatchWrite {
                     table_name,
                     table: table.clone(),
                     name,
-                    attributes,
-                    new: is_put.then(|| StoredItem::new(attributes)),
+                    request,
                 });
             }
         }
@@ -126,31 +124,41 @@ impl BatchWrite {
     /// Applies at least one write. The reply lacks what [`Self::reply`] adds.
     pub(crate) async fn apply(&self, pool: &Pool) -> Result<(Reply, Unprocessed)> {
         let (writes, moment) = (self.check(pool).await?, pool.tx.moment());
-        if writes.iter().all(|write| write.new.is_some()) {
+        if writes.iter().all(|write| write.request.is_put) {
             pool.check_space()?;
         }
-        let echo_bytes = |write: &Checked<'_>| write.new.as_ref().map_or(0, |new| new.0.len());
+        let echo_bytes = |write: &Checked<'_>| write.request.attributes.0.len();
         // The job's writes and its reply, which repeats the unprocessed items, have a common limit too.
         let (mut written, mut echoed) = (JOB_MARGIN_BYTES, writes.iter().map(echo_bytes).sum::<usize>());
         let (mut usage, mut unprocessed, mut is_first) = (Usage::default(), Unprocessed::default(), true);
         for (position, write) in writes.iter().enumerate() {
+            let WriteRequest { is_put, attributes } = write.request;
+            if (moment.is_full && *is_put) || !(is_first || pool.check_work().is_ok()) {
+                unprocessed.0 |= 1 << position;
+                continue;
+            }
             let old = pool.tx.get(&write.name).await.map(StoredItem);
-            let before = old.as_ref().filter(|_| needs_old_attributes(&write.table));
-            let before = before.map(StoredItem::decode).transpose()?.unwrap_or_default();
-            let (old, new) = (
-                Image::of(&old, Some(&before)),
-                Image::of(&write.new, Some(write.attributes)),
-            );
-            let change = Change::new(&write.table, &write.name, old, new, Source::Item)?;
+            let before = match &old {
+                Some(old) if needs_old_attributes(&write.table) => pool.decode(old).await?,
+                _ => Item::new(),
+            };
+            let attributes = pool.decode(attributes).await?;
+            let new = if *is_put {
+                Some(pool.encode(&attributes).await)
+            } else {
+                None
+            };
+            let (old, new) = (Image::of(&old, Some(&before)), Image::of(&new, Some(&attributes)));
+            let change = Change::new(pool, &write.table, &write.name, old, new, Source::Item).await?;
             let (with_it, without_it) = (written + change.bytes(), echoed - echo_bytes(write));
             let fits = with_it <= moment.limits.writes_bytes && with_it + without_it <= moment.limits.done_bytes;
-            if (moment.is_full && new.is_some()) || !(fits || is_first) {
+            if !(fits || is_first) {
                 unprocessed.0 |= 1 << position;
                 continue;
             }
             (written, echoed, is_first) = (with_it, without_it, false);
             change.apply(pool, usage.consumed(write.table_name)).await;
-            let metrics = self.wanted.metrics(pool, &write.table, write.attributes).await;
+            let metrics = self.wanted.metrics(pool, &write.table, &attributes).await;
             usage.add_metrics(write.table_name, metrics);
         }
         Ok((usage.reply(self.wanted.capacity, None), unprocessed))
@@ -181,14 +189,13 @@ impl Task for BatchWrite {
     }
 
     async fn place(&self, pool: &Pool) -> Place {
-        match self
-            .parts
-            .first()
-            .and_then(|(table, writes)| Some((table, writes.first()?)))
-        {
-            Some((table, write)) => keys::place(pool, &table.name, &write.attributes).await,
-            None => Place::default(),
-        }
+        let place = async {
+            let (table, writes) = self.parts.first()?;
+            let table = pool.table(&table.name).await.ok()?;
+            let given = pool.decode_keys(&table, &writes.first()?.attributes).await.ok()?;
+            Some(keys::place(&table, &given))
+        };
+        place.await.unwrap_or_default()
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

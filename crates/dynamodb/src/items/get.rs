@@ -34,7 +34,7 @@ impl Read {
     pub(super) fn of(request: &Json<'_>) -> Result<Self> {
         let table = TableName::of(request)?;
         Expressions::check_styles(request, Form::Get)?;
-        let key = attributes(request, "Key")?;
+        let key = keys::bounded(attributes(request, "Key")?);
         let projection = Expressions::read(request, Form::Get)?.projection;
         Ok(Self { table, key, projection })
     }
@@ -62,8 +62,8 @@ pub(crate) async fn fetch(
     let Some(projection) = projection else {
         return Ok((size, Some(item)));
     };
-    pool.tx.work(size / 128).await;
-    Ok((size, Some(StoredItem::new(&projection.of(&item.decode()?)))))
+    let part = projection.of(&pool.decode(&item).await?);
+    Ok((size, Some(pool.encode(&part).await)))
 }
 
 pub(super) fn mode(is_consistent: bool) -> Mode {

@@ -6,7 +6,6 @@ use crate::error::{Error, Result};
 use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::messages::items as messages;
 use crate::names::{Hash, Place};
-use crate::pool::Pool;
 use crate::schema::{Index, KeyAttribute, Keys, Table};
 use crate::value::{Item, Value};
 
@@ -30,6 +29,19 @@ pub(super) enum Source {
     Constants,
     /// The result of an update.
     Update,
+}
+
+/// A `Key` for a job. One that no schema allows gives way to a short one, which [`name_of_key`] refuses alike.
+pub(super) fn bounded(key: Item) -> Item {
+    if key.len() > 2 || key.values().any(|value| value.scalar().is_none()) {
+        return Item::new();
+    }
+    let cut = |value| match value {
+        Value::S(text) if text.len() > PARTITION_KEY_BYTES_MAX => Value::S("x".repeat(PARTITION_KEY_BYTES_MAX + 1)),
+        Value::B(bytes) if bytes.len() > PARTITION_KEY_BYTES_MAX => Value::B(vec![0; PARTITION_KEY_BYTES_MAX + 1]),
+        value => value,
+    };
+    key.into_iter().map(|(name, value)| (name, cut(value))).collect()
 }
 
 /// The name of the item that a `Key` names.
@@ -65,10 +77,7 @@ pub(crate) fn name_of_item(table: &Table, item: &Item) -> Result<Name> {
 }
 
 /// The place of an item or a key, for [`Task::place`](crate::job::Task::place).
-pub(crate) async fn place(pool: &Pool, table: &str, item: &Item) -> Place {
-    let Ok(table) = pool.table(table).await else {
-        return Place::default();
-    };
+pub(crate) fn place(table: &Table, item: &Item) -> Place {
     let values = table.keys.partition.iter().filter_map(|key| item.get(&key.name));
     Hash::of(table.salt, values).place()
 }

@@ -19,6 +19,7 @@ pub(crate) use usage::{Usage, Wanted};
 
 use crate::error::Result;
 use crate::job::{self, tasks};
+use crate::json::Json;
 use crate::operations::{Compile, Compiled};
 
 pub(crate) const OPERATIONS: &[(&str, Compile)] = &[
@@ -47,4 +48,13 @@ impl Request {
     fn compiled(self) -> Result<Compiled> {
         Ok(Compiled::Request(job::Request::Items(self)))
     }
+}
+
+/// The items that a request puts. They travel as they are stored.
+pub(crate) fn put_by<'a, 'body>(request: &'a Json<'body>) -> impl Iterator<Item = &'a Json<'body>> {
+    let tables = request.map("RequestItems").unwrap_or_default().iter();
+    let batched = tables.flat_map(|(_, writes)| writes.as_list().unwrap_or_default());
+    let actions = request.list("TransactItems").unwrap_or_default().iter();
+    let puts = (batched.map(|write| write.get("PutRequest"))).chain(actions.map(|action| action.get("Put")));
+    puts.flatten().chain([request]).filter_map(|put| put.get("Item"))
 }

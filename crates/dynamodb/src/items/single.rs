@@ -7,7 +7,7 @@ use crate::capacity::Consumed;
 use crate::error::Result;
 use crate::expression::{Expressions, Form};
 use crate::items::action::attributes;
-use crate::items::{Action, Request, TableName, Wanted, Write, Written};
+use crate::items::{Action, Request, TableName, Wanted, Write, Written, keys};
 use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::messages::items as messages;
@@ -90,10 +90,10 @@ impl Verb {
         }
         let Expressions { condition, update, .. } = Expressions::read(request, form)?;
         let action = match self {
-            Self::Put => Action::Put(item),
-            Self::Update => Action::Update(item, update.unwrap_or_default()),
-            Self::Delete => Action::Delete(item),
-            Self::Check => Action::Check(item),
+            Self::Put => Action::Put(StoredItem::new(&item)),
+            Self::Update => Action::Update(keys::bounded(item), update.unwrap_or_default()),
+            Self::Delete => Action::Delete(keys::bounded(item)),
+            Self::Check => Action::Check(keys::bounded(item)),
         };
         Ok(Write {
             table,
@@ -127,14 +127,14 @@ impl Task for SingleWrite {
     }
 
     async fn place(&self, pool: &Pool) -> Place {
-        self.write.place(pool).await
+        self.write.place(pool).await.unwrap_or_default()
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let (write, mut consumed) = (&self.write, Consumed::default());
         let written = write.perform(pool, &mut consumed).await?;
         let table = pool.table(&write.table.name).await?;
-        let metrics = self.wanted.metrics(pool, &table, write.action.attributes()).await;
+        let metrics = write.metrics(pool, &table, self.wanted).await?;
         let capacity = consumed.reply(write.table.as_given(), self.wanted.capacity);
         Ok((Reply::new().with_some("Attributes", self.returned(written)))
             .with_some("ConsumedCapacity", capacity)

@@ -13,7 +13,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::items::get::fetch;
 use crate::items::single::Verb;
 use crate::items::usage::Usage;
-use crate::items::{Action, Failure, Read, Request, Wanted, Write, keys};
+use crate::items::{Failure, Read, Request, Wanted, Write, keys};
 use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_ITEMS_MAX};
@@ -68,7 +68,7 @@ pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<
             .get("ExpressionAttributeValues")
             .map(item_from_json)
             .transpose()?;
-        bytes += item_size(write.action.attributes()) + values.as_ref().map_or(0, item_size);
+        bytes += write.action.size() + values.as_ref().map_or(0, item_size);
         writes.push(write);
     }
     if bytes > TRANSACTION_BYTES_MAX {
@@ -88,6 +88,7 @@ pub(crate) async fn read(pool: &Pool, reads: &[Read], capacity: Detail, keeps_em
     let (mut responses, mut usage, mut bytes) = (Vec::new(), Usage::default(), 0);
     for (read, name) in reads.iter().zip(&names) {
         let (size, item) = fetch(pool, name, read.projection.as_ref()).await?;
+        pool.check_work()?;
         usage.consumed(&read.table).add(None, read_units(size, true));
         bytes += item.as_ref().map_or(0, StoredItem::size);
         if bytes > TRANSACTION_BYTES_MAX {
@@ -106,11 +107,10 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
         return Ok(reply);
     }
     let tables = tables(pool, writes.iter().map(|write| &*write.table.name)).await?;
-    let names: Vec<_> = writes
-        .iter()
-        .zip(&tables)
-        .map(|(write, table)| write.check(table))
-        .collect();
+    let mut names = Vec::new();
+    for (write, table) in writes.iter().zip(&tables) {
+        names.push(write.check(pool, table).await);
+    }
     let mut errors = names.iter().filter_map(|name| name.as_ref().err());
     if let Some(error) = errors.find(|error| messages::is_of_empty_key(error)) {
         return Err(error.clone());
@@ -119,10 +119,12 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
     // A repeat under the same token is charged for reading the items.
     let (mut usage, mut repeat, mut failures) = (Usage::default(), Usage::default(), Vec::new());
     for ((write, table), name) in writes.iter().zip(&tables).zip(&names) {
-        let written = match write.apply(pool, table, name, usage.consumed(&write.table)).await {
+        let written = write.apply(pool, table, name, usage.consumed(&write.table)).await;
+        pool.check_work()?;
+        let written = match written {
             Ok(written) => written,
             Err(failure) if failure.error.kind == ErrorKind::ServiceUnavailable => return Err(failure.error),
-            Err(_) if matches!(write.action, Action::Check(_)) && active(Mutant::FailedCheckIgnored) => continue,
+            Err(_) if write.is_check() && active(Mutant::FailedCheckIgnored) => continue,
             Err(failure) => {
                 failures.push(Some(failure));
                 continue;
@@ -131,18 +133,24 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
         failures.push(None);
         let size = written.old.iter().chain(&written.new).map(StoredItem::size).max();
         (repeat.consumed(&write.table)).add(None, read_units(size.unwrap_or(0), true));
-        if !matches!(write.action, Action::Check(_)) {
-            let metrics = wanted.metrics(pool, table, write.action.attributes()).await;
-            usage.add_metrics(&write.table, metrics);
-        }
+        usage.add_metrics(&write.table, write.metrics(pool, table, wanted).await?);
     }
     if failures.iter().any(Option::is_some) {
         return Err(cancelled(&failures));
     }
-    if let Some(token) = token {
+    if let Some(token) = token.filter(|_| mode(writes) == Mode::Write) {
         token.remember(pool, &repeat.reply(wanted.capacity, Some(Use::Read)));
     }
     Ok(usage.reply(wanted.capacity, Some(Use::Write)))
+}
+
+/// The grant to read is enough for checks, so a transaction of nothing else must store nothing.
+fn mode(writes: &[Write]) -> Mode {
+    if writes.iter().all(Write::is_check) {
+        Mode::ConsistentRead
+    } else {
+        Mode::Write
+    }
 }
 
 /// The error of a transaction, with a reason for each action.
@@ -207,12 +215,12 @@ impl Task for TransactWrite {
     }
 
     fn mode(&self) -> Mode {
-        Mode::Write
+        mode(&self.writes)
     }
 
     async fn place(&self, pool: &Pool) -> Place {
         match self.writes.first() {
-            Some(write) => write.place(pool).await,
+            Some(write) => write.place(pool).await.unwrap_or_default(),
             None => Place::default(),
         }
     }

@@ -13,6 +13,7 @@ use crate::pool::Pool;
 use crate::schema::{Index, Projected, Scope, Table};
 use crate::ttl;
 use crate::value::{Item, StoredItem};
+use crate::work::{PASSED_BYTE_NS, VISIT_NS};
 
 type Entry = (Name, StoredItem);
 
@@ -34,33 +35,38 @@ pub(super) struct Change<'a> {
     entries: Vec<(&'a Index, Option<Entry>, Option<Entry>)>,
 }
 
-/// Replaces the item of this name; `None` stands for no item. An error has written nothing.
-pub(crate) async fn replace(
+/// Deletes the item of this name, which the caller has read. It works on a full disk.
+pub(crate) async fn delete(
     pool: &Pool,
     table: &Table,
     name: &Name,
-    old: Option<&Item>,
-    new: Option<&Item>,
-    consumed: &mut Consumed,
+    stored: &StoredItem,
+    attributes: &Item,
 ) -> Result<()> {
-    let (old_stored, new_stored) = (old.map(StoredItem::new), new.map(StoredItem::new));
-    let (old, new) = (Image::of(&old_stored, old), Image::of(&new_stored, new));
-    if new.is_some() {
-        pool.check_space()?;
-    }
-    Change::new(table, name, old, new, Source::Item)?
-        .apply(pool, consumed)
-        .await;
+    let change = Change::new(
+        pool,
+        table,
+        name,
+        Some(Image { stored, attributes }),
+        None,
+        Source::Item,
+    )
+    .await?;
+    change.apply(pool, &mut Consumed::default()).await;
     Ok(())
 }
 
 /// The item's entry in an index. It has none if it lacks one of the keys, or is older than the index and has a value
 /// that can't be such a key.
-pub(crate) fn entry(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Entry> {
+pub(crate) async fn entry(pool: &Pool, table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Entry> {
     let name = entry_name(table, index, item, item_name)?;
-    let held = item.iter().filter(|(name, _)| table.projects(index, name));
-    let held = held.map(|(name, value)| (name.clone(), value.clone())).collect();
-    Some((name, StoredItem::new(&held)))
+    let held = StoredItem::part_of(item, |name| table.projects(index, name));
+    let included = match &index.projected {
+        Projected::Include(names) => names.len(),
+        Projected::All | Projected::KeysOnly => 0,
+    };
+    (pool.spend(item.len() * (VISIT_NS + included) + held.0.len() * PASSED_BYTE_NS)).await;
+    Some((name, held))
 }
 
 fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
@@ -77,16 +83,18 @@ impl<'a> Image<'a> {
         Some(Self { stored, attributes })
     }
 
-    fn entry(self, table: &Table, index: &Index, name: &Name) -> Option<Entry> {
+    async fn entry(image: Option<Self>, pool: &Pool, table: &Table, index: &Index, name: &Name) -> Option<Entry> {
+        let Self { stored, attributes } = image?;
         match index.projected {
-            Projected::All => Some((entry_name(table, index, self.attributes, name)?, self.stored.clone())),
-            _ => entry(table, index, self.attributes, name),
+            Projected::All => Some((entry_name(table, index, attributes, name)?, stored.clone())),
+            _ => entry(pool, table, index, attributes, name).await,
         }
     }
 }
 
 impl<'a> Change<'a> {
-    pub(super) fn new(
+    pub(super) async fn new(
+        pool: &Pool,
         table: &'a Table,
         name: &'a Name,
         old: Option<Image<'a>>,
@@ -99,7 +107,8 @@ impl<'a> Change<'a> {
         // At AWS an item shares its limit with its entries in local indexes.
         let (mut entries, mut bytes) = (Vec::new(), new.map_or(0, |new| new.stored.size()));
         for index in &table.indexes {
-            let [old, new] = [old, new].map(|image| image?.entry(table, index, name));
+            let old = Image::entry(old, pool, table, index, name).await;
+            let new = Image::entry(new, pool, table, index, name).await;
             if let (Scope::Local(_), Some((_, entry))) = (index.scope, &new) {
                 bytes += entry.size();
             }

@@ -5,7 +5,9 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::error::{Error, ErrorKind};
 use crate::expression::Path;
-use crate::limits::{CONDITION_OPERANDS_MAX, KEY_CONDITIONS_MAX, PARENTHESES_MAX, REPEATED_NAME_BYTES_MAX};
+use crate::limits::{
+    CONDITION_OPERANDS_MAX, KEY_CONDITIONS_MAX, LEGACY_ATTRIBUTES_MAX, PARENTHESES_MAX, REPEATED_NAME_BYTES_MAX,
+};
 use crate::messages::invalid_parameter;
 use crate::messages::values::Wording;
 use crate::value::Value;
@@ -131,6 +133,10 @@ pub(crate) fn condition_too_long() -> Error {
     Error::validation(format!(
         "The condition has more than {CONDITION_OPERANDS_MAX} operands or operators"
     ))
+}
+
+pub(crate) fn too_many_attributes(member: &str) -> Error {
+    Error::validation(format!("{member} has more than {LEGACY_ATTRIBUTES_MAX} attributes"))
 }
 
 pub(crate) fn repeated_section(section: &str) -> Error {

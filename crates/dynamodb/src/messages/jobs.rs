@@ -1,6 +1,7 @@
 //! Errors of any operation. Most are Torc's own.
 
 use crate::error::{Error, ErrorKind};
+use crate::limits::JOB_WORK_MAX;
 
 pub(crate) fn no_table() -> Error {
     Error::new(ErrorKind::ResourceNotFound, "Requested resource not found")
@@ -14,6 +15,13 @@ pub(crate) fn disk_full() -> Error {
 pub(crate) fn damaged() -> Error {
     let text = "A record cannot be read, and nothing was written; see `torc status` and the nodes' logs";
     Error::new(ErrorKind::ServiceUnavailable, text)
+}
+
+pub(crate) fn too_much_work() -> Error {
+    Error::validation(format!(
+        "The request needs more than {JOB_WORK_MAX} units of work, and nothing was written; use fewer or smaller \
+         items, or shorter conditions"
+    ))
 }
 
 pub(crate) fn unreadable_reply() -> Error {
@@ -35,6 +43,10 @@ pub(crate) fn refused(error: torc_txn::Error) -> Error {
         Cause::Stopped { after_ms } => Error::new(
             ErrorKind::ServiceUnavailable,
             format!("The request was stopped after {after_ms} ms, and nothing was written; try again, or ask for less"),
+        ),
+        Cause::Malformed => Error::new(
+            ErrorKind::ServiceUnavailable,
+            "The leader cannot read the request, and nothing was written; see `torc status` and the nodes' logs",
         ),
         _ => damaged(),
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::error::{Error, ErrorKind};
-use crate::limits::JSON_VALUES_MAX;
+use crate::limits::{JSON_VALUES_MAX, OTHER_JSON_VALUES_MAX};
 use crate::messages::{excerpt, values};
 
 const NAME_PATTERN: &str = "[a-zA-Z0-9_.-]+";
@@ -107,6 +107,12 @@ pub(crate) fn no_writes() -> Error {
 pub(crate) fn too_many_values() -> Error {
     Error::validation(format!(
         "The request has more than {JSON_VALUES_MAX} JSON values; split it"
+    ))
+}
+
+pub(crate) fn too_many_other_values() -> Error {
+    Error::validation(format!(
+        "The request has more than {OTHER_JSON_VALUES_MAX} JSON values in keys, expressions and parameters; split it"
     ))
 }
 

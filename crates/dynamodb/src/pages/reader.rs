@@ -16,15 +16,12 @@ use crate::pages::source::Source;
 use crate::pages::span::Span;
 use crate::pool::Pool;
 use crate::value::{Item, StoredItem};
+use crate::work::VISIT_NS;
 
 /// Most queries find a few items. Each further scan asks for twice as many.
 const FIRST_SCAN_RECORDS: u32 = 64;
 /// What reading a record from the store and passing it on costs.
-const RECORD_WORK: usize = 4;
-/// The bytes that a unit of work decodes.
-const DECODED_BYTES: usize = 16;
-/// The paths that a unit of work looks up.
-const LOOKUPS: usize = 16;
+const RECORD_NS: usize = 4_000;
 
 /// What a page has of each item that passes its filter.
 #[derive(Clone, Copy)]
@@ -126,7 +123,8 @@ impl Reader<'_> {
     }
 
     async fn add(&self, pool: &Pool, record: &StoredItem, page: &mut Page) -> Result<()> {
-        let (mut stored, mut decoded, mut work, mut passes) = (record.clone(), None, RECORD_WORK, true);
+        let (mut stored, mut decoded, mut passes, work) = (record.clone(), None, true, pool.work());
+        pool.spend(RECORD_NS).await;
         page.scanned_count += 1;
         page.bytes += record.size();
         if self.fetches {
@@ -136,27 +134,32 @@ impl Reader<'_> {
             page.consumed.add(None, read_units(stored.size(), self.is_consistent));
         }
         if let Some(filter) = self.filter {
-            passes = filter.holds(decoded.insert(stored.decode()?));
-            work += stored.0.len() / DECODED_BYTES + filter.work(stored.size());
+            passes = filter.holds(pool, decoded.insert(pool.decode(&stored).await?)).await?;
         }
         page.count += usize::from(passes);
         match self.output {
             Output::Whole if passes => page.items.push(stored),
             Output::Part(part, paths) if passes => {
-                let part = StoredItem::new(&part(&decoded.map_or_else(|| stored.decode(), Ok)?));
-                work += (stored.0.len() + part.0.len()) / DECODED_BYTES + paths / LOOKUPS;
-                page.items.push(part);
+                let item = match decoded {
+                    Some(item) => item,
+                    None => pool.decode(&stored).await?,
+                };
+                pool.spend(paths * VISIT_NS).await;
+                page.items.push(pool.encode(&part(&item)).await);
             }
             Output::Nothing | Output::Whole | Output::Part(..) => {}
         }
-        page.work += work;
-        pool.tx.work(work).await;
+        page.work += pool.work() - work;
         Ok(())
     }
 
     /// A local entry is written with its item, so that is there.
     async fn fetch(&self, pool: &Pool, entry: &StoredItem) -> Result<StoredItem> {
-        let name = self.source.table.item_name(&entry.decode()?).ok_or_else(damaged)?;
+        let table = self.source.table;
+        let name = table
+            .item_name(&pool.decode_keys(table, entry).await?)
+            .ok_or_else(damaged)?;
+        pool.spend(RECORD_NS).await;
         pool.tx.get(&name).await.map(StoredItem).ok_or_else(damaged)
     }
 }

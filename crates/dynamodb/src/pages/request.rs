@@ -134,7 +134,10 @@ impl PageRequest {
         };
         let mut page = Page::default();
         let stop = reader.read(pool, span, &mut page).await?;
-        let last = stop.map(|stop| start::last_evaluated_key(source, stop)).transpose()?;
+        let last = match stop {
+            Some(stop) => Some(start::last_evaluated_key(pool, source, stop).await?),
+            None => None,
+        };
         Ok(Reply::new()
             .with_some(
                 "ConsumedCapacity",

@@ -87,7 +87,7 @@ fn misfit(source: Source<'_>, key: &Item) -> Error {
         key.get(&own.name)
             .is_some_and(|value| value.scalar() != Some(own.scalar))
     };
-    if has_other_count || own().any(|own| !key.contains_key(&own.name)) {
+    if has_other_count || own().any(|own| key.get(&own.name).is_none()) {
         messages::invalid_start()
     } else if own().any(is_mistyped) {
         items::key_mismatch()

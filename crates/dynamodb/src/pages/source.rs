@@ -5,8 +5,9 @@ use torc_txn::Name;
 use crate::error::Result;
 use crate::expression::{Condition, Path};
 use crate::messages::pages as messages;
+use crate::pool::Pool;
 use crate::schema::{Index, KeyAttribute, Keys, Scope, Table};
-use crate::value::Item;
+use crate::value::{Item, StoredItem};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
@@ -35,8 +36,12 @@ impl<'a> Source<'a> {
         self.keys().all().chain(others)
     }
 
-    pub(crate) fn key_of(self, mut item: Item) -> Item {
-        self.all_keys().filter_map(|key| item.remove_entry(&key.name)).collect()
+    /// Of one of its records.
+    pub(crate) async fn key_of(self, pool: &Pool, record: &StoredItem) -> Result<Item> {
+        let keys = pool.decode_keys(self.table, record).await?.into_iter();
+        Ok(keys
+            .filter(|(name, _)| self.all_keys().any(|key| key.name == *name))
+            .collect())
     }
 
     /// `None` unless the item has all keys.

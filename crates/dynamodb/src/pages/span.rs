@@ -5,7 +5,7 @@ use torc_txn::Direction;
 use torc_txn::names::end_of;
 
 use crate::expression::KeyTest;
-use crate::names::Hash;
+use crate::names::{Hash, after};
 use crate::pages::source::Source;
 use crate::value::Value;
 
@@ -103,9 +103,4 @@ impl Span {
             Direction::Backwards => self.with_front(name.clone(), direction),
         }
     }
-}
-
-/// The very next name.
-fn after(name: &[u8]) -> Bytes {
-    [name, &[0]].concat().into()
 }

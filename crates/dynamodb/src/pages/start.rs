@@ -15,6 +15,7 @@ use crate::pages::key_condition::check_lengths;
 use crate::pages::reader::Stop;
 use crate::pages::source::Source;
 use crate::pages::span::Span;
+use crate::pool::Pool;
 use crate::schema::KeyAttribute;
 use crate::value::{Item, Value, item_from_json};
 
@@ -32,9 +33,9 @@ pub(super) fn of_request(request: &Json<'_>) -> Result<Option<Item>> {
     })
 }
 
-pub(super) fn last_evaluated_key(source: Source<'_>, stop: Stop) -> Result<Item> {
+pub(super) async fn last_evaluated_key(pool: &Pool, source: Source<'_>, stop: Stop) -> Result<Item> {
     Ok(match stop.last {
-        Some(last) => source.key_of(last.decode()?),
+        Some(last) => source.key_of(pool, &last).await?,
         None => {
             let bound = Value::S(BASE64_STANDARD.encode(stop.front));
             Item::from([(POSITION.into(), Value::L(vec![bound]))])

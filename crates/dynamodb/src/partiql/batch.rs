@@ -79,6 +79,7 @@ impl Task for Batch {
                 Ok(member) => member.response(pool, usage.consumed(member.table_name())).await?,
                 Err(error) => refusal(error.clone().into())?,
             });
+            pool.check_work()?;
         }
         Ok(usage.reply(self.detail, None).with("Responses", responses))
     }
@@ -96,6 +97,7 @@ impl Batch {
                 Ok(statement) => Member::new(pool, statement).await,
                 Err(message) => Err(Error::validation(message)),
             };
+            pool.check_work()?;
             match &member {
                 Ok(Some(member)) => {
                     are_reads.insert(member.statement.select().is_some());
@@ -119,7 +121,7 @@ impl Batch {
 impl<'a> Member<'a> {
     /// `None` for a read of more than one item.
     async fn new(pool: &Pool, statement: &'a Statement) -> Result<Option<Self>> {
-        pool.tx.work(statement.work()).await;
+        pool.spend(statement.work_ns()).await;
         let table = pool.table(&statement.table).await?;
         let (name, operation) = if let Some(select) = statement.select() {
             let Some(read) = item::read(select::source(&table, statement)?, statement, select)? else {
@@ -128,8 +130,8 @@ impl<'a> Member<'a> {
             (keys::name_of_key(&table, &read.key), Operation::Read(read))
         } else {
             let write = item::write(&table, statement)?;
-            item::check_key(&table, &write)?;
-            (write.check(&table), Operation::Write(write))
+            item::check_key(pool, &table, &write).await?;
+            (write.check(pool, &table).await, Operation::Write(write))
         };
         Ok(Some(Self {
             statement,

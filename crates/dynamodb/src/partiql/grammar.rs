@@ -9,17 +9,17 @@
 
 use std::collections::BTreeSet;
 
+use crate::arn::is_name;
 use crate::error::Result;
 use crate::expression::{Path, Step};
 use crate::json::Json;
-use crate::limits::TABLE_NAME_BYTES_MAX;
 use crate::messages::partiql as messages;
 use crate::partiql::parser::{Kind, Node, Parser};
 use crate::partiql::statement::{Order, Returning, Select, Statement, Verb};
 use crate::partiql::tokens::{Position, Token};
 use crate::partiql::update::Change;
 use crate::partiql::{condition, literals, update};
-use crate::value::Value;
+use crate::value::{StoredItem, Value};
 
 const NO_PATH: &str = "Expected identifier for simple path";
 const NO_VERB: &str = "Expected data manipulation";
@@ -67,7 +67,7 @@ pub(super) fn read(request: &Json<'_>) -> Result<Statement> {
         verb: match clauses.verb {
             VerbClause::Select(columns, order) => Verb::Select(select(columns, order, clauses.condition.is_some())?),
             VerbClause::Insert(_) if clauses.returning.is_some() => return Err(messages::returning_of_insert()),
-            VerbClause::Insert(item) => Verb::Insert(literals::item(&item)?),
+            VerbClause::Insert(item) => Verb::Insert(StoredItem::new(&literals::item(&item)?)),
             VerbClause::Update(changes) => Verb::Update(update::compile(changes)?),
             VerbClause::Delete => Verb::Delete,
             VerbClause::Exists => Verb::Exists,
@@ -211,8 +211,6 @@ fn returning(parser: &mut Parser<'_>) -> Result<Returning> {
 
 /// The table and the index.
 fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<String>)> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
-    let is_name = |name: &str| (3..=TABLE_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed);
     match &source.names[..] {
         _ if source.has_alias => Err(messages::alias()),
         names if names.iter().any(String::is_empty) => Err(messages::empty_path_component()),

@@ -26,15 +26,15 @@ impl Key {
         let branches = branches::of(statement.condition.as_ref(), &table.keys)?;
         let none = Branch::default();
         let branch = if let [only] = &branches[..] { only } else { &none };
-        let mut attributes = Item::new();
+        let mut attributes = Vec::new();
         for key in table.keys.all() {
             let Some(value) = branch.value_of(key) else { continue };
             if branch.on(key).count() > 1 {
                 return Err(messages::key_twice(&key.name));
             }
-            attributes.insert(key.name.clone(), value.clone());
+            attributes.push((key.name.clone(), value.clone()));
         }
-        let has_more = branch.has_more;
+        let (attributes, has_more) = (attributes.into(), branch.has_more);
         Ok(Self { attributes, has_more })
     }
 
@@ -101,8 +101,8 @@ fn or_absent(Condition { mut terms, constants }: Condition, table: &Table) -> Re
     Condition::new(terms, constants)
 }
 
-pub(super) fn check_key(table: &Table, write: &Write) -> Result<()> {
-    let attributes = write.action.attributes();
+pub(super) async fn check_key(pool: &Pool, table: &Table, write: &Write) -> Result<()> {
+    let attributes = write.action.keys(pool, table).await?;
     let missing = |name: &str| -> Error {
         match write.action {
             Action::Insert(_) => messages::item_without_key(name),
@@ -131,18 +131,14 @@ pub(super) fn returned(statement: &Statement, written: Written) -> Option<Stored
 
 /// For [`Task::place`](crate::job::Task::place).
 pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
-    let Some(statement) = statement else {
-        return Place::default();
+    let place = async {
+        let statement = statement?;
+        let table = pool.table(&statement.table).await.ok()?;
+        let key = match &statement.verb {
+            Verb::Insert(item) => pool.decode_keys(&table, item).await.ok()?,
+            _ => Key::of(&table, statement).ok()?.attributes,
+        };
+        Some(keys::place(&table, &key))
     };
-    if let Verb::Insert(item) = &statement.verb {
-        return keys::place(pool, &statement.table, item).await;
-    }
-    match pool
-        .table(&statement.table)
-        .await
-        .and_then(|table| Key::of(&table, statement))
-    {
-        Ok(key) => keys::place(pool, &statement.table, &key.attributes).await,
-        Err(_) => Place::default(),
-    }
+    place.await.unwrap_or_default()
 }

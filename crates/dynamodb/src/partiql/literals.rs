@@ -1,6 +1,6 @@
 //! The values that literals and parameters stand for. An error says where in the value it is, from `root` on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::Result;
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
@@ -65,7 +65,7 @@ fn value_at(node: &Node, place: &str, level: usize) -> Result<Value> {
 }
 
 fn members(nodes: &[Node], place_of: impl Fn(&str) -> String, level: usize) -> Result<Item> {
-    let mut members = Item::new();
+    let mut members = BTreeMap::new();
     for [name, node] in nodes.as_chunks().0 {
         let Kind::Value(Value::S(text)) = &name.kind else {
             return Err(messages::name_is_no_string(name.at));
@@ -83,7 +83,7 @@ fn members(nodes: &[Node], place_of: impl Fn(&str) -> String, level: usize) -> R
             return Err(messages::duplicate_name(text, name.at));
         }
     }
-    Ok(members)
+    Ok(members.into_iter().collect())
 }
 
 fn set(members: Vec<Value>) -> Result<Value> {
@@ -103,8 +103,8 @@ fn set(members: Vec<Value>) -> Result<Value> {
     }
     match (strings.len(), numbers.len()) {
         (0, 0) => Err(messages::empty_bag()),
-        (count, 0) if count == texts.len() => Ok(Value::Ss(strings)),
-        (0, count) if count == texts.len() => Ok(Value::Ns(numbers)),
+        (count, 0) if count == texts.len() => Ok(Value::Ss(strings.into_iter().collect())),
+        (0, count) if count == texts.len() => Ok(Value::Ns(numbers.into_iter().collect())),
         (count, _) => {
             let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
             Err(values::duplicates(

@@ -74,11 +74,9 @@ pub(super) async fn run(pool: &Pool, statement: &Statement, select: &Select, pag
     if let Some((span, stop)) = read(pool, &reader, spans, first, &mut page).await? {
         let (span, front) = (span as u8, stop.front.into());
         token = Some(NextToken { span, front }.write(statement));
-        last = stop
-            .last
-            .map(|last| last.decode())
-            .transpose()?
-            .map(|last| source.key_of(last));
+        if let Some(record) = stop.last {
+            last = Some(source.key_of(pool, &record).await?);
+        }
     }
     Ok(Reply::new()
         .with_some("ConsumedCapacity", page.consumed.reply(&table.name, paging.detail))

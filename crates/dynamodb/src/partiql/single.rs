@@ -60,12 +60,13 @@ impl Task for Single {
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let (statement, limit, token, detail) = (&self.statement, self.limit, self.token.as_ref(), self.detail);
+        pool.spend(statement.work_ns()).await;
         if let Some(select) = statement.select() {
             return select::run(pool, statement, select, Paging { limit, token, detail }).await;
         }
         let (table, mut consumed) = (pool.table(&statement.table).await?, Consumed::default());
         let write = item::write(&table, statement)?;
-        item::check_key(&table, &write)?;
+        item::check_key(pool, &table, &write).await?;
         let written = write.perform(pool, &mut consumed).await?;
         Ok(Reply::new()
             .with_some("ConsumedCapacity", consumed.reply(&table.name, detail))

@@ -3,9 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::caller::{Access, Need};
-use crate::expression::{Condition, Path, Update};
+use crate::expression::{Condition, Path, Term, Test, Update};
 use crate::job::Mode;
-use crate::value::{Item, Value, item_size};
+use crate::limits::{PARTITION_KEY_BYTES_MAX, STATEMENT_BRANCHES_MAX};
+use crate::value::{StoredItem, Value};
+use crate::work::PASSED_BYTE_NS;
+
+/// What a comparison of a key costs in each branch, beside its bytes.
+const COMPARISON_NS: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Statement {
@@ -23,7 +28,7 @@ pub(super) struct Statement {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Verb {
     Select(Select),
-    Insert(Item),
+    Insert(StoredItem),
     Update(Update),
     Delete,
     /// A check in a transaction.
@@ -59,9 +64,15 @@ impl Statement {
         }
     }
 
+    fn writes(&self) -> bool {
+        !matches!(self.verb, Verb::Select(_) | Verb::Exists)
+    }
+
     pub(super) fn need(&self) -> Need {
-        let is_read = matches!(self.verb, Verb::Select(_) | Verb::Exists);
-        let (access, table) = (if is_read { Access::Read } else { Access::Write }, self.table.clone());
+        let (access, table) = (
+            if self.writes() { Access::Write } else { Access::Read },
+            self.table.clone(),
+        );
         Need { access, table }
     }
 
@@ -69,29 +80,43 @@ impl Statement {
     pub(super) fn value_bytes(&self) -> usize {
         let compared = self.condition.iter().flat_map(|condition| &condition.constants);
         let written = match &self.verb {
-            Verb::Insert(item) => item_size(item),
+            Verb::Insert(item) => item.size(),
             Verb::Update(update) => update.constants().map(|(_, value)| value.size()).sum(),
             Verb::Select(_) | Verb::Delete | Verb::Exists => 0,
         };
         written + compared.map(Value::size).sum::<usize>()
     }
 
-    /// About the microseconds that finding its key may take.
-    pub(super) fn work(&self) -> usize {
-        self.condition
-            .as_ref()
-            .map_or(0, |condition| condition.terms.len() * condition.constants.len().min(64))
+    /// What finding its keys may take: each of its branches may have a span for each test.
+    pub(super) fn work_ns(&self) -> usize {
+        let Some(Condition { terms, constants }) = &self.condition else {
+            return 0;
+        };
+        let branches = terms.iter().fold(1_usize, |branches, term| match term {
+            Term::Or => branches.saturating_mul(2),
+            Term::Test(Test::In, operands) => branches.saturating_mul(operands.len()),
+            _ => branches,
+        });
+        let keys = constants
+            .iter()
+            .filter(|value| value.scalar().is_some())
+            .map(Value::size);
+        let key_bytes = keys
+            .filter(|bytes| *bytes <= PARTITION_KEY_BYTES_MAX)
+            .max()
+            .unwrap_or(0);
+        terms.len() * branches.min(STATEMENT_BRANCHES_MAX) * (COMPARISON_NS + key_bytes * PASSED_BYTE_NS)
     }
 }
 
-/// Of a job with these statements. EXISTS counts as a write.
+/// Of a job with these statements.
 pub(super) fn mode_of<'a>(statements: impl IntoIterator<Item = &'a Statement>) -> Mode {
     let mut mode = Mode::EventualRead;
     for statement in statements {
-        match statement.select() {
-            None => return Mode::Write,
-            Some(_) if statement.is_consistent => mode = Mode::ConsistentRead,
-            Some(_) => {}
+        if statement.writes() {
+            return Mode::Write;
+        } else if statement.is_consistent {
+            mode = Mode::ConsistentRead;
         }
     }
     mode

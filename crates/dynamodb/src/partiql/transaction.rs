@@ -92,14 +92,17 @@ impl Transaction {
         }
         let (mut operations, mut failures, mut lacks_table) = (Operations::default(), Vec::new(), false);
         for (position, statement) in self.statements.iter().enumerate() {
-            pool.tx.work(statement.work()).await;
+            pool.spend(statement.work_ns()).await;
+            pool.check_work()?;
             let failure = match pool.table(&statement.table).await {
                 Ok(table) => {
                     operations
                         .add(&table, statement)
                         .map_err(|error| messages::in_transaction(position, error))?;
-                    let write = operations.writes.last().filter(|_| statement.select().is_none());
-                    write.and_then(|write| write.check(&table).err())
+                    match operations.writes.last().filter(|_| statement.select().is_none()) {
+                        Some(write) => write.check(pool, &table).await.err(),
+                        None => None,
+                    }
                 }
                 Err(error) if error.kind == ErrorKind::ResourceNotFound => {
                     lacks_table = true;
@@ -109,7 +112,8 @@ impl Transaction {
             };
             failures.push(failure.map(Failure::from));
         }
-        if self.mode() == Mode::Write && self.statements.iter().any(|statement| statement.select().is_some()) {
+        let selects = self.statements.iter().filter_map(Statement::select).count();
+        if (1..self.statements.len()).contains(&selects) {
             return Err(messages::mixed_transaction());
         }
         if lacks_table {

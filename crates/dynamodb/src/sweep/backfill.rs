@@ -32,7 +32,7 @@ pub(super) async fn index(pool: &Pool, number: Number, from: &[u8], skips_damage
     let (items, outcome) = items(pool, &table, from, skips_damage).await;
     let skipped = usize::from(active(Mutant::BackfillSkipsItem) && !from.is_empty());
     for (name, item) in items.iter().skip(skipped) {
-        let Some((name, entry)) = entry(&table, &table.indexes[at], item, name) else {
+        let Some((name, entry)) = entry(pool, &table, &table.indexes[at], item, name).await else {
             continue;
         };
         if peek(pool, &name).await.is_none() {
@@ -80,8 +80,7 @@ async fn items(pool: &Pool, table: &Table, from: &[u8], skips_damage: bool) -> (
             return (items, Outcome::More(name));
         }
         bytes += name.len() + record.len();
-        pool.tx.work(2 + record.len() / 128).await;
-        match StoredItem(record).decode() {
+        match pool.decode(&StoredItem(record)).await {
             Ok(item) => items.push((name, item)),
             Err(_) if skips_damage => {}
             Err(_) => return (items, Outcome::Damaged(Some(name))),

@@ -23,8 +23,7 @@ pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) ->
         bytes += name.len() + record.len();
         // The expiry record of a damaged item stays until it is due, and then finds no item.
         if !progress.ttl_attributes.is_empty() && name.starts_with(&items) {
-            pool.tx.work(1 + record.len() / 256).await;
-            let item = StoredItem(record).decode().unwrap_or_default();
+            let item = pool.decode(&StoredItem(record)).await.unwrap_or_default();
             ttl::forget(pool, &progress.ttl_attributes, &name, &item);
         }
         pool.tx.delete(name);

@@ -8,9 +8,8 @@ use std::rc::Rc;
 use torc_txn::Name;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 
-use crate::capacity::Consumed;
 use crate::error::Result;
-use crate::items::write::replace;
+use crate::items::write::delete;
 use crate::names::{self, Number, Slot};
 use crate::pool::Pool;
 use crate::schema::Table;
@@ -210,12 +209,12 @@ impl Turn<'_> {
         };
         // Each entry of an index has a name of up to two kilobytes to delete.
         self.bytes += record.len() + (2 + table.indexes.len()) * record.len().min(2 << 10);
-        self.pool.tx.work(4 + record.len() / 128).await;
-        let (item, mut consumed) = (StoredItem(record).decode()?, Consumed::default());
+        let stored = StoredItem(record);
+        let item = self.pool.decode(&stored).await?;
         if ttl::second_of(&item, attribute) != Some(second) {
             return Ok(());
         }
-        let deletion = replace(self.pool, &table, name, Some(&item), None, &mut consumed);
+        let deletion = delete(self.pool, &table, name, &stored, &item);
         self.pool.tx.operation(deletion).await
     }
 

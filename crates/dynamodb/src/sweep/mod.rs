@@ -53,7 +53,7 @@ pub(crate) async fn piece(pool: &Pool) -> bool {
 
 /// Reads one record by a scan. That shows the sweep a damaged record as an empty one, where a get would abort it.
 async fn peek(pool: &Pool, name: &Name) -> Option<Bytes> {
-    let mut walk = Walk::new(name.clone(), after(name), 1);
+    let mut walk = Walk::new(name.clone(), names::after(name), 1);
     walk.next(&pool.tx).await.map(|(_, record)| record)
 }
 
@@ -65,7 +65,7 @@ async fn table_of(pool: &Pool, number: Number) -> Result<Option<Rc<Table>>> {
     let name = str::from_utf8(&owner).ok().filter(|name| crate::arn::is_name(name));
     let name = name.ok_or_else(damaged)?;
     let record = peek(pool, &names::schema(name)).await;
-    record.map(|record| pool.decode(name, &record)).transpose()
+    record.map(|record| pool.decode_schema(name, &record)).transpose()
 }
 
 async fn counts_of(pool: &Pool, table: &Table) -> Result<Counts> {
@@ -73,11 +73,6 @@ async fn counts_of(pool: &Pool, table: &Table) -> Result<Counts> {
         Some(record) => postcard::from_bytes(&record).map_err(|_| damaged()),
         None => Ok(Counts::default()),
     }
-}
-
-/// The lowest name above this one.
-fn after(name: &[u8]) -> Name {
-    [name, &[0]].concat().into()
 }
 
 /// One page, which may be short or empty before the range ends: the store skips only so many tombstones.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::arn;
 use crate::caller::{Access, Caller, Need};
 use crate::error::Result;
 use crate::job::{Mode, Task};
@@ -22,10 +21,6 @@ use crate::tables::settings::{Options, Settings};
 use crate::tables::tags::Tags;
 use crate::tables::throughput::{Asked, Billing, Throughput};
 use crate::tables::{Request, need, numbers, table_name};
-
-/// For a request whose signature names none that fits into an ARN.
-const DEFAULT_REGION: &str = "us-east-1";
-const REGION_BYTES_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CreateTable {
@@ -65,11 +60,9 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
     if policy.is_some() && !caller.is_lenient {
         return Err(messages::policy_refused());
     }
-    let is_region =
-        (1..=REGION_BYTES_MAX).contains(&caller.region.len()) && caller.region.bytes().all(arn::is_name_byte);
     let create = CreateTable {
         table,
-        region: if is_region { caller.region } else { DEFAULT_REGION }.into(),
+        region: caller.region.into(),
         keys,
         local_indexes,
         global_indexes,
@@ -201,11 +194,12 @@ impl Task for CreateTable {
         let mut table = Table {
             name: self.table.clone(),
             number: numbers::take(pool, &self.table).await?,
-            salt: pool.tx.random(),
+            salt: numbers::salt(pool, &self.table).await?,
             keys: self.keys.clone(),
             indexes: local.map(|(index, at)| index.in_scope(Scope::Local(at))).collect(),
             ttl: None,
             former_ttls: Vec::new(),
+            is_protected: self.options.is_protected == Some(true),
         };
         for index in &self.global_indexes {
             let number = numbers::take(pool, &self.table).await?;

@@ -1,5 +1,8 @@
 //! DeleteTable. The name is free as soon as it is answered; the sweep deletes the records.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::caller::{Access, Caller, Need};
@@ -8,9 +11,11 @@ use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::messages::tables as messages;
 use crate::mutants::{Mutant, active};
+use crate::names::Number;
 use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
+use crate::schema::Table;
 use crate::tables::describe::Description;
 use crate::tables::settings::Settings;
 use crate::tables::{Request, existing, need, numbers, table_name};
@@ -36,8 +41,7 @@ impl Task for DeleteTable {
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let table = existing(pool, &self.table).await?;
-        let settings = Settings::read(pool, &table).await?;
-        if settings.is_protected {
+        if table.is_protected {
             return Err(messages::protected());
         }
         pool.delete_schema(&table.name);
@@ -49,7 +53,24 @@ impl Task for DeleteTable {
         for (number, _) in table.global_indexes() {
             numbers::give_up(pool, number, Vec::new()).await?;
         }
-        let description = Description::new(pool, &table, &settings, pool.counts(&table).await);
-        Ok(Reply::new().with("TableDescription", description.without_schema("DELETING")))
+        let brief = || (Reply::new().with("TableName", &table.name)).with("TableStatus", "DELETING");
+        Ok(Reply::new().with("TableDescription", describe(pool, &table).await.unwrap_or_else(brief)))
     }
+}
+
+/// The tables whose DeleteTable was aborted while it read their settings and counts.
+#[derive(Default)]
+struct Unread(RefCell<BTreeSet<Number>>);
+
+/// `None` if the table's records are damaged, which must not keep it from being deleted. A record that the store can't
+/// read aborts the job, so the next try does without.
+async fn describe(pool: &Pool, table: &Table) -> Option<Reply> {
+    let unread = pool.tx.memo::<Unread>();
+    if unread.0.borrow_mut().remove(&table.number) {
+        return None;
+    }
+    unread.0.borrow_mut().insert(table.number);
+    let (settings, counts) = (Settings::read(pool, table).await, pool.counts(table).await);
+    unread.0.borrow_mut().remove(&table.number);
+    Some(Description::new(pool, table, &settings.ok()?, counts).without_schema("DELETING"))
 }

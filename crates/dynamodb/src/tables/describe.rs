@@ -168,7 +168,7 @@ impl<'a> Description<'a> {
             .with("TableStatus", status)
             .with("ItemCount", count.items)
             .with("TableSizeBytes", count.bytes)
-            .with("DeletionProtectionEnabled", settings.is_protected)
+            .with("DeletionProtectionEnabled", self.table.is_protected)
             .and(&settings.throughput.describe("ACTIVE", self.now_ms))
             .with_some("BillingModeSummary", billing("BillingMode"))
             .with_some("TableThroughputModeSummary", billing("TableThroughputMode"))

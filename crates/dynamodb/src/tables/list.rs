@@ -18,6 +18,8 @@ use crate::reply::Reply;
 use crate::tables::Request;
 
 const PAGE_TABLES_MAX: usize = 100;
+/// What the names of tables begin with where they are shown as buckets.
+const BUCKET_PREFIX: &str = "ddb.";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ListTables {
@@ -59,7 +61,7 @@ impl<'a> Listing<'a> {
     fn new(after: &str, visible: Option<&'a [TableNames]>) -> Self {
         let after = &after.as_bytes()[..after.len().min(TABLE_NAME_BYTES_MAX)];
         let first = names::schema("");
-        let (start, end) = ([&first, after, &[0]].concat().into(), end_of(&first));
+        let (start, end) = (names::after(&[&first, after].concat()), end_of(&first));
         let schemas = Walk::new(start, end, PAGE_TABLES_MAX as u32 + 1);
         Self { schemas, visible }
     }
@@ -114,16 +116,18 @@ impl Task for Inventory {
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
         while let Some((name, record)) = listing.next(pool).await? {
-            let table = pool.decode(&name, &record)?;
+            let table = pool.decode_schema(&name, &record)?;
             let counts = pool.counts(&table).await;
             let bucket = |name: String, mode: &str, scope| {
                 let count = counts.0.get(&scope).copied().unwrap_or_default();
-                let named = Reply::new().with("Name", name).with("Mode", mode);
+                let named = Reply::new()
+                    .with("Name", format!("{BUCKET_PREFIX}{name}"))
+                    .with("Mode", mode);
                 named.with("Items", count.items).with("Bytes", count.bytes)
             };
-            buckets.push(bucket(format!("ddb.{name}"), "table", None));
+            buckets.push(bucket(name.clone(), "table", None));
             for (_, index) in table.global_indexes() {
-                buckets.push(bucket(format!("ddb.{name}/{}", index.name), "index", Some(index.scope)));
+                buckets.push(bucket(format!("{name}/{}", index.name), "index", Some(index.scope)));
             }
             pool.tx.work(2 + record.len() / 128).await;
         }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
 
+use crate::caller::fingerprint;
 use crate::error::Result;
 use crate::limits::TABLES_MAX;
 use crate::messages::jobs::damaged;
@@ -18,19 +19,25 @@ const FIRST: u16 = Number::OF_TABLES.start;
 const END: u16 = Number::OF_TABLES.end;
 
 /// It is stored as JSON.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Census {
     /// Tables and global indexes, without the dropped ones.
     live: usize,
     /// Numbers are given out in turn, so that a new table seldom scans the tombstones of an old one.
     next: u16,
+    /// Drawn for the first table. The salts of all tables derive from it.
+    salt: u64,
 }
 
 impl Census {
     async fn read(pool: &Pool) -> Result<Self> {
         match pool.tx.get(&names::census()).await {
             Some(record) => serde_json::from_slice(&record).map_err(|_| damaged()),
-            None => Ok(Self::default()),
+            None => Ok(Self {
+                live: 0,
+                next: FIRST,
+                salt: pool.tx.random(),
+            }),
         }
     }
 
@@ -42,7 +49,7 @@ impl Census {
 
 /// A number for this table or one of its global indexes.
 pub(super) async fn take(pool: &Pool, table: &str) -> Result<Number> {
-    let Census { live, next } = Census::read(pool).await?;
+    let Census { live, next, salt } = Census::read(pool).await?;
     if live >= TABLES_MAX {
         return Err(messages::too_many_tables());
     }
@@ -52,10 +59,16 @@ pub(super) async fn take(pool: &Pool, table: &str) -> Result<Number> {
         None => first_free(pool, FIRST).await.ok_or_else(messages::numbers_used_up)?,
     };
     let (live, next) = (live + 1, number.0 + 1);
-    Census { live, next }.write(pool);
+    Census { live, next, salt }.write(pool);
     let table = Bytes::copy_from_slice(table.as_bytes());
     pool.tx.put(names::owner(number), table);
     Ok(number)
+}
+
+/// For a table that has taken its number.
+pub(super) async fn salt(pool: &Pool, table: &str) -> Result<u64> {
+    let hash = fingerprint(&[&Census::read(pool).await?.salt.to_be_bytes(), table.as_bytes()]);
+    Ok(u128::from_be_bytes(hash) as u64)
 }
 
 async fn first_free(pool: &Pool, from: u16) -> Option<Number> {

@@ -38,7 +38,6 @@ pub(super) struct Settings {
     pub index_throughputs: BTreeMap<String, Throughput>,
     pub class: Option<String>,
     pub class_changed_ms: Option<u64>,
-    pub is_protected: bool,
     pub tags: Tags,
     /// The ARN of the key that encryption was asked for with.
     pub encryption_key: Option<String>,
@@ -66,7 +65,8 @@ impl Settings {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Options {
     pub class: Option<String>,
-    is_protected: Option<bool>,
+    /// It belongs to the schema.
+    pub is_protected: Option<bool>,
     encryption: Option<Encryption>,
 }
 
@@ -95,7 +95,6 @@ impl Options {
 
     pub(super) fn apply(&self, settings: &mut Settings) {
         settings.class = self.class.clone().or(settings.class.take());
-        settings.is_protected = self.is_protected.unwrap_or(settings.is_protected);
         match &self.encryption {
             None => {}
             Some(Encryption::Off) => settings.encryption_key = None,

@@ -193,6 +193,7 @@ impl Task for UpdateTable {
         }
         self.change_throughputs(&table, &mut settings, now_ms)?;
         self.options.apply(&mut settings);
+        table.is_protected = self.options.is_protected.unwrap_or(table.is_protected);
         if self.options.class.is_some() {
             settings.class_changed_ms = Some(now_ms);
         }

@@ -1,6 +1,6 @@
 //! Reading attribute values from a request, with the checks that need no table.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -10,7 +10,7 @@ use crate::json::Json;
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
 use crate::messages::model::not_base64;
 use crate::messages::values::{self as messages, Wording};
-use crate::value::{Item, Number, Value};
+use crate::value::{Item, Number, Set, Value};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "L", "M", "SS", "NS", "BS"];
 
@@ -61,14 +61,13 @@ struct Reader {
 
 impl Reader {
     fn members(&mut self, json: &Json<'_>, level: usize) -> Result<Item> {
-        let mut members = Item::new();
-        for (name, json) in json.as_object().unwrap_or_default() {
+        let members = each(json.as_object().unwrap_or_default(), |(name, json)| {
             if self.bad_name.is_none() {
                 self.bad_name = check_name(name).err();
             }
-            members.insert(name.to_string(), self.value(json, level)?);
-        }
-        Ok(members)
+            Ok((name.to_string(), self.value(json, level)?))
+        });
+        members.map(Item::from)
     }
 
     fn value(&mut self, json: &Json<'_>, level: usize) -> Result<Value> {
@@ -93,12 +92,7 @@ impl Reader {
             "BOOL" => Value::Bool(content.as_bool() == Some(true)),
             "NULL" if content.as_bool() == Some(true) => Value::Null,
             "NULL" => return Err(messages::false_null()),
-            "L" => Value::L(
-                elements
-                    .iter()
-                    .map(|json| self.value(json, level + 1))
-                    .collect::<Result<_>>()?,
-            ),
+            "L" => Value::L(each(elements, |json| self.value(json, level + 1))?),
             "M" => Value::M(self.members(content, level + 1)?),
             "SS" if elements.is_empty() => return Err(messages::empty_set("string")),
             "SS" => Value::Ss(self.set(name, elements, |text| Ok(text.into()))?),
@@ -116,9 +110,15 @@ impl Reader {
         Number::parse(text)
     }
 
-    fn set<T: Ord>(&self, set_type: &str, all: &[Json<'_>], read: impl Fn(&str) -> Result<T>) -> Result<BTreeSet<T>> {
-        let member = |json: &Json<'_>| read(json.as_text().ok_or_else(messages::null_in_set)?);
-        let set: BTreeSet<T> = all.iter().map(member).collect::<Result<_>>()?;
+    fn set<T: Ord + Clone>(
+        &self,
+        set_type: &str,
+        all: &[Json<'_>],
+        read: impl Fn(&str) -> Result<T>,
+    ) -> Result<Set<T>> {
+        let set = Set::from(each(all, |json| {
+            read(json.as_text().ok_or_else(messages::null_in_set)?)
+        })?);
         if set.len() == all.len() {
             return Ok(set);
         }
@@ -135,6 +135,15 @@ impl Reader {
         }
         Err(messages::duplicates(set_type, &texts, self.wording))
     }
+}
+
+/// Unlike `collect`, it leaves no room unused.
+fn each<Given, T>(all: &[Given], mut read: impl FnMut(&Given) -> Result<T>) -> Result<Vec<T>> {
+    let mut results = Vec::with_capacity(all.len());
+    for given in all {
+        results.push(read(given)?);
+    }
+    Ok(results)
 }
 
 fn binary(text: &str) -> Result<Vec<u8>> {

@@ -2,23 +2,21 @@
 
 mod from_json;
 mod number;
+mod sorted;
 mod stored;
 #[cfg(test)]
 mod tests;
 mod to_json;
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use from_json::{item_from_json, item_from_json_in};
 pub(crate) use number::Number;
+pub(crate) use sorted::{Item, Set};
 pub(crate) use stored::StoredItem;
 pub(crate) use to_json::write_item;
-
-/// Attributes by name. A key is an item too.
-pub(crate) type Item = BTreeMap<String, Value>;
 
 /// The variants have the names of the API. A set is never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,9 +28,9 @@ pub(crate) enum Value {
     Null,
     L(Vec<Value>),
     M(Item),
-    Ss(BTreeSet<String>),
-    Ns(BTreeSet<Number>),
-    Bs(BTreeSet<Vec<u8>>),
+    Ss(Set<String>),
+    Ns(Set<Number>),
+    Bs(Set<Vec<u8>>),
 }
 
 /// The types that a key can have.
@@ -103,6 +101,20 @@ impl Value {
         }
     }
 
+    /// About its bytes, and so much for itself and for each value or member within it.
+    pub(crate) fn weight(&self, each: usize) -> usize {
+        each + match self {
+            Self::S(text) => text.len(),
+            Self::B(bytes) => bytes.len(),
+            Self::N(_) | Self::Bool(_) | Self::Null => 0,
+            Self::L(elements) => elements.iter().map(|element| element.weight(each)).sum(),
+            Self::M(members) => item_weight(members, each),
+            Self::Ss(members) => members.iter().map(|member| each + member.len()).sum(),
+            Self::Ns(members) => each * members.len(),
+            Self::Bs(members) => members.iter().map(|member| each + member.len()).sum(),
+        }
+    }
+
     /// 1 for a value that holds no other.
     pub(crate) fn levels(&self) -> usize {
         1 + match self {
@@ -142,4 +154,8 @@ impl Value {
 
 pub(crate) fn item_size(item: &Item) -> usize {
     item.iter().map(|(name, value)| name.len() + value.size()).sum()
+}
+
+pub(crate) fn item_weight(item: &Item, each: usize) -> usize {
+    item.iter().map(|(name, value)| name.len() + value.weight(each)).sum()
 }

@@ -7,7 +7,6 @@
 //! number:  (exponent + 256) * 2, + 1 if negative | low 64 bits of the digits | high 64 bits
 //! ```
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
@@ -18,7 +17,7 @@ use torc_txn::codec::{Reader, put_bytes, put_number};
 use crate::error::Result;
 use crate::limits::NESTING_MAX;
 use crate::messages::jobs::damaged;
-use crate::value::{Item, Number, Value, item_size};
+use crate::value::{Item, Number, Set, Value};
 
 pub(super) const S: u8 = b'S';
 pub(super) const N: u8 = b'N';
@@ -32,17 +31,25 @@ pub(super) const SS: u8 = b's';
 pub(super) const NS: u8 = b'n';
 pub(super) const BS: u8 = b'b';
 const EXPONENT_BIAS: i64 = 256;
+/// A count may be false, so room for more elements is made only as they come.
+const RESERVED_MAX: u64 = 256;
 
-/// An item's bytes. Most reads pass them on as they are.
+/// An item's bytes. Most reads pass them on as they are. In a job they may be anything, until they are decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredItem(pub Bytes);
 
 impl StoredItem {
     pub(crate) fn new(item: &Item) -> Self {
-        let size = item_size(item);
-        let mut out = Vec::with_capacity(size + 8 * item.len() + 8);
+        Self::part_of(item, |_| true)
+    }
+
+    /// With the attributes that are wanted.
+    pub(crate) fn part_of(item: &Item, is_wanted: impl Fn(&str) -> bool) -> Self {
+        let members = Vec::from_iter(item.iter().filter(|(name, _)| is_wanted(name)));
+        let size: usize = members.iter().map(|(name, value)| name.len() + value.size()).sum();
+        let mut out = Vec::with_capacity(size + 8 * members.len() + 8);
         put_number(&mut out, size as u64);
-        put_members(&mut out, item);
+        put_all(&mut out, members.into_iter(), put_member);
         Self(out.into())
     }
 
@@ -50,19 +57,35 @@ impl StoredItem {
         Reader::new(&self.0).number().map_or(0, |size| size as u32 as usize)
     }
 
+    /// A job calls [`Pool::decode`](crate::pool::Pool::decode), which counts the work.
     pub(crate) fn decode(&self) -> Result<Item> {
+        self.read(|from| members(from, 1))
+    }
+
+    /// The other attributes are only passed, and not checked in full.
+    pub(crate) fn decode_only(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Item> {
+        self.read(|from| {
+            let mut members = Vec::new();
+            for _ in 0..from.number()? {
+                match text(from)? {
+                    name if is_wanted(name) => members.push((name.into(), value(from, 1)?)),
+                    _ => pass(from, 1)?,
+                }
+            }
+            Some(members.into())
+        })
+    }
+
+    fn read(&self, members: impl FnOnce(&mut Reader<'_>) -> Option<Item>) -> Result<Item> {
         let mut from = Reader::new(&self.0);
-        let item = from.number().and_then(|_| members(&mut from, 1));
+        let item = from.number().and_then(|_| members(&mut from));
         item.filter(|_| from.is_empty()).ok_or_else(damaged)
     }
 }
 
-fn put_members(out: &mut Vec<u8>, members: &Item) {
-    put_number(out, members.len() as u64);
-    for (name, value) in members {
-        put_bytes(out, name.as_bytes());
-        put_value(out, value);
-    }
+fn put_member(out: &mut Vec<u8>, (name, value): (&String, &Value)) {
+    put_bytes(out, name.as_bytes());
+    put_value(out, value);
 }
 
 fn put_value(out: &mut Vec<u8>, value: &Value) {
@@ -85,7 +108,7 @@ fn put_value(out: &mut Vec<u8>, value: &Value) {
         Value::B(bytes) => put_bytes(out, bytes),
         Value::Bool(_) | Value::Null => {}
         Value::L(elements) => put_all(out, elements.iter(), put_value),
-        Value::M(members) => put_members(out, members),
+        Value::M(members) => put_all(out, members.iter(), put_member),
         Value::Ss(set) => put_all(out, set.iter().map(String::as_bytes), put_bytes),
         Value::Ns(set) => put_all(out, set.iter(), put_decimal),
         Value::Bs(set) => put_all(out, set.iter().map(Vec::as_slice), put_bytes),
@@ -105,9 +128,7 @@ fn put_decimal(out: &mut Vec<u8>, number: &Number) {
 }
 
 fn members(from: &mut Reader<'_>, level: usize) -> Option<Item> {
-    (0..from.number()?)
-        .map(|_| Some((text(from)?.into(), value(from, level)?)))
-        .collect()
+    all(from, |from| Some((text(from)?.into(), value(from, level)?))).map(Item::from)
 }
 
 fn value(from: &mut Reader<'_>, level: usize) -> Option<Value> {
@@ -118,11 +139,7 @@ fn value(from: &mut Reader<'_>, level: usize) -> Option<Value> {
         TRUE => Value::Bool(true),
         FALSE => Value::Bool(false),
         NULL => Value::Null,
-        L => Value::L(
-            (0..from.number()?)
-                .map(|_| value(from, level + 1))
-                .collect::<Option<_>>()?,
-        ),
+        L => Value::L(all(from, |from| value(from, level + 1))?),
         M => Value::M(members(from, level + 1)?),
         SS => Value::Ss(set(from, |from| text(from).map(String::from))?),
         NS => Value::Ns(set(from, decimal)?),
@@ -131,10 +148,32 @@ fn value(from: &mut Reader<'_>, level: usize) -> Option<Value> {
     })
 }
 
-fn set<T: Ord>(from: &mut Reader<'_>, read: fn(&mut Reader<'_>) -> Option<T>) -> Option<BTreeSet<T>> {
-    (0..from.number().filter(|count| *count > 0)?)
-        .map(|_| read(from))
-        .collect()
+fn pass(from: &mut Reader<'_>, level: usize) -> Option<()> {
+    match from.byte().filter(|_| level <= NESTING_MAX)? {
+        S | B => from.slice().map(drop),
+        N => decimal(from).map(drop),
+        TRUE | FALSE | NULL => Some(()),
+        L => (0..from.number()?).try_for_each(|_| pass(from, level + 1)),
+        M => (0..from.number()?).try_for_each(|_| from.slice().and_then(|_| pass(from, level + 1))),
+        SS | BS => (0..from.number()?).try_for_each(|_| from.slice().map(drop)),
+        NS => (0..from.number()?).try_for_each(|_| decimal(from).map(drop)),
+        _ => None,
+    }
+}
+
+/// A count, and so many elements.
+fn all<T>(from: &mut Reader<'_>, read: impl Fn(&mut Reader<'_>) -> Option<T>) -> Option<Vec<T>> {
+    let count = from.number()?;
+    let mut elements = Vec::with_capacity(count.min(RESERVED_MAX) as usize);
+    for _ in 0..count {
+        elements.push(read(from)?);
+    }
+    elements.shrink_to_fit();
+    Some(elements)
+}
+
+fn set<T: Ord>(from: &mut Reader<'_>, read: fn(&mut Reader<'_>) -> Option<T>) -> Option<Set<T>> {
+    all(from, read).filter(|members| !members.is_empty()).map(Set::from)
 }
 
 pub(super) fn text<'a>(from: &mut Reader<'a>) -> Option<&'a str> {
@@ -145,6 +184,18 @@ pub(super) fn decimal(from: &mut Reader<'_>) -> Option<Number> {
     let front = u16::try_from(from.number()?).ok()?;
     let digits = u128::from(from.number()?) | u128::from(from.number()?) << 64;
     Number::new(front % 2 == 1, digits, i64::from(front / 2) - EXPONENT_BIAS).ok()
+}
+
+impl Serialize for StoredItem {
+    fn serialize<To: Serializer>(&self, to: To) -> std::result::Result<To::Ok, To::Error> {
+        to.serialize_bytes(&self.0)
+    }
+}
+
+impl<'a> Deserialize<'a> for StoredItem {
+    fn deserialize<From: Deserializer<'a>>(from: From) -> std::result::Result<Self, From::Error> {
+        <&[u8]>::deserialize(from).map(|bytes| Self(Bytes::copy_from_slice(bytes)))
+    }
 }
 
 /// In a job a value has this form too, whose depth is bounded as it is read.

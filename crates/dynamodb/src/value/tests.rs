@@ -1,9 +1,10 @@
 //! Values on their way from JSON to the stored form and back.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bigdecimal::{BigDecimal, Zero};
-use proptest::collection::{btree_map, btree_set, vec};
+use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_assert, prop_assert_eq, prop_oneof, proptest};
 use serde_json::json;
 
@@ -70,17 +71,17 @@ fn item() -> impl Strategy<Value = Item> {
         bytes().prop_map(Value::B),
         any::<bool>().prop_map(Value::Bool),
         Just(Value::Null),
-        btree_set(text(), 1..3).prop_map(Value::Ss),
-        btree_set(number(), 1..3).prop_map(Value::Ns),
-        btree_set(bytes(), 1..3).prop_map(Value::Bs),
+        vec(text(), 1..3).prop_map(|members| Value::Ss(members.into())),
+        vec(number(), 1..3).prop_map(|members| Value::Ns(members.into())),
+        vec(bytes(), 1..3).prop_map(|members| Value::Bs(members.into())),
     ];
     let value = leaf.prop_recursive(3, 12, 3, |inner| {
         prop_oneof![
             vec(inner.clone(), 0..3).prop_map(Value::L),
-            btree_map(".{1,3}", inner, 0..3).prop_map(Value::M)
+            vec((".{1,3}", inner), 0..3).prop_map(|members| Value::M(members.into()))
         ]
     });
-    btree_map("(?s).{1,3}", value, 0..4)
+    vec(("(?s).{1,3}", value), 0..4).prop_map(Item::from)
 }
 
 proptest! {
@@ -133,6 +134,22 @@ proptest! {
         prop_assert_eq!(postcard::from_bytes::<Item>(&job).unwrap(), item);
         let cut = StoredItem(stored.0.slice(..stored.0.len() - 1));
         prop_assert!(cut.decode().is_err() && as_json(&cut).is_none());
+    }
+
+    #[test]
+    fn a_part_of_an_item_is_stored_and_decoded_as_an_item_of_its_own(item in item()) {
+        let is_wanted = |name: &str| name.len().is_multiple_of(2);
+        let part: Item = item.clone().into_iter().filter(|(name, _)| is_wanted(name)).collect();
+        prop_assert_eq!(StoredItem::part_of(&item, is_wanted), StoredItem::new(&part));
+        prop_assert_eq!(StoredItem::new(&item).decode_only(is_wanted).unwrap(), part);
+    }
+
+    #[test]
+    fn an_item_has_the_last_value_of_each_name_in_order(members in vec(("[a-d]", any::<bool>()), 0..8)) {
+        let members = members.into_iter().map(|(name, value)| (name, Value::Bool(value)));
+        let (item, tree) = (Item::from_iter(members.clone()), BTreeMap::from_iter(members));
+        prop_assert!(item.iter().eq(&tree));
+        prop_assert_eq!(item.get("b"), tree.get("b"));
     }
 }
 
@@ -265,7 +282,7 @@ fn an_item_has_32_levels_at_most_in_each_of_its_forms() {
         read_in(json.as_bytes(), Wording::Newer)
     };
     let deepest = nested(32).unwrap();
-    assert_eq!(deepest["a"].levels(), 32);
+    assert_eq!(deepest.get("a").unwrap().levels(), 32);
     assert_eq!(StoredItem::new(&deepest).decode().as_ref(), Ok(&deepest));
     for levels in [33, 41, 100_000] {
         assert_eq!(nested(levels), Err(messages::nested_too_deeply()));
@@ -273,4 +290,19 @@ fn an_item_has_32_levels_at_most_in_each_of_its_forms() {
     let deeper = Item::from([("a".into(), Value::M(deepest))]);
     assert!(StoredItem::new(&deeper).decode().is_err() && as_json(&StoredItem::new(&deeper)).is_none());
     assert!(postcard::from_bytes::<Item>(&postcard::to_extend(&deeper, Vec::new()).unwrap()).is_err());
+}
+
+#[test]
+fn maps_lists_and_sets_of_one_member_have_room_for_just_that() {
+    let given = read(json!({"a": {"L": [{"M": {"b": {"SS": ["c"]}}}]}})).unwrap();
+    for item in [StoredItem::new(&given).decode().unwrap(), given] {
+        let Value::L(list) = &item.0[0].1 else { panic!("a list") };
+        let Value::M(map) = &list[0] else { panic!("a map") };
+        let Value::Ss(set) = &map.0[0].1 else { panic!("a set") };
+        assert_eq!(
+            [item.0.capacity(), list.capacity(), map.0.capacity(), set.0.capacity()],
+            [1; 4]
+        );
+    }
+    assert!(size_of::<(String, Value)>() <= 80);
 }

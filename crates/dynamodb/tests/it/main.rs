@@ -1,5 +1,6 @@
 //! Requests and their responses, as JSON, on a pool in memory.
 
+mod bounds;
 mod expressions;
 mod expressions_errors;
 mod expressions_legacy;

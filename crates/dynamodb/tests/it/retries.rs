@@ -5,7 +5,7 @@ use torc_dynamodb::{Attempt, Caller};
 use torc_txn::Ending;
 
 use crate::harness::{CALLER, Db};
-use crate::items::{db, get, increment, key, put, with};
+use crate::items::{create, db, get, increment, key, put, schema, with};
 use crate::items_batches::{deleting, putting, wide};
 
 fn attempt(id: u32, number: u32) -> Caller<'static> {
@@ -90,6 +90,71 @@ fn batches_transactions_and_operations_on_tables_apply_once_too() {
 }
 
 #[test]
+fn a_retry_finds_its_record_whatever_has_become_of_another_table() {
+    let item = with(key("x"), json!({"other": {"S": "y"}}));
+    let request = json!({"TransactItems": [{"Put": {"TableName": "first", "Item": item}}, {"Update": increment("a")}]});
+    let defined = json!([{"AttributeName": "other", "AttributeType": "S"}]);
+    let other_key = json!({"KeySchema": schema(&["other"]), "AttributeDefinitions": defined});
+    for successor in [Some(json!({})), Some(other_key), None] {
+        let mut db = db();
+        create(&mut db, "first", json!({}));
+        assert_eq!(db.send("TransactWriteItems", &request, &attempt(1, 1)).0, 200);
+        db.ok("DeleteTable", json!({"TableName": "first"}));
+        successor.into_iter().for_each(|more| create(&mut db, "first", more));
+        assert_eq!(db.send("TransactWriteItems", &request, &attempt(1, 2)).0, 200);
+        assert_eq!(get(&mut db, "a")["n"]["N"], "1");
+    }
+}
+
+#[test]
+fn a_retry_does_not_write_to_a_new_table_of_the_same_name_and_key() {
+    let mut db = db();
+    add(&mut db, 1, 1);
+    db.ok("DeleteTable", json!({"TableName": "plain"}));
+    db.pool.0.sweep();
+    create(&mut db, "plain", json!({}));
+    assert_eq!((add(&mut db, 1, 2), get(&mut db, "a")), (json!("1"), Value::Null));
+}
+
+#[test]
+fn a_transaction_of_checks_stores_nothing() {
+    let mut db = db();
+    put(&mut db, with(key("a"), json!({"n": {"N": "1"}})));
+    db.pool.0.moment.is_full = true;
+    let before = db.pool.0.records.clone();
+    for (n, status) in [("1", 200), ("2", 400)] {
+        let shown = json!({"ReturnValuesOnConditionCheckFailure": "ALL_OLD"});
+        let check = json!({"TableName": "plain", "Key": key("a"), "ConditionExpression": "n = :n",
+            "ExpressionAttributeValues": {":n": {"N": n}}});
+        let exists = json!({"Statement": format!("EXISTS(SELECT * FROM plain WHERE pk = 'a' AND n = {n})")});
+        for (operation, request) in [
+            (
+                "TransactWriteItems",
+                json!({"TransactItems": [{"ConditionCheck": with(check, shown.clone())}]}),
+            ),
+            (
+                "ExecuteTransaction",
+                json!({"TransactStatements": [with(exists, shown)]}),
+            ),
+        ] {
+            let request = with(request, json!({"ClientRequestToken": "token"}));
+            assert_eq!(db.send(operation, &request, &attempt(1, 2)).0, status);
+        }
+    }
+    assert_eq!(db.pool.0.records, before);
+}
+
+#[test]
+fn a_token_and_an_attempt_have_names_of_their_own() {
+    let mut db = db();
+    let request = json!({"TransactItems": [{"Update": increment("a")}], "ClientRequestToken": "token"});
+    db.send("TransactWriteItems", &request, &attempt(1, 1));
+    let mut kinds = Vec::from_iter(stored(&db).iter().map(|(name, _)| (name[8], name.len())));
+    kinds.sort_unstable();
+    assert_eq!(kinds, [(b'A', 25), (b'T', 25)]);
+}
+
+#[test]
 fn a_retried_batch_names_the_same_unprocessed_items_without_storing_them() {
     let (mut db, request) = wide();
     let first = db.send("BatchWriteItem", &request, &attempt(1, 1));
@@ -109,7 +174,7 @@ fn the_record_of_a_plain_write_has_its_items_place_a_time_and_a_number() {
     };
     let is_item = |record: &&(torc_txn::Name, _)| record.0[2] == b'I' && !before.contains(record);
     assert_eq!(name[3..8], db.records().iter().find(is_item).unwrap().0[3..8]);
-    assert_eq!((name.len(), &record[..]), (24, &b"\xe8\x07\x02"[..]));
+    assert_eq!((name.len(), &record[..]), (25, &b"\xe8\x07\x02"[..]));
 }
 
 #[test]

@@ -269,7 +269,7 @@ fn a_number_is_used_again_only_after_its_records_are_gone() {
     let mut db = Db::default();
     // Creates a table when the numbers have gone round this far, and answers its number.
     let create = |db: &mut Db, name: &str, next: u16| {
-        let census = json!({"live": 0, "next": next}).to_string();
+        let census = json!({"live": 0, "next": next, "salt": 7}).to_string();
         db.pool.0.records.insert(b"\0\x01N\0\0\0\0\0"[..].into(), census.into());
         db.ok("CreateTable", table(name));
         let schema = &db.pool.0.records[&[b"\0\x01T\0\0\0\0\0", name.as_bytes()].concat()[..]];
@@ -281,4 +281,41 @@ fn a_number_is_used_again_only_after_its_records_are_gone() {
     assert_eq!(create(&mut db, "next", 0xfeff), 3);
     db.pool.0.sweep();
     assert_eq!(create(&mut db, "Orders", 0xfeff), 2);
+}
+
+#[test]
+fn a_table_whose_settings_are_damaged_can_be_deleted_unless_it_is_protected() {
+    let (mut db, request) = (Db::default(), json!({"TableName": "first"}));
+    crate::items::create(&mut db, "first", json!({}));
+    crate::items::create(&mut db, "second", json!({"DeletionProtectionEnabled": true}));
+    for name in [b"\0\x02M\0\0\0\0\0", b"\0\x03M\0\0\0\0\0"] {
+        db.pool.0.records.insert(name[..].into(), "{".into()).unwrap();
+    }
+    assert_eq!(
+        db.ok("DeleteTable", request)["TableDescription"]["TableStatus"],
+        "DELETING"
+    );
+    assert!(
+        db.error("DeleteTable", json!({"TableName": "second"}))
+            .contains("protected")
+    );
+}
+
+#[test]
+fn a_deletion_that_was_aborted_at_the_settings_does_without_them_next_time() {
+    let (mut db, request) = (Db::default(), json!({"TableName": "first"}));
+    crate::items::create(&mut db, "first", json!({}));
+    let reads = db.pool.0.reads;
+    assert!(db.ok("DeleteTable", request.clone())["TableDescription"]["TableId"].is_string());
+    // The settings and the counts are the last two reads.
+    let steps = db.pool.0.reads - reads - 1;
+    crate::items::create(&mut db, "first", json!({}));
+    db.pool.0.abort_after = Some(steps);
+    assert!(
+        db.error("DeleteTable", request.clone())
+            .starts_with("ServiceUnavailable")
+    );
+    db.pool.0.abort_after = Some(steps);
+    let brief = json!({"TableName": "first", "TableStatus": "DELETING"});
+    assert_eq!(db.ok("DeleteTable", request)["TableDescription"], brief);
 }

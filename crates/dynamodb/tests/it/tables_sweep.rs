@@ -303,7 +303,7 @@ fn records_of_this_release_keep_their_meaning() {
         names_under(&db, EXPIRIES),
         [[EXPIRIES, &slot, &(NOW + 1).to_be_bytes(), &item].concat()]
     );
-    let settings = r#"{"region":"x","id":"y","billing":"OnDemand","on_demand_since_ms":1500,"is_protected":true,
+    let settings = r#"{"region":"x","id":"y","billing":"OnDemand","on_demand_since_ms":1500,"class":"STANDARD",
         "throughput":{"maximum":[7,null],"warm":[8,9]},"tags":[["a","b"]],"of_a_later_release":1}"#;
     db.pool
         .0
@@ -313,7 +313,7 @@ fn records_of_this_release_keep_their_meaning() {
     let billing = json!({"BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": 1.5});
     assert_eq!(shown["BillingModeSummary"], billing);
     assert_eq!(shown["OnDemandThroughput"], json!({"MaxReadRequestUnits": 7}));
-    assert_eq!(shown["DeletionProtectionEnabled"], true);
+    assert_eq!(shown["TableClassSummary"]["TableClass"], "STANDARD");
     let tags = db.ok("ListTagsOfResource", json!({"ResourceArn": shown["TableArn"]}));
     assert_eq!(tags["Tags"], json!([{"Key": "a", "Value": "b"}]));
 }

@@ -1,0 +1,114 @@
+//! Maps and sets as sorted vectors. Most have few members, and a tree would take hundreds of bytes for the first.
+
+use serde::{Deserialize, Serialize};
+
+use crate::value::Value;
+
+/// Attributes by name. A key is an item too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<(String, Value)>")]
+pub(crate) struct Item(pub(super) Vec<(String, Value)>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Set<T>(pub(super) Vec<T>);
+
+/// Of members with equal keys the last stays.
+fn sorted<T, Key: Ord>(mut members: Vec<T>, key: impl Fn(&T) -> &Key) -> Vec<T> {
+    if !members.is_sorted_by(|one, other| key(one) < key(other)) {
+        members.reverse();
+        members.sort_by(|one, other| key(one).cmp(key(other)));
+        members.dedup_by(|one, other| key(one) == key(other));
+    }
+    members.shrink_to_fit();
+    members
+}
+
+impl Item {
+    pub(crate) fn new() -> Self {
+        Self::default()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Value> {
+        let position = self.0.binary_search_by(|(own, _)| own.as_str().cmp(name)).ok()?;
+        Some(&self.0[position].1)
+    }
+
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&String, &Value)> + Clone {
+        self.0.iter().map(|(name, value)| (name, value))
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Value> {
+        self.0.iter().map(|(_, value)| value)
+    }
+}
+
+impl From<Vec<(String, Value)>> for Item {
+    fn from(members: Vec<(String, Value)>) -> Self {
+        Self(sorted(members, |(name, _)| name))
+    }
+}
+
+impl<const COUNT: usize> From<[(String, Value); COUNT]> for Item {
+    fn from(members: [(String, Value); COUNT]) -> Self {
+        Vec::from(members).into()
+    }
+}
+
+impl FromIterator<(String, Value)> for Item {
+    fn from_iter<Members: IntoIterator<Item = (String, Value)>>(members: Members) -> Self {
+        Vec::from_iter(members).into()
+    }
+}
+
+impl IntoIterator for Item {
+    type Item = (String, Value);
+    type IntoIter = std::vec::IntoIter<(String, Value)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}
+
+impl<T: Ord + Clone> Set<T> {
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn iter(&self) -> std::slice::Iter<'_, T> {
+        self.0.iter()
+    }
+
+    pub(crate) fn contains(&self, member: &T) -> bool {
+        self.0.binary_search(member).is_ok()
+    }
+
+    pub(crate) fn with(self, more: &Self) -> Self {
+        self.0.into_iter().chain(more.iter().cloned()).collect()
+    }
+
+    /// `None` if no member is left.
+    pub(crate) fn without(mut self, unwanted: &Self) -> Option<Self> {
+        self.0.retain(|member| !unwanted.contains(member));
+        Some(self).filter(|set| !set.0.is_empty())
+    }
+}
+
+impl<T: Ord> From<Vec<T>> for Set<T> {
+    fn from(members: Vec<T>) -> Self {
+        Self(sorted(members, |member| member))
+    }
+}
+
+impl<T: Ord> FromIterator<T> for Set<T> {
+    fn from_iter<Members: IntoIterator<Item = T>>(members: Members) -> Self {
+        Vec::from_iter(members).into()
+    }
+}
