@@ -7,12 +7,8 @@ use crate::consistent::tables::request::{Action, Answer, Condition, Index, Item,
 pub(super) const NOT_FOUND: &str = "ResourceNotFoundException";
 pub(super) const INVALID: &str = "ValidationException";
 
-/// Tells the tables of one name apart.
-pub(super) type Incarnation = u64;
-
 #[derive(Default)]
 pub(super) struct Model {
-    last_incarnation: Incarnation,
     tables: BTreeMap<&'static str, Table>,
     /// What tables held when they were dropped.
     pub dropped: Vec<Item>,
@@ -20,7 +16,6 @@ pub(super) struct Model {
 
 #[derive(Default)]
 struct Table {
-    incarnation: Incarnation,
     items: BTreeMap<(i64, i64), Item>,
     has_index: bool,
     /// The global index was added to the table, and has not answered a read yet.
@@ -35,14 +30,15 @@ impl Model {
         self.try_run(request).unwrap_or_else(Answer::error)
     }
 
-    /// The table of the first item that a request writes, if it writes items and that table exists.
-    pub(super) fn first_table_of(&self, request: &Request) -> Option<Incarnation> {
-        let first = match request {
-            Request::Write(write) => write,
-            Request::Batch(writes) | Request::Transact { writes, .. } => &writes[0],
-            _ => return None,
+    /// True if a request is on the items of one table, and that is missing.
+    pub(super) fn lacks_only_table_of(&self, request: &Request) -> bool {
+        let writes = match request {
+            Request::Write(write) => std::slice::from_ref(write),
+            Request::Batch(writes) | Request::Transact { writes, .. } => writes,
+            _ => return false,
         };
-        self.tables.get(first.key.table).map(|table| table.incarnation)
+        let table = writes[0].key.table;
+        writes.iter().all(|write| write.key.table == table) && !self.tables.contains_key(table)
     }
 
     pub(super) fn may_be_backfilling(&self, source: &Source) -> bool {
@@ -73,11 +69,7 @@ impl Model {
             Request::Query(query) => return self.query(query),
             Request::Scan(source) => return self.scan(source).map(Answer::items),
             Request::Create { table, .. } if self.tables.contains_key(table) => return Err("ResourceInUseException"),
-            Request::Create { table, has_index } => {
-                self.last_incarnation += 1;
-                let table = self.tables.entry(table).or_default();
-                (table.incarnation, table.has_index) = (self.last_incarnation, *has_index);
-            }
+            Request::Create { table, has_index } => self.tables.entry(table).or_default().has_index = *has_index,
             Request::Drop(table) => self
                 .dropped
                 .extend(self.tables.remove(table).ok_or(NOT_FOUND)?.items.into_values()),

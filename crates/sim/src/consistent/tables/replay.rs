@@ -1,8 +1,8 @@
 //! Linearizability check for tables, the values: replayed in the journal's order, every answer must match the model's.
 //! The attempts of one request take effect once, and none does after the SDK was told that it had failed.
 //!
-//! One bound marks where that guarantee ends. The reply for an invocation id is stored beside the request's first item,
-//! so an attempt does not find it once that item's table has been created or dropped. A token has no such bound.
+//! One bound marks where that guarantee ends. The reply to a request on one table is stored beside its first item, so
+//! attempts that find the table and attempts that don't have different records. A token has no such bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,31 +10,31 @@ use crate::checkers::Violation;
 use crate::consistent::call::Call;
 use crate::consistent::order::Turn;
 use crate::consistent::tables::clients::{Attempt, Invocation};
-use crate::consistent::tables::model::{INVALID, Incarnation, Model};
+use crate::consistent::tables::model::{INVALID, Model};
 use crate::consistent::tables::request::{Answer, Index, Request};
 
-/// What further attempts must be answered, by invocation.
+/// What further attempts must be answered, by invocation and by whether its table is missing.
 #[derive(Default)]
 struct Retries {
-    by_id: BTreeMap<(usize, Option<Incarnation>), Answer>,
+    by_id: BTreeMap<(usize, bool), Answer>,
     applied_under_token: BTreeSet<usize>,
 }
 
 impl Retries {
-    fn owed(&self, attempt: &Attempt, table: Option<Incarnation>) -> Option<Answer> {
+    fn owed(&self, attempt: &Attempt, lacks_table: bool) -> Option<Answer> {
         let by_token = || {
             self.applied_under_token
                 .contains(&attempt.invocation)
                 .then(Answer::default)
         };
-        self.by_id.get(&(attempt.invocation, table)).cloned().or_else(by_token)
+        self.by_id.get(&(attempt.invocation, lacks_table)).cloned().or_else(by_token)
     }
 
-    fn note(&mut self, attempt: &Attempt, invocation: &Invocation, table: Option<Incarnation>, answer: &Answer) {
+    fn note(&mut self, attempt: &Attempt, invocation: &Invocation, lacks_table: bool, answer: &Answer) {
         let is_applied = answer.error.is_empty();
         // If the first attempt fails, the SDK either takes that answer and sends no other, or has not seen it.
         if invocation.has_id && (is_applied || attempt.number > 1) {
-            self.by_id.insert((attempt.invocation, table), answer.clone());
+            self.by_id.insert((attempt.invocation, lacks_table), answer.clone());
         }
         if invocation.request.has_token() && is_applied {
             self.applied_under_token.insert(attempt.invocation);
@@ -54,13 +54,13 @@ pub(super) fn check(turns: &[Turn], attempts: &[Attempt], invocations: &[Invocat
         if let Some((call, _)) = turn.write
             && let Some((attempt, invocation, answer)) = answered(call)
         {
-            let table = model.first_table_of(&invocation.request);
-            match retries.owed(attempt, table) {
+            let lacks_table = model.lacks_only_table_of(&invocation.request);
+            match retries.owed(attempt, lacks_table) {
                 Some(owed) if owed == *answer => {}
                 Some(owed) => return Violation::new("retries", format!("another attempt got {owed:?}: {call}")),
                 None => compare(call, &invocation.request, answer, &mut model)?,
             }
-            retries.note(attempt, invocation, table, answer);
+            retries.note(attempt, invocation, lacks_table, answer);
         }
         // The reads of one turn have no order among themselves, and a backfill may end between them.
         let mut served = Vec::new();

@@ -195,10 +195,11 @@ impl Write {
 
 impl Request {
     pub(super) fn is_read(&self) -> bool {
-        matches!(
-            self,
-            Self::Get { .. } | Self::TransactGet(_) | Self::Query(_) | Self::Scan(_)
-        )
+        match self {
+            Self::Get { .. } | Self::TransactGet(_) | Self::Query(_) | Self::Scan(_) => true,
+            Self::Transact { writes, .. } => writes.iter().all(|write| matches!(write.action, Action::Check)),
+            _ => false,
+        }
     }
 
     pub(super) fn has_token(&self) -> bool {
