@@ -1,6 +1,5 @@
-//! The nodes' language in these runs: DynamoDB's, with a journal around it. A job that may write adds its call's number
-//! and its reply to the journal, and every job answers with the journal's length. So a checker knows in which order
-//! requests ran and how they ended, also where an answer was lost. The requests themselves run unchanged.
+//! DynamoDB's language with a journal around it. A job that may write adds its call's number and reply, and every job
+//! answers with the journal's length. So a checker knows the order and outcome of requests whose answers were lost.
 //!
 //! ```text
 //! job:    number of the call | DynamoDB's job

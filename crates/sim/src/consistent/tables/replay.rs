@@ -27,7 +27,10 @@ impl Retries {
                 .contains(&attempt.invocation)
                 .then(Answer::default)
         };
-        self.by_id.get(&(attempt.invocation, lacks_table)).cloned().or_else(by_token)
+        self.by_id
+            .get(&(attempt.invocation, lacks_table))
+            .cloned()
+            .or_else(by_token)
     }
 
     fn note(&mut self, attempt: &Attempt, invocation: &Invocation, lacks_table: bool, answer: &Answer) {
