@@ -48,7 +48,7 @@ pub struct ServeArgs {
     #[arg(long, value_name = "HOST[:BASE_PORT]")]
     advertise: Option<String>,
 
-    /// Peers are served on P+1, HTTP on P+2, the Redis protocol on P+3
+    /// Peers are served on P+1, HTTP on P+2, the Redis protocol on P+3, DynamoDB's on P+4
     #[arg(long, value_name = "P")]
     base_port: Option<u16>,
 

@@ -40,6 +40,8 @@ pub(crate) enum Action {
     Update(Item, Update),
     Delete(Item),
     Check(Item),
+    /// A put of an item that may be older than a global index, and not fit its key.
+    Restore(StoredItem),
 }
 
 /// The item before and after a write.
@@ -85,7 +87,9 @@ impl Action {
     /// Its key, or what its item has of the keys of the table and its indexes.
     pub(crate) async fn keys(&self, pool: &Pool, table: &Table) -> Result<Cow<'_, Item>> {
         match self {
-            Self::Put(item) | Self::Insert(item) => pool.decode_keys(table, item).await.map(Cow::Owned),
+            Self::Put(item) | Self::Insert(item) | Self::Restore(item) => {
+                pool.decode_keys(table, item).await.map(Cow::Owned)
+            }
             Self::Update(key, _) | Self::Delete(key) | Self::Check(key) => Ok(Cow::Borrowed(key)),
         }
     }
@@ -93,14 +97,14 @@ impl Action {
     /// Of its item or its key.
     pub(super) fn size(&self) -> usize {
         match self {
-            Self::Put(item) | Self::Insert(item) => item.size(),
+            Self::Put(item) | Self::Insert(item) | Self::Restore(item) => item.size(),
             Self::Update(key, _) | Self::Delete(key) | Self::Check(key) => item_size(key),
         }
     }
 
     pub(super) fn check_size(&self) -> Result<()> {
         match self {
-            Self::Put(item) | Self::Insert(item) => check_size(item),
+            Self::Put(item) | Self::Insert(item) | Self::Restore(item) => check_size(item),
             _ => Ok(()),
         }
     }
@@ -108,7 +112,7 @@ impl Action {
     /// A full disk refuses it.
     fn adds_data(&self) -> bool {
         match self {
-            Self::Put(_) | Self::Insert(_) => true,
+            Self::Put(_) | Self::Insert(_) | Self::Restore(_) => true,
             Self::Update(_, update) => !update.only_removes(),
             Self::Delete(_) | Self::Check(_) => false,
         }
@@ -153,6 +157,7 @@ impl Write {
         let given = self.action.keys(pool, table).await?;
         let name = match &self.action {
             Action::Put(_) | Action::Insert(_) => keys::name_of_new_item(table, &given)?,
+            Action::Restore(_) => keys::name_of_item(table, &given)?,
             _ => keys::name_of_key(table, &given)?,
         };
         if let Action::Update(_, update) = &self.action {
@@ -185,6 +190,7 @@ impl Write {
         self.test(pool, &old, &before).await?;
         let (after, source) = match &self.action {
             Action::Put(item) | Action::Insert(item) => (Some(pool.decode(item).await?), Source::Item),
+            Action::Restore(item) => (Some(pool.decode(item).await?), Source::Backup),
             Action::Update(_, update) if old.is_some() => (Some(update.apply(&before)?), Source::Update),
             Action::Update(key, update) => (
                 Some(update.apply(key)?).filter(|_| !update.only_removes()),

@@ -25,6 +25,8 @@ enum Fault<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Item,
+    /// An item that is restored. Global indexes leave it out if it does not fit.
+    Backup,
     /// The values that an update sets as they are.
     Constants,
     /// The result of an update.
@@ -102,7 +104,7 @@ pub(super) fn check_indexes<'a>(
 
 fn index_error(index: &Index, key: &KeyAttribute, fault: Fault<'_>, source: Source) -> Error {
     match (fault, source) {
-        (Fault::Empty, Source::Item) => messages::empty_index_key(index, key),
+        (Fault::Empty, Source::Item | Source::Backup) => messages::empty_index_key(index, key),
         (Fault::Empty, _) => messages::index_key_emptied(key),
         (Fault::Type(_), Source::Update) => messages::index_key_updated_to_type(),
         (Fault::Type(value), _) => messages::index_key_type(index, key, value),

@@ -90,6 +90,9 @@ impl Verb {
         }
         let Expressions { condition, update, .. } = Expressions::read(request, form)?;
         let action = match self {
+            Self::Put if matches!(request.get("torc:restore"), Some(Json::Bool(true))) => {
+                Action::Restore(StoredItem::new(&item))
+            }
             Self::Put => Action::Put(StoredItem::new(&item)),
             Self::Update => Action::Update(keys::bounded(item), update.unwrap_or_default()),
             Self::Delete => Action::Delete(keys::bounded(item)),

@@ -179,7 +179,7 @@ fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, source: Source) 
     // An item that a backfill has skipped can still be updated elsewhere.
     let is_touched = |index: &&Index| match old.filter(|_| source == Source::Update) {
         Some(old) => (index.keys.all()).any(|key| old.attributes.get(&key.name) != new.attributes.get(&key.name)),
-        None => true,
+        None => source != Source::Backup || matches!(index.scope, Scope::Local(_)),
     };
     keys::check_indexes(table.indexes.iter().filter(is_touched), source, |name| {
         new.attributes.get(name)
@@ -188,7 +188,7 @@ fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, source: Source) 
 
 fn too_large(source: Source) -> Error {
     match source {
-        Source::Item => messages::item_too_large(),
+        Source::Item | Source::Backup => messages::item_too_large(),
         Source::Constants | Source::Update => messages::updated_item_too_large(),
     }
 }

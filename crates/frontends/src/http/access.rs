@@ -40,7 +40,11 @@ pub fn credentials(headers: &HeaderMap) -> Result<Option<Credentials>, Problem> 
     let Some(value) = values.next() else { return Ok(None) };
     let read = values.next().is_none().then(|| read_authorization(value.as_bytes()));
     read.flatten().map(Some).ok_or_else(|| {
-        let text = "the Authorization header can't be read; send one, as 'Authorization: Bearer KEY' or as Basic";
+        let text = if value.as_bytes().starts_with(b"AWS4-") {
+            "this is the HTTP port; DynamoDB's clients connect to the base port + 4, which is two above this one"
+        } else {
+            "the Authorization header can't be read; send one, as 'Authorization: Bearer KEY' or as Basic"
+        };
         Problem::new(Code::Unauthenticated, text)
     })
 }

@@ -214,8 +214,8 @@ impl Problem {
         let name: String = name.chars().take(64).collect();
         if crate::http::route::is_of_table(&name) {
             let text = format!(
-                "'{name}' would be a DynamoDB table or index, which this route does not serve; use DynamoDB's port or \
-                 POST /v1/dynamodb/{{operation}}"
+                "'{name}' is the name of a DynamoDB table or index, whose items are no keys; use a client of DynamoDB, \
+                 `torc export`, or POST /v1/dynamodb/{{operation}}"
             );
             return Self::new(Code::NoSuchBucket, text);
         }

@@ -85,12 +85,9 @@ type Scribes = Pool<Part, Result<Lines, Failure>>;
 
 /// Reads one bucket after another. One that can't be read does not keep the others from being exported.
 pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
-    if let Some(schema) = &args.table {
-        let is_table = args.bucket.as_deref().and_then(tables::named_by).is_some();
-        if !is_table || args.output.as_ref() == Some(schema) {
-            let text = "--table names a file of its own for the schema of a DynamoDB table, ddb.NAME";
-            return Err(Failure::local("bad_request", text));
-        }
+    if args.table.is_some() && args.bucket.as_deref().and_then(tables::named_by).is_none() {
+        let text = "--table names a file for the schema of a DynamoDB table, ddb.NAME";
+        return Err(Failure::local("bad_request", text));
     }
     let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
     let mut scribes = Pool::start(session, |_, part| Ok(lines(&part)))?;

@@ -110,6 +110,15 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     tables::import::send(&of_tables, session, |merged| import.count(merged))?;
     import.doubts.tell();
     let records = import.progress.finish(session.json);
+    if sources.is_empty() && !session.json {
+        if import.skipped > 0 {
+            note(&format!(
+                "items skipped: {}; the table, or an earlier line, had their keys",
+                import.skipped
+            ));
+        }
+        return Ok(());
+    }
     report(records, import.skipped, &import.unfinished, session.json)
 }
 

@@ -41,7 +41,15 @@ impl Output {
         if let Some(old) = old {
             file.as_file().set_permissions(old.permissions())?;
         }
-        Ok(Self::File(file, path))
+        Ok(Self::File(file, folder_of(&path).canonicalize()?.join(name)))
+    }
+
+    /// The file that it will replace, however its name was spelt.
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Self::Stream(_) => None,
+            Self::File(_, path) => Some(path),
+        }
     }
 
     /// Writes all of it.

@@ -1,7 +1,7 @@
 //! The import of a table: creates it if it is missing, and adds the items that it lacks. Items go in transactions,
 //! because a batch has no conditions, and would overwrite what clients have written meanwhile.
 
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::items::{Item, at_line};
 use super::schema::{GLOBAL_INDEXES, LOCAL_INDEXES, Schema};
@@ -42,12 +42,7 @@ pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
     let failed = |failure: Failure| {
         failure.reworded(|why| format!("no record was imported, because table '{name}' can't be made as it was: {why}"))
     };
-    match call(
-        session,
-        Intent::Change,
-        "CreateTable",
-        schema.creation(name, !source.has_misfits),
-    ) {
+    match call(session, Intent::Change, "CreateTable", schema.creation(name)) {
         // The answer to an earlier attempt was lost.
         Err(failure) if exception(&failure.error) == "ResourceInUseException" => {}
         answer => drop(answer.map_err(failed)?),
@@ -65,6 +60,11 @@ pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
             }
             answer => drop(answer.map_err(failed)?),
         }
+    }
+    if !schema.knows_ttl() {
+        note(&format!(
+            "note: the schema says nothing of TTL, so no item of '{name}' expires until you turn that on"
+        ));
     }
     for feature in schema.missing_features() {
         note(&format!("note: '{name}' lacks its {feature}, which Torc does not have"));
@@ -109,36 +109,18 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
                 }
             }
             count(pool.ask(batch(items))?);
-        }
-        if let (Some(schema), None, true) = (&source.schema, &source.existing, source.has_misfits) {
-            while let merged @ Some(_) = pool.take()? {
-                count(merged);
+            if reader.sum != part.checked {
+                let text = format!(
+                    "{} has changed since it was checked; some of it is imported",
+                    part.origin
+                );
+                return Err(Failure::local("bad_line", text));
             }
-            add_global_indexes(&source.target.name, schema, session)?;
         }
     }
     while let merged @ Some(_) = pool.take()? {
         count(merged);
     }
-    Ok(())
-}
-
-fn add_global_indexes(name: &str, schema: &Schema, session: &mut Session) -> Result<(), Failure> {
-    for index in schema.indexes(GLOBAL_INDEXES) {
-        let request = json!({
-            "TableName": name,
-            "AttributeDefinitions": schema.definitions(&[&index]),
-            "GlobalSecondaryIndexUpdates": [{ "Create": index }],
-        });
-        call(session, Intent::Change, "UpdateTable", request).map_err(|failure| {
-            let index = text(&index["IndexName"]);
-            failure.reworded(|why| format!("table '{name}' has its items, but not its index '{index}': {why}"))
-        })?;
-    }
-    note(&format!(
-        "note: some items of '{name}' do not fit the keys of a global index, which leaves them out; so the indexes are \
-         backfilled now"
-    ));
     Ok(())
 }
 
@@ -188,8 +170,6 @@ fn add(target: &Target, item: &Item, session: &mut Session) -> Result<bool, Fail
     match call(session, Intent::Write, "PutItem", put(target, item)) {
         Ok(_) => Ok(true),
         Err(failure) if exception(&failure.error) == "ConditionalCheckFailedException" => Ok(false),
-        // The keys of indexes are checked before the condition.
-        Err(failure) if failure.error["error"] == "bad_request" && has_item(target, item, session)? => Ok(false),
         Err(failure) => Err(failure),
     }
 }
@@ -198,13 +178,5 @@ fn put(target: &Target, item: &Item) -> String {
     let (table, key, item) = (json!(target.name), json!(target.keys.first()), &item.json);
     let condition =
         format!(r##""ConditionExpression":"attribute_not_exists(#k)","ExpressionAttributeNames":{{"#k":{key}}}"##);
-    format!(r#"{{"TableName":{table},{condition},"Item":{item}}}"#)
-}
-
-/// True if the table has an item with the key of this one.
-pub(super) fn has_item(target: &Target, item: &Item, session: &mut Session) -> Result<bool, Failure> {
-    let mut key: Map<String, Value> = serde_json::from_str(&item.json).unwrap_or_default();
-    key.retain(|name, _| target.keys.contains(name));
-    let request = json!({ "TableName": target.name, "Key": key, "ConsistentRead": true });
-    Ok(call(session, Intent::Read, "GetItem", request)?["Item"].is_object())
+    format!(r#"{{"TableName":{table},{condition},"torc:restore":true,"Item":{item}}}"#)
 }

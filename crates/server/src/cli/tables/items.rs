@@ -14,23 +14,53 @@ use crate::cli::proof::{self, Sum};
 use crate::cli::sources::unreadable;
 use crate::cli::text::Text;
 
-/// More than the largest item has, however JSON escapes it.
-const LINE_BYTES_MAX: usize = 8 << 20;
+/// More than the longest item has: 400 KiB of numbers like 1E125, which are printed with all their zeros.
+const LINE_BYTES_MAX: usize = 32 << 20;
+/// An item with more is sent with exponents instead of those zeros, or it might not fit a request.
+const PLAIN_BYTES_MAX: usize = 4 << 20;
 /// A schema file or a manifest.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
 pub struct Item {
     pub line: u64,
-    /// Its attributes, as [`canonical`] writes them.
+    /// Its attributes.
     pub json: String,
 }
 
 /// An item's JSON, the same however a program has formatted it. The item is added to the sum.
-pub fn canonical(mut item: Value, sum: &mut Sum) -> String {
+pub fn canonical(item: &mut Value, sum: &mut Sum) -> String {
     item.sort_all_objects();
     let json = item.to_string();
     sum.add(proof::digest("", "", &json));
     json
+}
+
+/// Gives the numbers within an attribute value an exponent. What is no number stays as it is.
+fn shorten_numbers(value: &mut Value) {
+    let shorten = |number: &mut Value| {
+        let Some(text) = number.as_str().filter(|text| !text.contains(['e', 'E'])) else {
+            return;
+        };
+        let (sign, digits) = text.split_at(usize::from(text.starts_with('-')));
+        let (kept, exponent) = match digits.strip_prefix("0.") {
+            Some(fraction) => (fraction.trim_start_matches('0'), format!("-{}", fraction.len())),
+            None if digits.contains('.') => return,
+            None => {
+                let kept = digits.trim_end_matches('0');
+                (kept, (digits.len() - kept.len()).to_string())
+            }
+        };
+        if !kept.is_empty() && kept.bytes().all(|byte| byte.is_ascii_digit()) {
+            *number = format!("{sign}{kept}E{exponent}").into();
+        }
+    };
+    match value.as_object_mut().and_then(|typed| typed.iter_mut().next()) {
+        Some((kind, number)) if kind == "N" => shorten(number),
+        Some((kind, Value::Array(numbers))) if kind == "NS" => numbers.iter_mut().for_each(shorten),
+        Some((_, Value::Array(elements))) => elements.iter_mut().for_each(shorten_numbers),
+        Some((_, Value::Object(members))) => members.values_mut().for_each(shorten_numbers),
+        Some(_) | None => {}
+    }
 }
 
 pub struct Reader<'a> {
@@ -87,6 +117,10 @@ impl<'a> Reader<'a> {
                     self.cut = Some(at_line(self.line, self.origin, "the file is cut short in this line"));
                     Ok(None)
                 }
+                Err(_) if text == b"{" => Err(self.bad(
+                    "the JSON is spread over several lines; `jq -c .` puts each item on one, and for the answer of a \
+                     scan `jq -c '{Item: .Items[]}'` does",
+                )),
                 Err(error) => Err(self.bad(misshapen(text).unwrap_or(&format!("it is not JSON ({error})")))),
             };
         }
@@ -94,7 +128,25 @@ impl<'a> Reader<'a> {
 
     fn item(&mut self, mut line: Value) -> Result<Item, Failure> {
         if line.as_object().is_some_and(|members| members.len() == 1) && line["Item"].is_object() {
-            let json = canonical(line["Item"].take(), &mut self.sum);
+            let item = &mut line["Item"];
+            if let Some((name, _)) = item
+                .as_object()
+                .into_iter()
+                .flatten()
+                .find(|(_, value)| !value.is_object())
+            {
+                let why =
+                    format!(r#"'{name:.64}' has no type; DynamoDB's JSON is like {{"S":"text"}} and {{"N":"1"}}"#);
+                return Err(self.bad(&why));
+            }
+            let mut json = canonical(item, &mut self.sum);
+            if json.len() > PLAIN_BYTES_MAX {
+                item.as_object_mut()
+                    .into_iter()
+                    .flatten()
+                    .for_each(|(_, value)| shorten_numbers(value));
+                json = item.to_string();
+            }
             return Ok(Item { line: self.line, json });
         }
         Err(self.bad(if line.is_array() {

@@ -106,6 +106,11 @@ impl Schema {
         ttl["AttributeName"].as_str().filter(|_| is_on)
     }
 
+    /// DescribeTable's answer does not.
+    pub fn knows_ttl(&self) -> bool {
+        self.0["TimeToLiveDescription"].is_object()
+    }
+
     /// The indexes of one kind, as a request has them.
     pub fn indexes(&self, kind: &str) -> Vec<Value> {
         let lasting = list(self.member(kind))
@@ -133,13 +138,11 @@ impl Schema {
     }
 
     /// The request of CreateTable.
-    pub fn creation(&self, name: &str, has_global_indexes: bool) -> Value {
+    pub fn creation(&self, name: &str) -> Value {
         let table = &self.0["Table"];
         let is_own = |tag: &&Value| !text(&tag["Key"]).starts_with("aws:");
         let tags = Vec::from_iter(list(&self.0["Tags"]).iter().filter(is_own).cloned());
-        let mut global = self.indexes(GLOBAL_INDEXES);
-        global.retain(|_| has_global_indexes);
-        let local = self.indexes(LOCAL_INDEXES);
+        let (global, local) = (self.indexes(GLOBAL_INDEXES), self.indexes(LOCAL_INDEXES));
         let mut request = json!({
             "TableName": name,
             "KeySchema": table["KeySchema"],
@@ -153,6 +156,7 @@ impl Schema {
             }
         }
         for (member, value) in [
+            ("TableClass", &table["TableClass"]),
             ("TableClass", &table["TableClassSummary"]["TableClass"]),
             ("DeletionProtectionEnabled", &table["DeletionProtectionEnabled"]),
         ] {
@@ -164,7 +168,7 @@ impl Schema {
     }
 
     /// Those that these tables or indexes have as keys. A request may define no others.
-    pub fn definitions(&self, owners: &[&Value]) -> Vec<Value> {
+    fn definitions(&self, owners: &[&Value]) -> Vec<Value> {
         let is_used = |definition: &&Value| {
             let mut keys = owners.iter().flat_map(|owner| list(&owner["KeySchema"]));
             keys.any(|key| key["AttributeName"] == definition["AttributeName"])

@@ -8,10 +8,10 @@ use serde_json::json;
 use torc_core::access::TABLE_PREFIX;
 
 use super::export::HASH_MARK;
-use super::import::{Target, has_item};
+use super::import::Target;
 use super::items::Reader;
 use super::schema::{Schema, beside};
-use super::trial::{Misfit, Trial};
+use super::trial::{Fit, Trial};
 use super::{named_by, refuse_index, s3, text};
 use crate::cli::Session;
 use crate::cli::failure::Failure;
@@ -26,8 +26,6 @@ pub struct Source {
     pub(super) schema: Option<Schema>,
     /// As the cluster had it before the import.
     pub(super) existing: Option<Schema>,
-    /// Some item can't be put while the global indexes are there, so a new table gets them last.
-    pub(super) has_misfits: bool,
     pub records: u64,
 }
 
@@ -36,6 +34,8 @@ pub(super) struct Part {
     pub origin: String,
     content: Content,
     expected: Expected,
+    /// What the check has found in it.
+    pub checked: Sum,
 }
 
 enum Content {
@@ -58,6 +58,7 @@ impl Part {
             origin: path.display().to_string(),
             content: Content::Path(path),
             expected,
+            checked: Sum::default(),
         }
     }
 
@@ -75,6 +76,7 @@ impl Part {
             origin,
             content: Content::Copy(copy),
             expected,
+            checked: Sum::default(),
         })
     }
 
@@ -174,7 +176,7 @@ impl Source {
 
     fn checked(
         name: String,
-        parts: Vec<Part>,
+        mut parts: Vec<Part>,
         schema: Option<Schema>,
         doubts: &mut Doubts,
         session: &mut Session,
@@ -197,27 +199,27 @@ impl Source {
         let impossible = |why| Failure::local("bad_request", format!("table '{name}' can't have its schema: {why}"));
         let mut trial = Trial::new(binding).map_err(impossible)?;
         let keys = binding.keys().into_iter().map(|key| key.0.to_owned()).collect();
-        let (target, mut records, mut has_misfits) = (Target { name, keys }, 0, false);
-        for part in &parts {
+        let (target, mut records, mut misfits) = (Target { name, keys }, 0, 0);
+        for part in &mut parts {
             let mut reader = part.reader()?;
             while let Some(item) = reader.next()? {
-                match trial.put(&item.json) {
-                    Ok(()) => {}
-                    Err(Misfit::GlobalIndex(_)) if existing.is_none() || has_item(&target, &item, session)? => {
-                        has_misfits = true;
-                    }
-                    Err(Misfit::GlobalIndex(why) | Misfit::Table(why)) => return Err(reader.bad(&why)),
-                }
+                misfits += u64::from(trial.put(&item.json).map_err(|why| reader.bad(&why))? == Fit::TableOnly);
             }
-            records += reader.sum.records;
+            let sum = reader.sum;
             part.judge(reader, doubts)?;
+            (part.checked, records) = (sum, records + sum.records);
+        }
+        if misfits > 0 {
+            note(&format!(
+                "note: items of '{}' that do not fit the key of a global index, and are left out of it: {misfits}",
+                target.name
+            ));
         }
         Ok(Self {
             target,
             parts,
             schema,
             existing,
-            has_misfits,
             records,
         })
     }

@@ -1,48 +1,65 @@
-//! Tries a schema and items on empty tables in memory, so that an import knows what a node would refuse before it
-//! writes anything. No item is stored.
+//! Tries a schema and items on an empty table in memory, so that an import knows what a node would refuse before it
+//! writes anything. No item stays.
 
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 use torc_dynamodb::{Caller, InMemory};
 
-use super::schema::Schema;
+use super::schema::{LOCAL_INDEXES, Schema};
 use super::{exception, message};
 
-const WITH_INDEXES: &str = "indexed";
-const WITHOUT_INDEXES: &str = "plain";
+const TABLE: &str = "trial";
 
-/// Why an item can't be put.
-pub enum Misfit {
-    Table(String),
-    /// A table can have such an item, if the item is older than the index.
-    GlobalIndex(String),
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fit {
+    Whole,
+    /// The item does not fit the key of a global index, which leaves it out. It may be older than the index.
+    TableOnly,
 }
 
-pub struct Trial {
+pub struct Trial<'a> {
     tables: InMemory,
+    schema: &'a Schema,
+    has_local_indexes: bool,
 }
 
-impl Trial {
+impl<'a> Trial<'a> {
     /// # Errors
     /// Why there can be no such table.
-    pub fn new(schema: &Schema) -> Result<Self, String> {
-        let tables = InMemory::default();
-        let mut trial = Self { tables };
-        for (name, has_indexes) in [(WITH_INDEXES, true), (WITHOUT_INDEXES, false)] {
-            trial.request("CreateTable", &schema.creation(name, has_indexes).to_string())?;
-        }
+    pub fn new(schema: &'a Schema) -> Result<Self, String> {
+        let mut trial = Self {
+            tables: InMemory::default(),
+            schema,
+            has_local_indexes: !schema.indexes(LOCAL_INDEXES).is_empty(),
+        };
+        trial.request("CreateTable", &schema.creation(TABLE).to_string())?;
         Ok(trial)
     }
 
-    pub fn put(&mut self, item: &str) -> Result<(), Misfit> {
-        let mut put = |table: &str| {
-            // The condition is false, and is the last thing that is checked.
-            let request =
-                format!(r#"{{"TableName":"{table}","ConditionExpression":"attribute_exists(a)","Item":{item}}}"#);
-            self.request("PutItem", &request)
-        };
-        let Err(why) = put(WITH_INDEXES) else { return Ok(()) };
-        put(WITHOUT_INDEXES).map_err(Misfit::Table)?;
-        Err(Misfit::GlobalIndex(why))
+    /// # Errors
+    /// Why the table can't have this item.
+    pub fn put(&mut self, item: &str) -> Result<Fit, String> {
+        match self.put_as(item, false) {
+            Ok(()) => Ok(Fit::Whole),
+            Err(_) => self.put_as(item, true).map(|()| Fit::TableOnly),
+        }
+    }
+
+    fn put_as(&mut self, item: &str, is_restored: bool) -> Result<(), String> {
+        let members = format!(r#""TableName":"{TABLE}","torc:restore":{is_restored},"Item":{item}"#);
+        if !self.has_local_indexes {
+            // A false condition saves the write. All but the size of local indexes' entries is checked before it.
+            return self.request(
+                "PutItem",
+                &format!(r#"{{{members},"ConditionExpression":"attribute_exists(a)"}}"#),
+            );
+        }
+        self.request("PutItem", &format!("{{{members}}}"))?;
+        let (mut key, keys) = (
+            serde_json::from_str::<Map<_, _>>(item).unwrap_or_default(),
+            self.schema.keys(),
+        );
+        key.retain(|name, _| keys.iter().any(|key| key.0 == name));
+        self.request("DeleteItem", &json!({ "TableName": TABLE, "Key": key }).to_string())
     }
 
     fn request(&mut self, operation: &str, body: &str) -> Result<(), String> {

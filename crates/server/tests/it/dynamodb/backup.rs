@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{WAIT, create_orders, new_table, small};
-use crate::harness::{Cluster, Node, done, err, eventually, torc, torc_with};
+use super::{create_orders, new_table, small};
+use crate::harness::{Cluster, Node, done, err, torc, torc_with};
 
 pub(super) fn ask(node: &Node, operation: &str, request: Value) -> Value {
     let target = format!("/v1/dynamodb/{operation}");
@@ -247,7 +247,76 @@ fn an_item_that_is_older_than_an_index_and_does_not_fit_it_is_restored() {
         );
     }
     assert_eq!(items(node, "Copy"), items(node, "Orders"));
-    eventually("the index is built", WAIT, || {
-        node.json("/v1/buckets/ddb.Copy%2Fby-day")["items"] == 1
-    });
+    assert_eq!(node.json("/v1/buckets/ddb.Copy%2Fby-day")["items"], 1);
+
+    ask(
+        node,
+        "DeleteItem",
+        json!({ "TableName": "Orders", "Key": { "id": { "S": "does not" } } }),
+    );
+    let told = err(&torc(&cluster, &["import", "ddb.Orders", word(&file)]));
+    assert!(told.contains("are left out of it: 1"), "{told}");
+    assert_eq!(items(node, "Orders"), items(node, "Copy"));
+}
+
+#[test]
+fn an_item_whose_numbers_print_longer_than_a_request_is_restored_from_gzip() {
+    let cluster = Cluster::start(&small(1, ""));
+    let (node, file) = (&cluster[0], cluster.dir.path().join("orders.jsonl.gz"));
+    create_orders(node);
+    let mut numbers = vec![json!({ "N": "1E125" }); 130_000];
+    numbers.extend(["-12E-120", "0", "-0.5", "100.25"].map(|number| json!({ "M": { "N": { "NS": [number] } } })));
+    let item = json!({ "id": { "S": "100" }, "l": { "L": numbers } });
+    ask(node, "PutItem", json!({ "TableName": "Orders", "Item": item }));
+    done(&torc(&cluster, &["export", "ddb.Orders", "-o", word(&file)]));
+    assert!(std::fs::read(&file).expect("the items").starts_with(b"\x1f\x8b"));
+    done(&torc(&cluster, &["import", "ddb.Copy", word(&file)]));
+    assert!(items(node, "Copy") == items(node, "Orders"));
+}
+
+#[test]
+fn the_schema_never_replaces_the_items() {
+    let cluster = Cluster::start(&small(1, ""));
+    create_orders(&cluster[0]);
+    let [file, same] = ["orders.jsonl", "n1/../orders.jsonl"].map(|name| cluster.dir.path().join(name));
+    let export = torc(
+        &cluster,
+        &["export", "ddb.Orders", "-o", word(&file), "--table", word(&same)],
+    );
+    assert!(
+        err(&export).contains("a file of its own") && !file.exists(),
+        "{export:?}"
+    );
+}
+
+#[test]
+fn what_a_table_would_refuse_is_found_before_anything_is_written() {
+    let cluster = Cluster::start(&small(1, ""));
+    let [file, schema] = ["items.jsonl", "schema.json"].map(|name| cluster.dir.path().join(name));
+    let attributes = ["a", "b", "c"].map(|name| json!({ "AttributeName": name, "AttributeType": "S" }));
+    let index = json!({ "IndexName": "by-c", "KeySchema": key("a", "c"), "Projection": { "ProjectionType": "ALL" } });
+    let table =
+        json!({ "KeySchema": key("a", "b"), "AttributeDefinitions": attributes, "LocalSecondaryIndexes": [index] });
+    write(&schema, table.to_string()).expect("written");
+    let line = |c: Value, pad: Value| json!({ "Item": { "a": { "S": "a" }, "b": { "S": "b" }, "c": c, "pad": pad } });
+    let text = || json!({ "S": "c" });
+    for (second, cause) in [
+        (
+            line(text(), json!({ "S": "x".repeat(250_000) })).to_string(),
+            "size has exceeded",
+        ),
+        (
+            line(json!({ "N": "1" }), text()).to_string(),
+            "Type mismatch for Index Key",
+        ),
+        (line(text(), json!(7)).to_string(), "'pad' has no type"),
+        (format!("{:#}", json!({ "Items": [] })), "{Item: .Items[]}"),
+    ] {
+        write(&file, format!("{}\n{second}\n", line(text(), text()))).expect("written");
+        refused(
+            &cluster,
+            &["import", "ddb.Copy", word(&file), "--table", word(&schema)],
+            cause,
+        );
+    }
 }
