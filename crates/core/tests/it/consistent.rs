@@ -311,13 +311,15 @@ fn a_waiter_at_a_node_that_hangs_takes_nothing() {
 fn a_leader_runs_no_part_of_a_malformed_job_nor_one_in_an_unknown_language() {
     let (mut cluster, [leader, follower, _]) = Cluster::counting();
     let sound = Job::of(&[b"INCR", b"a"]).as_bytes().clone();
-    for bytes in [[&sound[..], b"\x09"].concat(), [b"\x80\x09", &sound[..]].concat()] {
+    // The first is dropped by the leader. The second is never sent, since every node knows a bucket's language.
+    let (malformed, foreign) = ([&sound[..], b"\x09"].concat(), [b"\x80\x09", &sound[..]].concat());
+    for (bytes, certainty) in [(malformed, Certainty::Unknown), (foreign, Certainty::NotApplied)] {
         let mut command = call("INCR a");
         if let Command::Call(call) = &mut command {
             call.job = Job::from_bytes(bytes.into()).expect("it has flags");
         }
         let request = cluster.begin(follower, command);
-        assert_eq!(cluster.reply_to(request), Err(Certainty::Unknown));
+        assert_eq!(cluster.reply_to(request), Err(certainty));
     }
     assert_eq!(cluster.call(leader, "INCR a"), Ok(Reply::Integer(2)));
 }
