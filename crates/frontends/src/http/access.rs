@@ -87,11 +87,17 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
     })
 }
 
-/// True for a path whose GET is about one node, and can be relayed to it.
+/// True for a target whose GET is about one node, and can be relayed to it. One that names a node would be relayed
+/// again.
 #[must_use]
-pub fn is_about_one_node(path: &str) -> bool {
+pub fn is_about_one_node(target: &str) -> bool {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let operation = find(path).and_then(|(resource, ..)| resource.operation(&Method::GET));
-    operation.is_some_and(|operation| operation.parameters.contains(&Parameter::Node))
+    operation.is_some_and(|operation| operation.parameters.contains(&Parameter::Node)) && !names_node(query)
+}
+
+fn names_node(query: &str) -> bool {
+    query.split('&').any(|pair| pair.starts_with("node"))
 }
 
 /// The permit for an endpoint. `bucket` is percent-encoded, and is not looked up: a forbidden one answers the same
@@ -108,7 +114,7 @@ pub(crate) fn permit(endpoint: Endpoint, bucket: &str, query: &str, rights: &Rig
 fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -> Need<'a> {
     use Endpoint as E;
     match endpoint {
-        E::Healthz | E::Readyz if !query.split('&').any(|pair| pair.starts_with("node")) => Need::Nothing,
+        E::Healthz | E::Readyz if !names_node(query) => Need::Nothing,
         // A batch is checked operation by operation, and the list shows only what is granted.
         E::Batch | E::ListBuckets | E::InspectContext | E::OpenApi | E::ShowAuthorities => Need::Key,
         // The body names the tables, and is checked as at the DynamoDB port.
@@ -121,7 +127,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
         E::ImportRecord | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
-        E::Cluster | E::MayStop | E::Ring => Need::Monitor,
+        E::Cluster | E::MayStop | E::Ring | E::Partitions | E::Stats | E::Slow => Need::Monitor,
         E::SetDatabases | E::Plan | E::Change | E::Abort | E::PlanRescue | E::Rescue => Need::Admin,
         E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,

@@ -7,8 +7,8 @@ use torc_core::consistent::place_of;
 use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, StorageClass};
 
 use crate::http::api::{
-    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, PlacementView, RingView,
-    StorageKind,
+    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, PartitionRow,
+    PartitionsView, PlacementView, RingView, StorageKind,
 };
 use crate::http::names;
 use crate::http::problem::Problem;
@@ -112,6 +112,31 @@ impl RingView {
                 .filter(|_| bucket.mode == Mode::Available)
                 .map(|&node| names::node(node, ring))
                 .collect(),
+        }
+    }
+}
+
+impl PartitionsView {
+    /// Where a bucket's partitions are on this ring.
+    #[must_use]
+    pub fn of(bucket: &Bucket, ring: &Ring) -> Self {
+        let places = match place_of(ring, bucket.id) {
+            Some(place) => vec![place],
+            None => Vec::from_iter(ring.partitions().all().map(|partition| (partition, bucket.id))),
+        };
+        let row = |place: Place| PartitionRow {
+            partition: place.0.0,
+            replicas: Vec::from_iter(
+                ring.replica_slice(place)
+                    .iter()
+                    .map(|replica| names::node(replica.node, ring)),
+            ),
+            moves: MoveView::all(place, ring).unwrap_or_default(),
+        };
+        Self {
+            bucket: bucket.name.to_string(),
+            ring_epoch: ring.epoch().number,
+            partitions: places.into_iter().map(row).collect(),
         }
     }
 }

@@ -10,6 +10,7 @@ use torc_core::model::causality::{ClientContext, token};
 use torc_core::model::command::Options;
 use torc_core::model::quorum::QuorumSize;
 
+use crate::http::api::SAMPLES_MAX;
 use crate::http::percent;
 use crate::http::problem::{Code, Problem};
 
@@ -55,6 +56,10 @@ pub enum Parameter {
     Token,
     /// `node`: the member that is to answer.
     Node,
+    /// `bucket`, where it may be left out.
+    BucketOrDefault,
+    /// `samples`: how many of the newest.
+    Samples,
 }
 
 impl Parameter {
@@ -74,7 +79,8 @@ impl Parameter {
             Self::Prefix => "prefix",
             Self::StartSort | Self::StartCursor => "start",
             Self::Limit => "limit",
-            Self::Bucket => "bucket",
+            Self::Bucket | Self::BucketOrDefault => "bucket",
+            Self::Samples => "samples",
             Self::Context => "context",
             Self::TtlMs => "ttl_ms",
             Self::Owner => "owner",
@@ -101,6 +107,8 @@ impl Parameter {
             | Self::StartSort
             | Self::StartCursor
             | Self::Node
+            | Self::BucketOrDefault
+            | Self::Samples
             | Self::Limit => false,
         }
     }
@@ -118,7 +126,8 @@ impl Parameter {
             Self::TimeoutMs => format!("milliseconds, 1 to {TIMEOUT_MS_MAX}"),
             Self::StartCursor => "the `next` of the page before".into(),
             Self::Limit => format!("1 to {PAGE_ITEMS_MAX}"),
-            Self::Bucket => "a bucket's name".into(),
+            Self::Samples => format!("1 to {SAMPLES_MAX}"),
+            Self::Bucket | Self::BucketOrDefault => "a bucket's name".into(),
             Self::Node => "a member's name".into(),
             Self::Context => "a context token".into(),
             Self::TtlMs => format!("milliseconds, 1 to {}", TTL_SECONDS_MAX * 1_000),
@@ -157,7 +166,8 @@ pub(crate) struct Query {
     /// `start`, decoded.
     pub start: Bytes,
     pub limit: Option<u32>,
-    pub bucket: String,
+    pub bucket: Option<String>,
+    pub samples: Option<usize>,
     pub context: Option<ClientContext>,
     pub ttl_ms: u64,
     pub owner: Bytes,
@@ -243,6 +253,12 @@ impl Query {
         Ok(options)
     }
 
+    /// `bucket`, or its default.
+    #[must_use]
+    pub(crate) fn bucket(&self) -> &str {
+        self.bucket.as_deref().unwrap_or("default")
+    }
+
     /// `limit`, or its default.
     #[must_use]
     pub(crate) fn limit(&self) -> u32 {
@@ -267,7 +283,10 @@ impl Query {
             Parameter::Owner => self.owner = bytes()?,
             Parameter::TtlMs => self.ttl_ms = number(value, TTL_SECONDS_MAX * 1_000).ok_or_else(bad)?,
             Parameter::Token => self.token = number(value, i64::MAX as u64).ok_or_else(bad)?,
-            Parameter::Bucket => self.bucket = String::from_utf8_lossy(&bytes()?).into_owned(),
+            Parameter::Bucket | Parameter::BucketOrDefault => {
+                self.bucket = Some(String::from_utf8_lossy(&bytes()?).into_owned());
+            }
+            Parameter::Samples => self.samples = Some(number(value, SAMPLES_MAX as u64).ok_or_else(bad)? as usize),
             Parameter::Node if !is_node_name(value) => return Err(bad()),
             Parameter::Node => self.node = Some(value.to_owned()),
             Parameter::R => self.r = Some(QuorumSize::parse(value).ok_or_else(bad)?),

@@ -35,7 +35,7 @@ pub(crate) mod names {
 }
 
 /// A browser shows a stored page, and gives it an origin of its own: no scripts, no forms, and no requests.
-const SANDBOX: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:";
+const VALUE_SANDBOX: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 
 /// `0/0`, `0/1` … `9/9`, three characters each: an answer's header costs no allocation.
 const FRACTIONS: [u8; 300] = {
@@ -130,8 +130,27 @@ impl HttpReply {
     pub(crate) fn of(status: StatusCode, content_type: HeaderValue, body: Bytes) -> Self {
         let mut headers = Vec::with_capacity(8);
         headers.push((CONTENT_TYPE, content_type));
-        headers.push((X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")));
-        Self { status, headers, body }
+        Self { status, headers, body }.sandboxed()
+    }
+
+    /// Keeps a browser from running the body, which has the console's origin.
+    #[must_use]
+    pub fn sandboxed(self) -> Self {
+        self.with_policy("sandbox")
+    }
+
+    /// True if the body is a client's value, not a document of the node.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.header(CONTENT_SECURITY_POLICY.as_str())
+            .is_some_and(|policy| policy == VALUE_SANDBOX)
+    }
+
+    fn with_policy(mut self, policy: &'static str) -> Self {
+        self.headers.extend([
+            (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+            (CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy)),
+        ]);
+        self
     }
 
     /// 200 with a client's value and its type. A type that no header may hold (it came by another protocol) is not
@@ -139,15 +158,10 @@ impl HttpReply {
     pub(crate) fn stored(content_type: &Bytes, data: Bytes) -> Self {
         let given = HeaderValue::from_maybe_shared(content_type.clone()).ok();
         let given = given.filter(|given| !given.is_empty());
-        let mut reply = Self::of(
-            StatusCode::OK,
-            given.unwrap_or(HeaderValue::from_static(OCTET_STREAM)),
-            data,
-        );
-        reply
-            .headers
-            .push((CONTENT_SECURITY_POLICY, HeaderValue::from_static(SANDBOX)));
-        reply
+        let mut headers = Vec::with_capacity(8);
+        headers.push((CONTENT_TYPE, given.unwrap_or(HeaderValue::from_static(OCTET_STREAM))));
+        let (status, body) = (StatusCode::OK, data);
+        Self { status, headers, body }.with_policy(VALUE_SANDBOX)
     }
 
     /// A value has a raw form and a JSON form, and a cache must not give one for the other.

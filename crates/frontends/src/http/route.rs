@@ -17,7 +17,7 @@ use torc_core::model::seal::{Seal, Seals};
 use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::http::admin::parse_pace;
-use crate::http::api::FaultSet;
+use crate::http::api::{FaultSet, SAMPLES_MAX};
 use crate::http::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
 use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
@@ -60,16 +60,22 @@ pub enum NodeRequest {
     Order(Box<Order>),
     /// Something about users, certificate authorities or securing the cluster.
     Security(Box<SecurityRequest>),
-    /// A GET of this path, at the member of this name.
-    Relay { node: String, path: &'static str },
+    /// A GET of this target, at the member of this name.
+    Relay { node: String, target: String },
     /// `RingView::of`.
     Ring {
         bucket: Arc<Bucket>,
         /// The partition key, of legal length.
         key: Bytes,
     },
+    /// `PartitionsView::of`.
+    Partitions(Arc<Bucket>),
     /// `StatusView`.
     Status,
+    /// `StatsView`, with at most so many samples.
+    Stats(usize),
+    /// `SlowView`.
+    Slow,
     /// `HttpReply::healthy`.
     Healthz,
     /// `HttpReply::readiness`.
@@ -266,8 +272,11 @@ fn dispatch(
     _: Permit,
 ) -> Result<Route, Problem> {
     if let Some(node) = query.node {
-        let path = resource.prefix;
-        return Ok(Route::Node(NodeRequest::Relay { node, path }));
+        let target = match query.samples {
+            Some(samples) => format!("{}?samples={samples}", resource.prefix),
+            None => resource.prefix.to_owned(),
+        };
+        return Ok(Route::Node(NodeRequest::Relay { node, target }));
     }
     if matches!(resource.tail, Tail::Bucket | Tail::BucketAndKey)
         && let Ok(bucket) = request.bucket(bucket)
@@ -325,7 +334,7 @@ fn dispatch(
         Endpoint::MayStop => Route::Node(NodeRequest::MayStop),
         Endpoint::Cluster => Route::Node(NodeRequest::Cluster),
         Endpoint::Ring => {
-            let bucket = request.bucket(&query.bucket)?;
+            let bucket = request.bucket(query.bucket())?;
             if query.key.len() > PARTITION_KEY_BYTES_MAX {
                 return Err(Problem::from(Failure::refused(Cause::KeyTooLarge {
                     limit: PARTITION_KEY_BYTES_MAX as u64,
@@ -334,7 +343,10 @@ fn dispatch(
             }
             Route::Node(NodeRequest::Ring { bucket, key: query.key })
         }
+        Endpoint::Partitions => Route::Node(NodeRequest::Partitions(request.bucket(query.bucket())?)),
         Endpoint::Status => Route::Node(NodeRequest::Status),
+        Endpoint::Stats => Route::Node(NodeRequest::Stats(query.samples.unwrap_or(SAMPLES_MAX))),
+        Endpoint::Slow => Route::Node(NodeRequest::Slow),
         Endpoint::ShowPace(work) => Route::Node(NodeRequest::ShowPace(work)),
         Endpoint::SetPace(work) => Route::Node(NodeRequest::SetPace(work, parse_pace(&request.body)?)),
         Endpoint::ShowFaults => Route::Node(NodeRequest::ShowFaults),

@@ -2,7 +2,7 @@
 //! reply says so.
 
 use http::HeaderMap;
-use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, HeaderValue};
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, HeaderValue};
 
 use crate::http::reply::{HttpReply, names};
 
@@ -23,8 +23,7 @@ pub fn with_warning(mut reply: HttpReply, target: &str, headers: &HeaderMap) -> 
     };
     let header = (names::TORC_WARNING.clone(), HeaderValue::from_static(warning));
     reply.headers.push(header);
-    // Only stored values are sandboxed.
-    if warning == RAW_PLUS && reply.header(CONTENT_SECURITY_POLICY.as_str()).is_none() {
+    if warning == RAW_PLUS && !reply.is_stored() {
         // An answer to HEAD names the length of the document without the field.
         reply.headers.retain(|(name, _)| name != CONTENT_LENGTH);
         if let [fields @ .., b'}'] = &reply.body[..]

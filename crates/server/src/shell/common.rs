@@ -15,6 +15,7 @@ use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 use crate::config::Config;
 use crate::shell::engine::clock::Clock;
 use crate::shell::metrics::dynamodb::DynamoDbMeasures;
+use crate::shell::metrics::slow::SlowRequests;
 use crate::shell::net::clients::Clients;
 use crate::shell::security::Security;
 
@@ -55,6 +56,7 @@ pub struct Common {
     /// The key counts that INFO has reported.
     pub key_counts: KeyCounts,
     pub dynamodb: DynamoDbMeasures,
+    pub slow: SlowRequests,
     /// The node's host names, if only its own machine can reach it.
     pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
@@ -93,6 +95,7 @@ impl Common {
             ))),
             key_counts: KeyCounts::default(),
             dynamodb: DynamoDbMeasures::default(),
+            slow: SlowRequests::default(),
             hash_cursors: HashCursors::default(),
             local_names: facts.is_local.then(|| {
                 [config.host.clone()]

@@ -56,6 +56,7 @@ use crate::config::{Config, HTTP_PORT, RESP_PORT, why_not_opened};
 use crate::logging::Log;
 use crate::serve::Rebuild;
 
+pub use crate::shell::net::http::respond;
 pub use crate::shell::peers::membership::Departure;
 pub use crate::shell::security::{Files, PeerTrust};
 
@@ -74,6 +75,7 @@ struct Shell {
     common: Arc<Common>,
     engine: RefCell<Engine>,
     faults: RefCell<FaultSet>,
+    history: RefCell<metrics::history::History>,
     scaling: RefCell<crate::shell::admin::scaling::Scaling>,
     /// If the node was alone at its start, and `join` names others.
     join_warning: Option<String>,
@@ -194,6 +196,7 @@ fn assemble(
         common,
         engine: RefCell::new(engine),
         faults: RefCell::default(),
+        history: RefCell::default(),
         scaling: RefCell::default(),
         join_warning,
         turned_away: RefCell::default(),
@@ -212,6 +215,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     tokio::task::spawn_local(crate::shell::engine::bursts::end_each(Rc::clone(shell)));
     #[cfg(target_os = "linux")]
     tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
+    tokio::task::spawn_local(metrics::history::record(Rc::clone(shell)));
     crate::shell::admin::start(shell);
     let membership = Membership::start(shell, peers);
     let accepting = tokio::task::spawn_local(crate::shell::net::listeners::accept_clients(

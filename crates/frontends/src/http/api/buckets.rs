@@ -176,6 +176,30 @@ pub struct RingView {
     pub moves: Vec<MoveView>,
 }
 
+/// `GET /v1/partitions`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Partitions")]
+pub struct PartitionsView {
+    pub bucket: String,
+    /// The version of the ring.
+    pub ring_epoch: u64,
+    /// All of the ring's, or the one of a consistent bucket.
+    pub partitions: Vec<PartitionRow>,
+}
+
+/// One partition of a bucket.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct PartitionRow {
+    pub partition: u16,
+    /// Names of its replicas, in order.
+    #[serde(rename = "homes")]
+    pub replicas: Vec<String>,
+    /// What moves in it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MoveView>,
+}
+
 /// One replica of a partition that changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]

@@ -4,6 +4,7 @@
 //! A command may talk to a node of another release. So an answer's type ignores unknown fields, takes unknown words,
 //! and has a default for each field that the previous release lacks. A request's type refuses unknown fields.
 
+mod activity;
 mod buckets;
 mod changes;
 mod cluster;
@@ -12,9 +13,10 @@ mod security;
 mod status;
 mod words;
 
+pub use activity::{SAMPLES_MAX, SLOW_REQUESTS_MAX, Sample, SlowRequest, SlowView, StatsView};
 pub use buckets::{
     BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel, MoveStage, MoveView,
-    PlacementView, RingView, StorageKind, Ttl,
+    PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,
 };
 pub use changes::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 pub use cluster::{

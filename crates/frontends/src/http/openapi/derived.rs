@@ -14,11 +14,14 @@ pub(super) fn all() -> Map<String, Value> {
     answers.subschema_for::<api::ClusterView>();
     answers.subschema_for::<api::NodeSecurity>();
     answers.subschema_for::<api::PaceView>();
+    answers.subschema_for::<api::PartitionsView>();
     answers.subschema_for::<api::PlanView>();
     answers.subschema_for::<api::RescueView>();
     answers.subschema_for::<api::RingView>();
     answers.subschema_for::<api::Rotated>();
     answers.subschema_for::<api::SecurePlan>();
+    answers.subschema_for::<api::SlowView>();
+    answers.subschema_for::<api::StatsView>();
     answers.subschema_for::<api::StatusView>();
     answers.subschema_for::<api::UserChanged>();
     answers.subschema_for::<api::Users>();

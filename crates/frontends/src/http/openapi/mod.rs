@@ -156,8 +156,9 @@ fn of_answer(answer: &Answer) -> Value {
 fn usual_headers(content: Content) -> &'static [ReplyHeader] {
     match content {
         Content::Nothing => &[ReplyHeader::Warning],
-        Content::Json(_) | Content::Text => &[ReplyHeader::Warning, ReplyHeader::NoSniff],
-        Content::Raw | Content::RawOr(_) => &[ReplyHeader::Warning, ReplyHeader::NoSniff, ReplyHeader::Sandbox],
+        Content::Json(_) | Content::Text | Content::Raw | Content::RawOr(_) => {
+            &[ReplyHeader::Warning, ReplyHeader::NoSniff, ReplyHeader::Sandbox]
+        }
     }
 }
 
@@ -225,6 +226,8 @@ fn about(parameter: Parameter) -> String {
         Parameter::StartCursor => "After the page before.",
         Parameter::Limit => "Most items; 100 if absent. A page has at most 1 MiB.",
         Parameter::Bucket => "The bucket.",
+        Parameter::BucketOrDefault => "The bucket; `default` if absent.",
+        Parameter::Samples => "Only so many of the newest samples.",
         Parameter::Context => "The token.",
         Parameter::TtlMs => "How long from now the lock holds.",
         Parameter::Owner => "Who takes the lock. The same owner gets it again, with a new token.",

@@ -3,6 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::http::api::SAMPLES_MAX;
 use crate::http::problem::Code;
 use crate::http::query::Parameter;
 
@@ -20,6 +21,7 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
         | Parameter::StartSort
         | Parameter::StartCursor
         | Parameter::Bucket
+        | Parameter::BucketOrDefault
         | Parameter::Owner
         | Parameter::Node
         | Parameter::Context => text(),
@@ -37,6 +39,7 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
             json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TIMEOUT_MS_MAX,
                 "default": 5_000 })
         }
+        Parameter::Samples => json!({ "type": "integer", "minimum": 1, "maximum": SAMPLES_MAX }),
         Parameter::Limit => {
             json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::PAGE_ITEMS_MAX,
                 "default": 100 })

@@ -3,6 +3,7 @@
 use http::Method;
 
 use crate::http::problem::Code;
+use crate::http::query::Parameter;
 use crate::http::table::errors::{CHANGE_ERRORS, DROP_BUCKET_ERRORS, PUT_BUCKET_ERRORS};
 use crate::http::table::resources::{ok, show, show_of_node};
 use crate::http::table::{Answer, Content, Endpoint, Operation, RequestHeader, Resource, Tail};
@@ -161,4 +162,19 @@ pub(super) const MAY_STOP: Resource = Resource {
         "Whether the other nodes make every bucket's quorums without this one.",
         &[ok("They do.", &[], Content::Json("State"))],
     )],
+};
+
+pub(super) const PARTITIONS: Resource = Resource {
+    prefix: "/v1/partitions",
+    tail: Tail::Nothing,
+    operations: &[Operation {
+        method: Method::GET,
+        endpoint: Endpoint::Partitions,
+        summary: "Where every partition of a bucket lives, and which ones move.",
+        parameters: &[Parameter::BucketOrDefault],
+        headers: &[],
+        body: Content::Nothing,
+        answers: &[ok("In the order of the ring.", &[], Content::Json("Partitions"))],
+        errors: &[Code::BadRequest, Code::NoSuchBucket],
+    }],
 };

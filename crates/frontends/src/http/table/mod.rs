@@ -1,6 +1,7 @@
 //! The route table: paths, methods, parameters, headers, replies and errors. Requests are matched against it and the
 //! OpenAPI document is generated from it, so the two can't disagree.
 
+mod activity;
 mod cluster;
 mod dynamodb;
 mod errors;
@@ -97,8 +98,14 @@ pub(crate) enum Endpoint {
     ShowSecurity,
     /// Where a key lives.
     Ring,
+    /// Where every partition of a bucket lives.
+    Partitions,
     /// This node.
     Status,
+    /// Its requests, second by second.
+    Stats,
+    /// Its last slow requests.
+    Slow,
     /// The pace of a kind of background work.
     ShowPace(Work),
     /// Changes it.
@@ -161,7 +168,10 @@ impl Endpoint {
             Self::Secure => "secure",
             Self::ShowSecurity => "showSecurity",
             Self::Ring => "ring",
+            Self::Partitions => "partitions",
             Self::Status => "status",
+            Self::Stats => "stats",
+            Self::Slow => "slow",
             Self::ShowPace(Work::Hints) => "showHintsPace",
             Self::ShowPace(Work::AntiEntropy) => "showAntiEntropyPace",
             Self::ShowPace(Work::Scrub) => "showScrubPace",

@@ -7,7 +7,8 @@ use crate::http::problem::Code;
 use crate::http::query::Parameter as P;
 use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
 use crate::http::table::{
-    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, cluster, locks, security,
+    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, activity, cluster, locks,
+    security,
 };
 
 const WRITTEN: &[Answer] = &[Answer {
@@ -34,6 +35,8 @@ const FOUND_HEADERS: &[ReplyHeader] = &[
     ReplyHeader::RequestId,
 ];
 const LIST_HEADERS: &[ReplyHeader] = &[ReplyHeader::Answered, ReplyHeader::Sloppy];
+
+pub(super) const RELAY_ERRORS: &[Code] = &[Code::BadRequest, Code::NotFound, Code::ChangeRefused, Code::Unavailable];
 
 /// A GET that takes no parameters and answers with one JSON document.
 pub(super) const fn show(
@@ -64,7 +67,7 @@ pub(super) const fn show_of_node(endpoint: Endpoint, summary: &'static str, answ
         headers: &[],
         body: Content::Nothing,
         answers,
-        errors: &[Code::BadRequest, Code::NotFound, Code::ChangeRefused, Code::Unavailable],
+        errors: RELAY_ERRORS,
     }
 }
 
@@ -335,6 +338,9 @@ pub(crate) static RESOURCES: &[Resource] = &[
             errors: &[Code::BadRequest, Code::NoSuchBucket, Code::KeyTooLarge],
         }],
     },
+    cluster::PARTITIONS,
+    activity::STATS,
+    activity::SLOW,
     Resource {
         prefix: "/v1/status",
         tail: Tail::Nothing,

@@ -12,7 +12,9 @@ use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
 use crate::http::{NodeRequest, Route};
 
-const EVERY_PARAMETER: [Parameter; 19] = [
+const EVERY_PARAMETER: [Parameter; 21] = [
+    Parameter::Samples,
+    Parameter::BucketOrDefault,
     Parameter::Node,
     Parameter::Sort,
     Parameter::R,
@@ -54,7 +56,8 @@ fn good(parameter: Parameter) -> &'static str {
         Parameter::Consistency => "quorum",
         Parameter::Ttl | Parameter::TimeoutMs | Parameter::TtlMs | Parameter::Token | Parameter::Limit => "7",
         Parameter::StartCursor => "",
-        Parameter::Bucket => "default",
+        Parameter::Bucket | Parameter::BucketOrDefault => "default",
+        Parameter::Samples => "600",
         Parameter::Node => "n2",
         Parameter::Context => "IAAAAAAAAAAAAAA",
     }
@@ -72,7 +75,8 @@ fn bad(parameter: Parameter) -> &'static [&'static str] {
         Parameter::TimeoutMs => &["", "0", "60001", "1s"],
         Parameter::Limit => &["", "0", "1001", "ten"],
         Parameter::StartCursor => &["*", "A"],
-        Parameter::Bucket => &["%"],
+        Parameter::Bucket | Parameter::BucketOrDefault => &["%"],
+        Parameter::Samples => &["", "0", "601"],
         Parameter::Node => &["", "a/b"],
         Parameter::Context => &["", "!", "AAAA"],
     }
@@ -155,7 +159,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (56, 56),
+        (59, 59),
         "each endpoint stands in the table once"
     );
 }

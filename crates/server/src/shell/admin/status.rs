@@ -7,13 +7,12 @@ use http::Method;
 use torc_core::access::{Need, Rights, allows};
 use torc_core::available::tombstone_gc::Block;
 use torc_core::base::id::BucketId;
-use torc_core::base::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
+use torc_core::base::limits::OPERATIONS_MAX;
 use torc_core::base::time::Wall;
-use torc_core::gossip::liveness::Liveness;
 use torc_core::model::storage::DiskSpace;
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
-use torc_frontends::http::api::{BlockReason, CircuitState, TransferKind};
+use torc_frontends::http::api::{BlockReason, CircuitState, PartitionsView, TransferKind};
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, CacheView, ClockView, ClusterView, GroupView,
     HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem, QueuesView,
@@ -26,7 +25,7 @@ use torc_store::Budget;
 use crate::shell::engine::Engine;
 use crate::shell::metrics::exposition::TEXT_TYPE;
 
-use crate::shell::admin::{self, faults, securing, users};
+use crate::shell::admin::{self, faults, securing, users, warnings};
 use crate::shell::engine::notices::name;
 use crate::shell::peers::relay;
 use crate::shell::{Shell, metrics};
@@ -50,17 +49,14 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
             .await
             .unwrap_or_else(HttpReply::from),
-        NodeRequest::Relay { node, path } => Box::pin(relay::ask(shell, &node, path, rights))
+        NodeRequest::Relay { node, target } => Box::pin(relay::ask(shell, &node, &target, rights))
             .await
             .unwrap_or_else(HttpReply::from),
         NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.common.ring())),
-        NodeRequest::Status => {
-            let mut status = status(shell);
-            status
-                .hot_keys
-                .retain(|hot| allows(rights, Need::Read(&hot.bucket)).is_ok());
-            HttpReply::document(&status)
-        }
+        NodeRequest::Status => HttpReply::document(&status(shell, rights)),
+        NodeRequest::Partitions(bucket) => HttpReply::document(&PartitionsView::of(&bucket, &shell.common.ring())),
+        NodeRequest::Stats(samples) => HttpReply::document(&metrics::history::view(shell, samples)),
+        NodeRequest::Slow => HttpReply::document(&metrics::slow::view(&shell.common, rights)),
         NodeRequest::Healthz => HttpReply::healthy(),
         NodeRequest::Readyz => {
             HttpReply::readiness(readiness(shell).map_err(|why| match allows(rights, Need::Monitor) {
@@ -166,7 +162,7 @@ fn tombstone_gc(shell: &Shell, engine: &Engine) -> TombstoneGcView {
     }
 }
 
-fn hot_keys(shell: &Shell, engine: &Engine) -> Vec<HotKey> {
+fn hot_keys(shell: &Shell, engine: &Engine, rights: &Rights) -> Vec<HotKey> {
     let name = |bucket| {
         shell
             .common
@@ -178,7 +174,7 @@ fn hot_keys(shell: &Shell, engine: &Engine) -> Vec<HotKey> {
     let busiest = engine.hot_keys.busiest(engine.now().time);
     let rows = busiest.into_iter().filter_map(|hot| {
         Some(HotKey {
-            bucket: name(hot.bucket)?,
+            bucket: name(hot.bucket).filter(|bucket| allows(rights, Need::Read(bucket)).is_ok())?,
             key: {
                 let mut key = String::new();
                 percent_encode_into(&hot.key, &mut key);
@@ -211,7 +207,7 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
     Ok(())
 }
 
-fn status(shell: &Shell) -> StatusView {
+fn status(shell: &Shell, rights: &Rights) -> StatusView {
     let engine = shell.engine.borrow();
     let node = engine.node();
     let store = engine.store().stats();
@@ -256,7 +252,7 @@ fn status(shell: &Shell) -> StatusView {
         scrub: scrub(&engine),
         tombstone_gc: tombstone_gc(shell, &engine),
         scaling: crate::shell::admin::scaling::view(shell),
-        hot_keys: hot_keys(shell, &engine),
+        hot_keys: hot_keys(shell, &engine, rights),
         group: GroupView::of(node),
         groups: BucketGroupView::all(node),
         moves: MovesView::of(node),
@@ -297,7 +293,7 @@ fn status(shell: &Shell) -> StatusView {
             skew_ms,
             sound: node.is_clock_sound(),
         },
-        warnings: warnings(shell),
+        warnings: warnings::of(shell, rights),
     }
 }
 
@@ -308,112 +304,4 @@ fn waits_for(shell: &Shell, node: &Node, bucket: BucketId) -> Vec<WaitView> {
         reason: lack.name().into(),
     });
     views.collect()
-}
-
-/// The conditions that need an operator's attention.
-fn warnings(shell: &Shell) -> Vec<String> {
-    let engine = shell.engine.borrow();
-    let mut warnings = Vec::new();
-    if let Err(why) = engine.node().readiness() {
-        warnings.push(format!("not ready: {why}"));
-    }
-    for (peer, is_up, ..) in engine.links.stats() {
-        if !is_up {
-            warnings.push(format!("no connection to node '{}'", name(&shell.common.ring(), peer)));
-        }
-        match engine.node().liveness(peer) {
-            Liveness::Alive => {}
-            Liveness::Suspect => warnings.push(format!("node '{}' is suspect", name(&shell.common.ring(), peer))),
-            Liveness::Dead => warnings.push(format!("node '{}' is dead", name(&shell.common.ring(), peer))),
-        }
-    }
-    warnings.extend(
-        BucketGroupView::all(engine.node())
-            .iter()
-            .filter_map(BucketGroupView::warning),
-    );
-    let health = engine.health();
-    if health.space != DiskSpace::Enough {
-        let store = engine.store().stats();
-        let still_passes = match health.space {
-            DiskSpace::Enough | DiskSpace::Scarce => "clients' values are refused, deletes and repair pass",
-            DiskSpace::Gone => "nothing is written",
-        };
-        let (free, needed) = (store.free_bytes, store.free_bytes_min);
-        let lacking = if health.space == DiskSpace::Gone && free >= needed {
-            "the store can't write for now (the log says why)".to_owned()
-        } else if free >= needed {
-            let held = store.memory_bytes >> 20;
-            format!("memory buckets hold {held} MiB, more than half of memory_max")
-        } else {
-            format!(
-                "{} MiB are free on the disk, and {} MiB are needed",
-                free >> 20,
-                needed >> 20
-            )
-        };
-        warnings.push(format!("{lacking}: {still_passes}"));
-    }
-    if health.slow {
-        warnings.push("syncs are slow: other replicas stamp this node's writes while they can".into());
-    }
-    if engine.node().admission().waiting > 0 {
-        warnings.push("clients wait for their turn, and those that wait too long are turned away: see queues".into());
-    }
-    for (peer, circuit) in engine.node().circuits() {
-        if circuit.says_slow {
-            let peer = name(&shell.common.ring(), peer);
-            warnings.push(format!(
-                "node '{peer}' says that its syncs are slow: reads and stamping avoid it"
-            ));
-        } else if circuit.is_open {
-            warnings.push(format!(
-                "node '{}' answers no reads: they avoid it while others are enough",
-                name(&shell.common.ring(), peer)
-            ));
-        }
-    }
-    let ring = shell.common.ring();
-    warnings.extend(shell.join_warning.clone().filter(|_| ring.members().len() == 1));
-    let copies = ring.catalog().iter().map(|bucket| (bucket.n, ring.copies(bucket.id)));
-    if let Some((copies, effective)) = copies.filter(|(wanted, copies)| copies < wanted).max() {
-        warnings.push(format!(
-            "fewer nodes than copies: buckets ask for {copies} copies of a record, and the nodes can hold {effective}"
-        ));
-    }
-    if !shell.faults.borrow().is_healed() {
-        warnings.push("faults are in force: POST {} to /v1/faults to heal".into());
-    }
-    let store = engine.store().stats();
-    if store.read_errors > 0 || store.damaged_segments > 0 {
-        warnings.push(format!(
-            "since the start, {} reads of this node's disk have failed with an I/O error and {} segments of the log \
-             were damaged; {} files can't be read now: check the disk",
-            store.read_errors, store.damaged_segments, store.unreadable_files
-        ));
-    }
-    let damaged = engine.node().damaged_records();
-    if damaged > 0 {
-        warnings.push(format!(
-            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other \
-             replicas"
-        ));
-    }
-    if let Some(long) = engine.node().long_context() {
-        let mut key = String::new();
-        percent_encode_into(&long.key.partition_key(), &mut key);
-        let bucket = ring.catalog().bucket(long.key.bucket());
-        warnings.push(format!(
-            "the context of key '{key}' of bucket '{}' had {} entries, more than {CONTEXT_ENTRIES_MAX}: the oldest are \
-             dropped, and what they had replaced may come back",
-            bucket.map_or("", |bucket| &bucket.name),
-            long.entries
-        ));
-    }
-    for work in Work::ALL {
-        if engine.node().background().pace(work).paused {
-            warnings.push(format!("{0} is paused: torc admin {0} --resume", work.name()));
-        }
-    }
-    warnings
 }

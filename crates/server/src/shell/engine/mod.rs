@@ -38,6 +38,7 @@ use crate::shell::engine::clock::Clock;
 use crate::shell::engine::waiters::{Slots, Subject, Waiter, Waiting, may_block};
 use crate::shell::metrics::counters::{Measures, Operation};
 use crate::shell::metrics::hot_keys::HotKeys;
+use crate::shell::metrics::slow;
 use crate::shell::net::clients::{OWN_BYTES, Share};
 use crate::shell::net::presence::Follower;
 use crate::shell::net::published::Published;
@@ -498,7 +499,7 @@ impl Engine {
         } else {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {
-                notices::slow(request, &waiting, took_us, &outcome, self.node.catalog());
+                slow::note(&self.common, request, &waiting, took_us / 1_000, &outcome);
             }
         }
         // The client accounts for what it receives, and needs that part of the budget back.
@@ -524,8 +525,11 @@ pub(crate) fn without_answer(op: OpId) -> ForwardReply {
     ForwardReply { op, outcome }
 }
 
-/// Counts the keys that a client names.
+/// Counts the keys that a client names. Watching a key does not make it hot.
 fn note_keys(command: &Command, hot_keys: &mut HotKeys, now: Time) {
+    if matches!(command, Command::Inspect(_)) {
+        return;
+    }
     if let Command::Batch(batch) = command {
         for command in &batch.commands {
             note_keys(command, hot_keys, now);

@@ -1,20 +1,13 @@
 //! Log messages for the node's events. Each says what happened and, where something can be done, what to do.
 
-use std::net::SocketAddr;
-
-use torc_core::base::id::{ClientRequestId, NodeId, RequestId};
+use torc_core::base::id::NodeId;
 use torc_core::cluster::ring::Ring;
 use torc_core::gossip::failure_detector::Reason;
 use torc_core::gossip::liveness::Liveness;
-use torc_core::model::bucket::Catalog;
-use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Notice;
-use torc_frontends::resp::Scope;
 
 use crate::shell::admin;
-use crate::shell::engine::waiters::Waiting;
-use crate::shell::metrics::counters::Verdict;
 
 /// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision
 /// removes.
@@ -132,36 +125,6 @@ fn liveness(node: NodeId, from: Liveness, to: Liveness, reason: Reason, ring: &R
         Liveness::Suspect => tracing::warn!(peer, from, to = to_name, reason, "a peer is suspect"),
         Liveness::Dead => tracing::warn!(peer, from, to = to_name, reason, "a peer is dead"),
     }
-}
-
-/// Logs a slow request with its client and subject, under this node's request number and the client's request id.
-pub fn slow(request: RequestId, waiting: &Waiting, took_us: u64, outcome: &Outcome, catalog: &Catalog) {
-    let subject = &waiting.subject;
-    let bucket = subject.bucket.and_then(|bucket| catalog.bucket(bucket));
-    let key = subject.key.as_deref().map(String::from_utf8_lossy);
-    tracing::warn!(
-        request = request.0,
-        request_id = subject.client_id.as_ref().map(ClientRequestId::as_str),
-        client = %waiting.waiter.client(),
-        operation = waiting.operation.name(),
-        commands = subject.commands,
-        bucket = bucket.map(|bucket| &*bucket.name),
-        key = key.as_deref(),
-        took_ms = took_us / 1_000,
-        outcome = Verdict::of(outcome).name(),
-        "slow request"
-    );
-}
-
-/// Logs a command that was slow in total, though none of its parts may have been.
-pub fn slow_in_parts(scope: &Scope, client: SocketAddr, took_ms: u64, catalog: &Catalog) {
-    tracing::warn!(
-        %client,
-        operation = scope.command,
-        bucket = catalog.bucket(scope.bucket).map(|bucket| &*bucket.name),
-        took_ms,
-        "slow request, in parts"
-    );
 }
 
 /// Logs a change of the store's health.

@@ -94,7 +94,7 @@ impl Subject {
         };
         Self {
             bucket: command.bucket(),
-            key: command.key().cloned(),
+            key: command.first_key(),
             client_id,
             commands: 1,
         }

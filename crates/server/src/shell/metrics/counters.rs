@@ -223,6 +223,22 @@ impl Measures {
         Operation::ALL.into_iter().zip(&self.operations)
     }
 
+    /// The counts of all operations together, but for inspections: the console makes those while it is watched.
+    pub fn total(&self) -> OperationMeasures {
+        let mut total = OperationMeasures::default();
+        for (_, measures) in self
+            .operations()
+            .filter(|(operation, _)| *operation != Operation::Inspect)
+        {
+            let sums = total.verdicts.iter_mut().chain(&mut total.latency.counts);
+            for (sum, count) in sums.zip(measures.verdicts.iter().chain(&measures.latency.counts)) {
+                *sum += count;
+            }
+            total.latency.sum_us += measures.latency.sum_us;
+        }
+        total
+    }
+
     /// How often each event was noticed.
     pub fn notices(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.notices.iter().map(|(&name, &count)| (name, count))

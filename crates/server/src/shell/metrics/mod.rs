@@ -7,10 +7,12 @@ pub mod counters;
 pub mod dynamodb;
 pub mod exposition;
 mod groups;
+pub mod history;
 pub mod hot_keys;
 mod peers;
 pub mod process;
 mod security;
+pub mod slow;
 mod store;
 
 use crate::shell::Shell;

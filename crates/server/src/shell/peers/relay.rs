@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::header::{CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, StatusCode};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -107,10 +107,9 @@ pub fn on_frame(shell: &Rc<Shell>, from: NodeId, relay: Relay) {
                 .ok()
                 .filter(|status| !status.is_informational());
             if let (Some(waiting), Some(status), Ok(content_type)) = (waiting, status, content_type.parse()) {
-                let no_sniffing = (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-                let headers = vec![(CONTENT_TYPE, content_type), no_sniffing];
+                let headers = vec![(CONTENT_TYPE, content_type)];
                 // The client may have hung up.
-                let _ = waiting.send(HttpReply { status, headers, body });
+                let _ = waiting.send(HttpReply { status, headers, body }.sandboxed());
             }
         }
     }

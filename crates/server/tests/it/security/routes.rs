@@ -35,7 +35,8 @@ const TABLE: [(&str, &str); 9] = [
     ("ba", "importRecord putBucket dropBucket"),
     (
         "ma",
-        "metrics status showSecurity cluster mayStop ring showHintsPace showAntiEntropyPace showScrubPace \
+        "metrics status showSecurity cluster mayStop ring partitions stats slow \
+         showHintsPace showAntiEntropyPace showScrubPace \
          showReapingPace showTransfersPace",
     ),
     (

@@ -17,8 +17,8 @@ use torc_core::model::seal::Seals;
 use torc_frontends::resp::{Discovery, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
 use torc_redis::JobLimits;
 
-use crate::shell::engine::notices;
 use crate::shell::engine::waiters::Waiter;
+use crate::shell::metrics::slow;
 use crate::shell::net::clients::Client;
 use crate::shell::net::shards::Shard;
 use crate::shell::security::audit::{self, Refusal};
@@ -129,7 +129,7 @@ impl Host for RespHost<'_> {
         let took_ms = self.now().0.saturating_sub(scope.since.0);
         let slow_ms = self.shard.common.config.slow_ms;
         if slow_ms > 0 && took_ms >= slow_ms {
-            notices::slow_in_parts(scope, self.client.address(), took_ms, self.ring.catalog());
+            slow::note_in_parts(&self.shard.common, scope, self.client.address(), took_ms);
         }
     }
 

@@ -4,8 +4,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use http::header::X_CONTENT_TYPE_OPTIONS;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 use torc_core::access::Identity;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
@@ -60,9 +59,7 @@ pub async fn of_route(
         who,
         audits_scans: true,
     };
-    let mut reply = super::reply(run(shard, client, &request, body).await, || shard.random());
-    (reply.headers).push((X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")));
-    reply
+    super::reply(run(shard, client, &request, body).await, || shard.random()).sandboxed()
 }
 
 pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {

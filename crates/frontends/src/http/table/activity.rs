@@ -1,0 +1,32 @@
+//! The route table's rows for what a node's clients have asked of it lately.
+
+use http::Method;
+
+use crate::http::query::Parameter;
+use crate::http::table::resources::{RELAY_ERRORS, ok, show_of_node};
+use crate::http::table::{Content, Endpoint, Operation, Resource, Tail};
+
+pub(super) const STATS: Resource = Resource {
+    prefix: "/v1/stats",
+    tail: Tail::Nothing,
+    operations: &[Operation {
+        method: Method::GET,
+        endpoint: Endpoint::Stats,
+        summary: "This node's requests, second by second, for the last ten minutes.",
+        parameters: &[Parameter::Samples, Parameter::Node],
+        headers: &[],
+        body: Content::Nothing,
+        answers: &[ok("The samples.", &[], Content::Json("Stats"))],
+        errors: RELAY_ERRORS,
+    }],
+};
+
+pub(super) const SLOW: Resource = Resource {
+    prefix: "/v1/slow",
+    tail: Tail::Nothing,
+    operations: &[show_of_node(
+        Endpoint::Slow,
+        "This node's last slow requests.",
+        &[ok("The newest first.", &[], Content::Json("Slow"))],
+    )],
+};
