@@ -2,6 +2,7 @@
 
 mod cli;
 mod config;
+mod console;
 mod dev;
 mod http_client;
 mod logging;

@@ -1,5 +1,5 @@
-//! The linters of the Python, JavaScript and shell programs. `ruff.toml`, `eslint.config.js` and `SHELL_SCRIPTS` say
-//! which those are.
+//! The linters of the Python, JavaScript and shell programs, and the type checker of the console. `ruff.toml`, ESLint's
+//! configurations and `SHELL_SCRIPTS` say which those are.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +9,8 @@ use crate::children;
 use crate::packages::{Program, ensure, from_npm, from_pypi};
 
 const RUFF: &str = "ruff==0.17.8";
-const ESLINT: &str = "eslint@9.39.1\n@eslint/js@9.39.1";
+const NODE_TOOLS: &str = "eslint@9.39.1\n@eslint/js@9.39.1\ntypescript@5.9.3";
+const CONSOLE: &str = "crates/server/console";
 const SHELL_SCRIPTS: [&str; 5] = [
     "deploy/debian/postinst",
     "deploy/debian/postrm",
@@ -28,7 +29,7 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
     ];
     ensure(&needed.map(|(command, package)| Program { command, package }))?;
     from_pypi(&folder.join("python"), RUFF)?;
-    from_npm(&folder.join("node"), ESLINT)?;
+    from_npm(&folder.join("node"), NODE_TOOLS)?;
     let run = |place: &str, command: &mut Command| {
         children::run_aside(
             command.current_dir(root.join(place)),
@@ -43,12 +44,13 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
         )?;
     }
     let modules = folder.join("node/node_modules");
-    for place in ["xtask/frameworks", "xtask/dynamodb"] {
+    for place in ["xtask/frameworks", "xtask/dynamodb", CONSOLE] {
         run(
             place,
             Command::new(modules.join(".bin/eslint")).env("NODE_PATH", &modules),
         )?;
     }
+    run(CONSOLE, &mut Command::new(modules.join(".bin/tsc")))?;
     run(".", Command::new("shellcheck").args(SHELL_SCRIPTS))?;
     Ok(String::new())
 }

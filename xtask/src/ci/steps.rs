@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 
 use super::programs::{Kind, Program};
+use super::test_count::TestCount;
 use super::{Round, clients, previous, testing};
 use crate::children::cargo;
 use crate::simulator::Job;
@@ -59,6 +60,10 @@ pub const PLAN: &[Round] = &[
                 step("migrate", &["build", "clients"], super::migrate::check),
             ],
         ],
+        is_long: false,
+    },
+    Round {
+        lanes: &[&[step("console", &["build"], console)]],
         is_long: false,
     },
     Round {
@@ -151,13 +156,24 @@ fn tests(root: &Path) -> anyhow::Result<String> {
 fn prometheus(root: &Path) -> anyhow::Result<String> {
     let (command, package) = ("prometheus", "prometheus");
     packages::ensure(&[packages::Program { command, package }])?;
+    let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
+    ignored_tests(root, "prometheus", name)
+}
+
+/// The process tests that drive Chromium. It would starve the nodes of the other tests.
+fn console(root: &Path) -> anyhow::Result<String> {
+    packages::ensure_all(&[("chromium", "chromium"), ("chromedriver", "chromium-driver")])?;
+    ignored_tests(root, "console", "console::browser::")
+}
+
+/// Runs those of the process tests that need another program, and have `filter` in their names.
+fn ignored_tests(root: &Path, step: &str, filter: &str) -> anyhow::Result<String> {
     let tests = built(root)?.iter().find(|program| program.kind == Kind::ProcessTests);
     let mut tests = tests.context("the build has made no process tests")?.command();
-    let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
-    cargo_aside(root, "prometheus", tests.args(["--ignored", "--exact", name]))?;
-    let told = std::fs::read_to_string(output_file(root, "prometheus")?)?;
-    anyhow::ensure!(told.contains("1 passed"), "there is no test {name}");
-    Ok(String::new())
+    cargo_aside(root, step, tests.args(["--ignored", "--test-threads=2", filter]))?;
+    let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
+    anyhow::ensure!(passed > 0, "there is no test {filter}");
+    Ok(format!(": {passed} tests passed"))
 }
 
 fn changed_tests(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {

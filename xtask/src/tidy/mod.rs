@@ -8,6 +8,7 @@ mod documents;
 mod imports;
 mod layers;
 mod layout;
+mod markup;
 mod source;
 mod wording;
 
@@ -104,6 +105,7 @@ pub fn check(tree: &[Source]) -> Vec<Violation> {
         dependencies::check,
         layers::check,
         layout::check,
+        markup::check,
         wording::check,
         documents::check,
     ];

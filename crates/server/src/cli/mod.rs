@@ -8,6 +8,7 @@ mod bucket;
 mod client;
 mod cluster;
 mod consent;
+mod console;
 mod delete;
 mod denial;
 mod export;
@@ -171,7 +172,9 @@ pub enum Command {
     #[command(subcommand)]
     Tls(tls::TlsCommand),
     /// Show the state of one node
-    Status,
+    Status(status::StatusArgs),
+    /// Serve the web console on this machine, with your profile's key
+    Console(console::ConsoleArgs),
     /// Show or change how a node's background work goes
     Admin(admin::AdminArgs),
     /// Show what each replica holds for a key, or what is inside a context
@@ -324,7 +327,8 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Command::Cluster(command) => cluster::run(&command, &mut session),
         Command::User(command) => user::run(&command, &mut session),
         Command::Tls(command) => tls::run(&command, &mut session),
-        Command::Status => status::run(&mut session),
+        Command::Status(args) => status::run(&args, &mut session),
+        Command::Console(args) => console::run(&args, &mut session),
         Command::Admin(args) => admin::run(&args, &mut session),
         Command::Inspect(args) => inspect::run(&args, &mut session),
         Command::Export(args) => export::run(&args, &mut session),

@@ -48,6 +48,10 @@ impl Nodes {
         })
     }
 
+    pub fn all(&self) -> &[Endpoint] {
+        &self.list.addresses
+    }
+
     /// The node that was asked last.
     pub fn endpoint(&self) -> &Endpoint {
         self.client.endpoint()

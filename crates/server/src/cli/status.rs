@@ -1,20 +1,118 @@
-//! `torc status`: the inner state of one node.
+//! `torc status`: the inner state of one node. A person gets a verdict, and a script every value.
 
+use std::io::IsTerminal;
+
+use clap::Args;
+use indicatif::HumanBytes;
 use serde_json::Value;
+use torc_frontends::http::StatusView;
 
 use super::bucket::shown;
 use super::failure::Failure;
-use super::{Session, print_line};
+use super::terminal::one_line;
+use super::{Session, print_line, typed};
 
-/// Prints it, one value a line.
-pub fn run(session: &mut Session) -> Result<(), Failure> {
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    /// On a terminal too, print every value
+    #[arg(long, short)]
+    verbose: bool,
+}
+
+pub fn run(args: &StatusArgs, session: &mut Session) -> Result<(), Failure> {
     let status = session.json_of("/v1/status")?;
     if session.json {
         print_line(&status.to_string());
-    } else {
+        return Ok(());
+    }
+    // The status of another release may lack what the verdict needs. Its values can still be shown.
+    let view = std::io::stdout()
+        .is_terminal()
+        .then(|| typed::<StatusView>(&status).ok());
+    let Some(view) = view.flatten() else {
         print_tree("", &status);
+        return Ok(());
+    };
+    for line in verdict(&view).into_iter().chain(summary(&view)) {
+        print_line(&one_line(line));
+    }
+    if args.verbose {
+        print_tree("", &status);
+    } else {
+        print_line("--verbose shows every value, and `torc cluster status` all nodes.");
     }
     Ok(())
+}
+
+fn verdict(status: &StatusView) -> Vec<String> {
+    let mut lines = Vec::from_iter(status.warnings.iter().map(|warning| format!("  - {warning}")));
+    let verdict = if lines.is_empty() {
+        "is healthy."
+    } else {
+        "needs attention:"
+    };
+    lines.insert(0, format!("{} {verdict}", status.name));
+    lines.push(String::new());
+    lines
+}
+
+/// How the node stands, and the work that is under way.
+fn summary(status: &StatusView) -> Vec<String> {
+    let StatusView {
+        queues,
+        store,
+        moves,
+        hints,
+        ..
+    } = status;
+    let reached = queues.peers.iter().filter(|peer| peer.reachable).count();
+    let free = store.free_bytes.map(|free| format!(", {} free", HumanBytes(free)));
+    let mut rows = vec![
+        ("peers", format!("{reached} of {} in reach", queues.peers.len())),
+        (
+            "disk",
+            format!("{} used{}", HumanBytes(store.bytes), free.unwrap_or_default()),
+        ),
+        (
+            "clients",
+            format!("{} connected, {} requests running", queues.connections, queues.running),
+        ),
+    ];
+    for waiting in &hints.replicas {
+        rows.push(("hints", format!("{} for {}", waiting.records, waiting.replica)));
+    }
+    if status.dirty_ranges > 0 {
+        rows.push((
+            "repair",
+            format!("{} ranges differ from another replica's", status.dirty_ranges),
+        ));
+    }
+    if moves.to_take + moves.to_give > 0 {
+        rows.push((
+            "moves",
+            format!("{} partitions to take, {} to give", moves.to_take, moves.to_give),
+        ));
+    }
+    for transfer in &status.transfers {
+        rows.push((
+            "rebuild",
+            format!("bucket {}: {:.0} %", transfer.bucket, transfer.share_done * 100.0),
+        ));
+    }
+    if status.scrub.running {
+        rows.push((
+            "scrub",
+            format!("{:.0} % of this pass", status.scrub.share_done * 100.0),
+        ));
+    }
+    rows.extend(
+        status
+            .scaling
+            .iter()
+            .map(|scaling| ("scaling", scaling.message.clone())),
+    );
+    let lines = rows.into_iter().map(|(name, text)| format!("{name:9}{text}"));
+    lines.chain([String::new()]).collect()
 }
 
 /// `a.b.c  value` for every leaf.

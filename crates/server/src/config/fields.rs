@@ -231,6 +231,7 @@ pub const FIELDS: &[Field] = &[
         "Log requests slower than this, with client, bucket and key, including Redis commands that run in parts \
          (`KEYS`, `DBSIZE`); 0 logs none",
     ),
+    field("console", Kind::Flag, "true", "Serve the web console at `/console/`"),
     field(
         "allow_faults",
         Kind::Flag,

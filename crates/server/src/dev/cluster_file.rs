@@ -10,7 +10,7 @@ use crate::config::{DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RESP_PORT};
 use crate::http_client::Endpoint;
 
 /// One node of the file.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub struct Entry {
     pub name: String,

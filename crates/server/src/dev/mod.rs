@@ -4,6 +4,7 @@ mod by_hand;
 mod cluster_file;
 mod control;
 mod databases;
+mod lab;
 mod plan;
 mod process;
 mod ready;
@@ -70,6 +71,10 @@ pub struct DevArgs {
     #[arg(long)]
     pub allow_faults: bool,
 
+    /// Serve a console in which you can kill, pause, cut off and wipe nodes, at port P + 9; implies --allow-faults
+    #[arg(long, conflicts_with = "add")]
+    pub lab: bool,
+
     /// Bring a node that died back after a second
     #[arg(long)]
     pub restart: bool,
@@ -94,5 +99,5 @@ pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         return runtime.block_on(control::add(args, as_json));
     }
     let plan = Plan::make(args)?;
-    runtime.block_on(Supervisor::new(plan, args.restart).run(&args.database, as_json))
+    runtime.block_on(Supervisor::new(plan, args.restart).run(args, as_json))
 }

@@ -135,7 +135,7 @@ impl Plan {
             flags,
             is_in_memory: args.memory,
             redis: args.redis,
-            allows_faults: args.allow_faults,
+            allows_faults: args.allow_faults || args.lab,
             scale: args.scale,
             _lock: lock,
         };

@@ -7,7 +7,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Instant;
 
 use anyhow::Context;
-use rustix::process::Pid;
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, ChildStdin, Command};
 
 use super::cluster_file::Entry;
@@ -27,6 +27,8 @@ pub struct Process {
     pub pid: u32,
     /// When it is started again.
     pub restart_at: Option<Instant>,
+    /// The lab has sent it SIGSTOP.
+    pub is_paused: bool,
 }
 
 impl Process {
@@ -43,12 +45,36 @@ impl Process {
             by_hand: None,
             _stdin: stdin,
             restart_at: None,
+            is_paused: false,
         })
     }
 
     /// What `cluster.json` says of it.
     pub fn entry(&self) -> Entry {
         Entry::new(&self.plan, self.pid)
+    }
+
+    /// Signals the child, if there is one. Until it is waited for, no other process can have its id.
+    pub fn signal(&self, signal: Signal) {
+        if let Some(pid) = self
+            .child
+            .as_ref()
+            .and_then(|child| Pid::from_raw(child.id()?.cast_signed()))
+        {
+            let _ = kill_process(pid, signal);
+        }
+    }
+
+    /// Ends the child with SIGKILL. It stays dead.
+    ///
+    /// # Errors
+    /// The system refuses.
+    pub async fn kill(&mut self) -> std::io::Result<()> {
+        if let Some(child) = &mut self.child {
+            child.kill().await?;
+        }
+        (self.child, self.restart_at, self.is_paused) = (None, None, false);
+        Ok(())
     }
 
     /// True if it runs, whoever started it.

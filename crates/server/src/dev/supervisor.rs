@@ -2,10 +2,11 @@
 //! have left, and stops everything at the end.
 
 use std::process::{ExitCode, ExitStatus};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{Signal as SignalStream, SignalKind, signal};
 use tokio::time::sleep;
@@ -14,9 +15,10 @@ use crate::cli::DEV_ADDRESS;
 
 use super::cluster_file::{self, Entry};
 use super::databases::{self, Database};
+use super::lab::{Act, Lab, Order, Orders};
 use super::plan::Plan;
 use super::process::{Process, ended, first_death, last_words};
-use super::{STOP_TIME_MAX, by_hand, control, ready, secure};
+use super::{DevArgs, STOP_TIME_MAX, by_hand, control, ready, secure};
 
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// How often it checks whether somebody has started a dead node by hand.
@@ -28,6 +30,7 @@ pub struct Supervisor {
     restart: bool,
     processes: Vec<Process>,
     crashed: bool,
+    lab: Option<(Arc<Lab>, Orders)>,
 }
 
 impl Supervisor {
@@ -37,15 +40,16 @@ impl Supervisor {
             restart,
             processes: Vec::new(),
             crashed: false,
+            lab: None,
         }
     }
 
     /// Runs until SIGINT or SIGTERM.
-    pub async fn run(mut self, databases: &[Database], as_json: bool) -> anyhow::Result<ExitCode> {
+    pub async fn run(mut self, args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let started = tokio::select! {
-            started = self.start(databases, as_json) => started.map(Some),
+            started = self.start(&args.database, args.lab, as_json) => started.map(Some),
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
@@ -69,8 +73,11 @@ impl Supervisor {
     }
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
-    async fn start(&mut self, databases: &[Database], as_json: bool) -> anyhow::Result<UnixListener> {
+    async fn start(&mut self, databases: &[Database], has_lab: bool, as_json: bool) -> anyhow::Result<UnixListener> {
         let requests = control::listen(self.plan.base_port)?;
+        if has_lab {
+            self.lab = Some(Lab::open(self.plan.base_port).await?);
+        }
         for node in self.plan.nodes.clone() {
             self.processes.push(Process::start(node)?);
         }
@@ -101,10 +108,14 @@ impl Supervisor {
             Some(first) => Some(secure::Login::make(&self.plan.dir, first, &entries).await?),
             None => None,
         };
+        let lab = self.lab.as_ref().map(|(lab, _)| &lab.url);
         if as_json {
             let mut told = serde_json::json!({ "nodes": entries });
             if let Some(login) = &login {
                 told["login"] = serde_json::json!(login);
+            }
+            if let Some(url) = lab {
+                told["lab"] = serde_json::json!(url);
             }
             println!("{told}");
         } else {
@@ -113,6 +124,12 @@ impl Supervisor {
                 login.print(&entries[0]);
             } else if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
                 println!("torc finds it after: export TORC_ADDR={}", first.http);
+            }
+            match (lab, entries.first()) {
+                (Some(url), _) => println!("The lab: {url}"),
+                (None, _) if login.is_some() => println!("The console: torc console"),
+                (None, Some(first)) => println!("The console: http://{}/console/", first.http),
+                (None, None) => {}
             }
         }
         println!("ready");
@@ -163,6 +180,13 @@ impl Supervisor {
         terminate: &mut SignalStream,
     ) -> anyhow::Result<()> {
         loop {
+            self.tell_lab();
+            let order = async {
+                match &mut self.lab {
+                    Some((_, orders)) => orders.recv().await,
+                    None => None,
+                }
+            };
             let restart_at = self.processes.iter().filter_map(|process| process.restart_at).min();
             let restart = async {
                 match restart_at {
@@ -183,6 +207,12 @@ impl Supervisor {
                 () = look => None,
                 Ok((stream, _)) = requests.accept() => {
                     self.on_change_request(stream).await;
+                    None
+                }
+                Some((order, done)) = order => {
+                    let result = self.on_order(order).await;
+                    self.tell_lab();
+                    let _ = done.send(result);
                     None
                 }
                 died = first_death(&mut self.processes) => Some(died),
@@ -207,11 +237,33 @@ impl Supervisor {
         }
     }
 
+    fn tell_lab(&self) {
+        if let Some((lab, _)) = &self.lab {
+            lab.follow(&self.processes);
+        }
+    }
+
+    async fn on_order(&mut self, order: Order) -> anyhow::Result<()> {
+        let Order::Node(name, act) = order else {
+            return self.have_nodes(self.processes.len() + 1).map(drop);
+        };
+        let is_other = |process: &Process| process.plan.name != name && process.is_running();
+        if act == Act::Wipe && !self.processes.iter().any(is_other) {
+            bail!("no other node runs that could give {name} its data back; start or add one first");
+        }
+        let process = self.processes.iter_mut().find(|process| process.plan.name == name);
+        act.apply(process.context("the lab has no node of this name")?).await?;
+        self.write_cluster_file()
+    }
+
     /// A dead node can't say that it was removed, so a living one is asked.
     async fn drop_removed(&mut self) -> anyhow::Result<()> {
         let is_dead = |process: &Process| !process.is_running() && process.restart_at.is_none();
         if self.processes.iter().any(is_dead)
-            && let Some(living) = self.processes.iter().find(|process| process.is_running())
+            && let Some(living) = self
+                .processes
+                .iter()
+                .find(|process| process.is_running() && !process.is_paused)
             && let Ok(members) = ready::members(&living.entry()).await
         {
             let is_member = |process: &Process| members.iter().any(|row| row.name == process.plan.name);
@@ -228,7 +280,7 @@ impl Supervisor {
 
     fn on_death(&mut self, at: usize, status: std::io::Result<ExitStatus>) {
         let process = &mut self.processes[at];
-        process.child = None;
+        (process.child, process.is_paused) = (None, false);
         let how = status.map_or_else(|error| format!("was lost ({error})"), ended);
         let name = &process.plan.name;
         self.crashed = true;
@@ -290,11 +342,9 @@ impl Supervisor {
     /// Asks all nodes to stop, and kills those that do not.
     async fn stop(&mut self) {
         for process in &self.processes {
-            if let Some(child) = &process.child
-                && let Some(pid) = child.id().and_then(|pid| Pid::from_raw(pid as i32))
-            {
-                let _ = kill_process(pid, Signal::TERM);
-            }
+            process.signal(Signal::TERM);
+            // A paused node takes note only once it runs.
+            process.signal(Signal::CONT);
         }
         let give_up = Instant::now() + STOP_TIME_MAX;
         for process in &mut self.processes {

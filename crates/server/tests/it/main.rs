@@ -8,6 +8,7 @@ mod changes;
 mod commands;
 mod configurations;
 mod consistent;
+mod console;
 mod crashes;
 mod curl;
 mod damage;

@@ -3,6 +3,7 @@
 //!
 //! A node reads its standard input and stops when the test's process is gone.
 
+pub mod browser;
 mod cluster;
 mod command;
 mod dev;
@@ -17,6 +18,7 @@ pub mod wire;
 
 use std::time::{Duration, Instant};
 
+pub use browser::Browser;
 pub use cluster::{Cluster, Settings};
 pub use command::{done, err, torc, torc_with};
 pub use dev::Dev;

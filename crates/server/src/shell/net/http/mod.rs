@@ -26,6 +26,7 @@ use torc_frontends::http as frontend;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
 use torc_frontends::resp::Ticket;
 
+use crate::console::pages::{self, Host};
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::net::clients::{Client, Ending, State, Watched};
 use crate::shell::net::http::body::{Unread, Why, read, refuse};
@@ -132,6 +133,15 @@ async fn answer_api(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
     let local_names = shard.common.local_names.as_deref();
     match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
         Some(problem) => refuse(head, problem.reply().for_method(&head.method), body, false),
+        None if shard.common.config.console
+            && let Some(file) = pages::answer(&head.method, head.uri.path(), Host::Node) =>
+        {
+            // The files hold no data and need no key. A stranger's connection ends after one, as after a probe.
+            if shard.common.security.is_secured() || !body.is_end_stream() {
+                return refuse(head, file, body, false);
+            }
+            respond(file)
+        }
         None if shard.common.security.is_secured() => answer_guarded(shard, client, head, body).await,
         None => answer_own(shard, client, head, body, &shard.common.security.keyless, None).await,
     }

@@ -1,0 +1,221 @@
+//! The key browser: merging, editing, grants, and data that must stay text.
+
+use super::{at, create_orders, put};
+use crate::console::{Gateway, small};
+use crate::harness::browser::ENTER;
+use crate::harness::{Browser, Cluster, Reply, percent};
+
+const MARKUP: &str = "<img src=x onerror=\"window.hit=1\"></pre><script>window.hit=1</script>";
+
+#[test]
+#[ignore = "needs Chromium"]
+fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
+    let (cluster, browser) = (Cluster::start(&small(3)), Browser::start());
+    put(&cluster[0], "default/cart?ttl=3600", "text/plain", b"tea");
+    put(&cluster[1], "default/cart?ttl=3600", "text/plain", b"jam");
+    browser.open(&at(&cluster[2], "keys"));
+    browser.click("cart");
+    browser.sees("main", "2 siblings");
+    browser.until("each replica has two entries in its clock", || {
+        browser.count(".replica .clock .dot") == 6
+    });
+    browser.screenshot("siblings");
+    browser.click("Merge");
+    browser.fill("New value", "jam, tea");
+    browser.click("Save");
+    browser.sees("main", "The siblings are merged.");
+    let merged = cluster[0].get("/v1/kv/default/cart").expect(200);
+    assert!(
+        merged.text() == "jam, tea" && merged.header("torc-expires").is_some(),
+        "{merged:?}"
+    );
+
+    browser.until("the merged value is read", || browser.count(".sibling") == 1);
+    put(&cluster[0], "default/cart", "application/x-raw", b"\xff\x00");
+    browser.click("Delete");
+    browser.click("Yes, delete");
+    browser.sees("main", "A write beside a delete");
+    browser.click("Keep this one");
+    browser.sees("main", "The siblings are merged.");
+    let kept = cluster[0].get("/v1/kv/default/cart").expect(200);
+    assert_eq!(
+        (&kept.body[..], kept.header("content-type")),
+        (&b"\xff\x00"[..], Some("application/x-raw"))
+    );
+
+    put(&cluster[0], "strong/balance", "text/plain", b"100");
+    browser.open(&at(&cluster[2], "keys?bucket=strong&key=balance"));
+    browser.sees(".sibling", "100");
+    browser.click("Edit");
+    browser.fill("New value", "90");
+    put(&cluster[0], "strong/balance", "text/plain", b"50");
+    // Coming back reads the key anew, and the draft is still one of the old value.
+    browser.click("Overview");
+    browser.sees("h1", "Overview");
+    browser.value("history.back()");
+    browser.sees(".sibling", "50");
+    browser.click("Save");
+    browser.sees("[role=alert]", "revision");
+    assert_eq!(cluster[0].get("/v1/kv/strong/balance").text(), "50");
+    browser.click("Read again");
+    browser.click("Save");
+    browser.sees("main", "Saved.");
+    assert_eq!(cluster[0].get("/v1/kv/strong/balance").text(), "90");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn an_edit_by_keyboard_keeps_the_expiry_whatever_the_browsers_clock_says_and_a_hash_is_not_offered() {
+    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let (node, mut redis) = (&cluster[0], cluster[0].resp());
+    redis.call("SET session a EX 3600");
+    redis.call("HSET user name Ana");
+    browser.open(&at(node, "keys?bucket=redis&key=user"));
+    browser.sees("main", "This key is a Redis hash.");
+    assert_eq!(browser.count(".tools"), 0);
+
+    browser.value("void (Date.now = ((now) => () => now() + 7_200_000)(Date.now))");
+    browser.sees(".keys", "user › name");
+    browser.click("session");
+    browser.sees(".tools", "Edit");
+    let focused = || browser.value("document.activeElement.innerText || document.activeElement.nodeName");
+    browser.tab_to("Edit");
+    browser.press(ENTER);
+    browser.until("the editor has the focus", || focused() == "TEXTAREA");
+    browser.press("b");
+    browser.tab_to("Save");
+    browser.press(ENTER);
+    browser.until("the focus is back", || focused() == "Edit");
+    assert_eq!(redis.call("STRLEN session"), Reply::Integer(2));
+    assert!(matches!(redis.call("TTL session"), Reply::Integer(3_400..=3_602)));
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn markup_controls_and_a_megabyte_of_bytes_stay_text() {
+    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let (node, key) = (&cluster[0], format!("{MARKUP}\u{202e}\u{1b}\n"));
+    let is_unharmed = || {
+        let fits = "document.documentElement.scrollWidth <= document.documentElement.clientWidth";
+        assert_eq!(
+            browser.value(&format!("[window.hit ?? 0, {fits}]")),
+            serde_json::json!([0, true])
+        );
+        assert_eq!(browser.count("main img, main script"), 0);
+        assert!(!browser.text("body").contains(['\u{202e}', '\u{1b}']));
+    };
+    put(
+        node,
+        &format!("default/{}", percent(key.as_bytes())),
+        "text/html;<b>",
+        key.as_bytes(),
+    );
+    put(
+        node,
+        "default/bytes",
+        "image/png",
+        &Vec::from_iter((0..1 << 20).map(|at: u32| at as u8)),
+    );
+    put(node, "default/letters", "text/plain", &[b'w'; 1 << 20]);
+    put(node, "default/controls", "text/plain", "a\0".repeat(1 << 19).as_bytes());
+    put(
+        node,
+        &format!("default/{}", percent(&[0xfe; 2_048])),
+        "text/plain",
+        b"long",
+    );
+    put(node, "default/.", "text/plain", b"dot");
+    create_orders(node, MARKUP);
+    browser.open(&at(node, "keys"));
+    for (label, shown) in [
+        ("bytes", "0000  00 01 02"),
+        ("letters", "www"),
+        ("controls", "a\\x00a\\x00"),
+    ] {
+        browser.click(label);
+        browser.sees(".sibling", shown);
+        browser.click("Show more");
+        browser.sees(".sibling", "torc get prints all of it");
+        is_unharmed();
+    }
+    browser.click(&format!("0x{}…", "fe".repeat(40)));
+    browser.sees(".sibling", "long");
+    is_unharmed();
+    browser.click(".");
+    browser.sees("[role=alert]", "drops '.' from a path");
+    browser.value("[...document.querySelectorAll('.keys a')].find((it) => it.innerText.includes('img')).click()");
+    browser.sees(".sibling pre", &format!("{MARKUP}\\u{{202e}}\\x1b"));
+    browser.sees(".replica", "<img src=x");
+    browser.screenshot("markup");
+    is_unharmed();
+    let in_link = percent(MARKUP.as_bytes());
+    for (place, shown) in [
+        ("activity".to_owned(), "<img src=x"),
+        ("keys?bucket=ddb.Orders".to_owned(), MARKUP),
+        (format!("ring?bucket={in_link}"), "<img src=x"),
+        (
+            "keys?bucket=default&key=..%2F..%2Fstatus".to_owned(),
+            "This key has no value.",
+        ),
+    ] {
+        browser.open(&at(node, &place));
+        browser.sees("main", shown);
+        is_unharmed();
+    }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_stored_page_runs_no_script_and_the_console_takes_no_markup() {
+    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let page = b"<p>as stored</p><script>document.querySelector('p').textContent = 'it ran'</script>";
+    put(&cluster[0], "default/page", "text/html", page);
+    browser.open(&format!("http://{}/v1/kv/default/page", cluster[0].http_address()));
+    assert_eq!(browser.text("p"), "as stored");
+    assert!(
+        !browser.take_errors().is_empty(),
+        "the browser reports the script that it has blocked"
+    );
+
+    browser.open(&at(&cluster[0], "overview"));
+    browser.sees("h1", "Overview");
+    let written = browser.value(
+        "(() => { try { document.body.insertAdjacentHTML('beforeend', '<b>') } catch (e) { return e.name } })()",
+    );
+    assert_eq!(written, "TypeError");
+    assert!(!browser.take_errors().is_empty(), "the browser reports the violation");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_reader_signs_in_over_tls_and_cannot_write_and_a_gateway_needs_no_sign_in() {
+    let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
+    let (node, reader) = (&cluster[0], cluster.create_user("reader", &["read:default"]));
+    put(node, "default/cart", "text/plain", b"tea");
+    browser.open(&at(node, "overview").replace("http:", "https:"));
+    browser.fill("Key", &format!("not the key of anybody{ENTER}"));
+    browser.sees("[role=alert]", "unknown or revoked");
+    browser.screenshot("sign-in");
+    browser.fill("Key", &format!("{reader}{ENTER}"));
+    browser.sees("main", "'monitor'");
+    browser.click("Buckets");
+    browser.sees("main", "1 bucket");
+    browser.click("Browse");
+    browser.click("cart");
+    browser.click("Edit");
+    browser.fill("New value", "jam");
+    browser.click("Save");
+    browser.sees("main", "write:default");
+    assert_eq!(node.get("/v1/kv/default/cart").text(), "tea");
+    let kept = browser.value("JSON.stringify([document.cookie, { ...localStorage }, location.href])");
+    assert!(!kept.to_string().contains(&reader));
+    browser.click("Sign out");
+    browser.sees("h1", "Sign in");
+
+    let gateway = Gateway::of_user(&cluster, &cluster.create_user("ana", &["monitor"]));
+    browser.open(&format!("http://{}/", gateway.url.address()));
+    browser.sees("h1", "lacks its key");
+    browser.open(&gateway.url.0);
+    browser.sees(".verdict", "1 of 1 node up");
+    assert_eq!(browser.value("location.hash"), "");
+}
