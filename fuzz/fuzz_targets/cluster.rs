@@ -26,6 +26,7 @@ static SECURED: LazyLock<Cluster> = LazyLock::new(|| {
         id: KeyId(0),
         hash: KeyHash([0; 32]),
         created_ms: 0,
+        secret: None,
     };
     let creation = cluster.changing(Change::CreateUser("a".into(), vec![Grant::Monitor], key));
     cluster.apply(2, creation.expect("a new user")).expect("it is current");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use torc_core::base::id::Token;
-use torc_core::model::storage::{BootState, CleanMarker, Direction, DiskSpace, StoreHealth, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, CleanMarker, DiskSpace, StoreHealth, StoreOp, StoreReply};
 use torc_store::{Completions, Opened, Store, StoreOptions};
 
 use crate::old::Identity;
@@ -107,7 +107,7 @@ mod tests {
     use torc_core::base::id::BucketId;
     use torc_core::model::bucket::StorageClass;
     use torc_core::model::key::RecordKey;
-    use torc_core::model::storage::Range;
+    use torc_core::model::storage::{Direction, Range};
 
     use super::*;
 
