@@ -63,7 +63,10 @@ pub const PLAN: &[Round] = &[
         is_long: false,
     },
     Round {
-        lanes: &[&[step("console", &["build"], console)]],
+        lanes: &[&[
+            step("large-commands", &["build"], large_commands),
+            step("console", &["build"], console),
+        ]],
         is_long: false,
     },
     Round {
@@ -157,22 +160,32 @@ fn prometheus(root: &Path) -> anyhow::Result<String> {
     let (command, package) = ("prometheus", "prometheus");
     packages::ensure(&[packages::Program { command, package }])?;
     let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
-    ignored_tests(root, "prometheus", name)
+    process_tests(root, "prometheus", &["--ignored", name], 1)
 }
 
 /// The process tests that drive Chromium. It would starve the nodes of the other tests.
 fn console(root: &Path) -> anyhow::Result<String> {
     packages::ensure_all(&[("chromium", "chromium"), ("chromedriver", "chromium-driver")])?;
-    ignored_tests(root, "console", "console::browser::")
+    process_tests(
+        root,
+        "console",
+        &["--ignored", "--test-threads=2", "console::browser::"],
+        1,
+    )
 }
 
-/// Runs those of the process tests that need another program, and have `filter` in their names.
-fn ignored_tests(root: &Path, step: &str, filter: &str) -> anyhow::Result<String> {
+fn large_commands(root: &Path) -> anyhow::Result<String> {
+    let words = [&["--test-threads=1"], &testing::LARGE_COMMANDS[..]].concat();
+    process_tests(root, "large-commands", &words, testing::LARGE_COMMANDS.len())
+}
+
+/// Runs some of the process tests. If `words` choose fewer than `count_min`, one has been renamed.
+fn process_tests(root: &Path, step: &str, words: &[&str], count_min: usize) -> anyhow::Result<String> {
     let tests = built(root)?.iter().find(|program| program.kind == Kind::ProcessTests);
     let mut tests = tests.context("the build has made no process tests")?.command();
-    cargo_aside(root, step, tests.args(["--ignored", "--test-threads=2", filter]))?;
+    cargo_aside(root, step, tests.args(words))?;
     let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
-    anyhow::ensure!(passed > 0, "there is no test {filter}");
+    anyhow::ensure!(passed as usize >= count_min, "{words:?} name only {passed} tests");
     Ok(format!(": {passed} tests passed"))
 }
 

@@ -13,7 +13,13 @@ use super::steps::STEP_TIME_MAX;
 use super::test_count::TestCount;
 use crate::children;
 
-/// Runs the chosen programs. Process tests mostly wait, so the others run beside them.
+/// Process tests whose commands take a second or two of CPU time, and must end within four. They run alone.
+pub const LARGE_COMMANDS: [&str; 2] = [
+    "redis_sizes::a_transaction_takes_32_mib_of_commands_and_gives_64_mib_of_replies",
+    "redis_databases::a_cluster_that_is_founded_for_redis_has_sixteen_separate_consistent_databases",
+];
+
+/// Runs the chosen programs, but for `LARGE_COMMANDS`. Process tests mostly wait, so the others run beside them.
 pub fn run(all: &[Program], is_chosen: impl Fn(&Program) -> bool) -> anyhow::Result<TestCount> {
     let chosen = all.iter().filter(|program| is_chosen(program));
     let (waiting, computing) = chosen.partition(|program| program.kind == Kind::ProcessTests);
@@ -37,7 +43,9 @@ pub fn run(all: &[Program], is_chosen: impl Fn(&Program) -> bool) -> anyhow::Res
 /// What the tests of one program said, if all passed.
 fn run_one(program: &Program, all: &[Program]) -> anyhow::Result<String> {
     let mut command = program.command();
-    if program.kind != Kind::ProcessTests {
+    if program.kind == Kind::ProcessTests {
+        command.args(LARGE_COMMANDS.iter().flat_map(|name| ["--skip", name]));
+    } else {
         // More threads than processors would only starve the nodes of the process tests.
         command.env_remove("RUST_TEST_THREADS");
     }
