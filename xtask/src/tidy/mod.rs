@@ -129,11 +129,9 @@ fn read_tree(root: &Path) -> anyhow::Result<Vec<Source>> {
     }
     let mut tree = Vec::new();
     for path in String::from_utf8(listing.stdout)?.split_terminator('\0') {
-        // A file deleted but not yet committed is still listed; binary files are nobody's prose.
-        if let Ok(bytes) = std::fs::read(root.join(path))
-            && let Ok(text) = String::from_utf8(bytes)
-        {
-            tree.push(Source::new(path, &text));
+        // A file deleted but not yet committed is still listed. A binary file has no text, but links may lead to it.
+        if let Ok(bytes) = std::fs::read(root.join(path)) {
+            tree.push(Source::new(path, &String::from_utf8(bytes).unwrap_or_default()));
         }
     }
     Ok(tree)

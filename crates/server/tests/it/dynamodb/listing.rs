@@ -48,7 +48,7 @@ fn tables_and_indexes_are_listed_shown_and_dropped_and_looking_creates_no_pool()
     for (words, advice) in [
         (&["bucket", "set", "ddb.Sales", "--n", "1"][..], "torc bucket set ddb. "),
         (&["bucket", "create", "ddb.Other"], "CreateTable"),
-        (&["get", "ddb.Sales", "k"], "DynamoDB's port"),
+        (&["get", "ddb.Sales", "k"], "a client of DynamoDB"),
         (&["export", "ddb.Sales/by-day"], "name its table"),
         (&["bucket", "drop", "ddb.Sales", "--yes"], "protect"),
     ] {

@@ -57,7 +57,11 @@ fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
     browser.click("Save");
     browser.sees("[role=alert]", "revision");
     assert_eq!(cluster[0].get("/v1/kv/strong/balance").text(), "50");
+    browser.sees(".key", "has changed since you began");
     browser.click("Read again");
+    browser.until("the draft has a new basis", || {
+        !browser.text(".key").contains("has changed")
+    });
     browser.click("Save");
     browser.sees("main", "Saved.");
     assert_eq!(cluster[0].get("/v1/kv/strong/balance").text(), "90");

@@ -29,7 +29,9 @@ fn run(experiments: &[Experiment]) {
         }
         browser.click("All experiments");
     }
-    assert_eq!(browser.count(".experiments .done"), experiments.len() as u64);
+    browser.until("all are ticked off", || {
+        browser.count(".experiments .done") == experiments.len() as u64
+    });
     assert_eq!(lab.dev.end(Signal::TERM), Some(0));
 }
 
