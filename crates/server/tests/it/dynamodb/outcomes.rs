@@ -77,14 +77,25 @@ fn without_retry_once_each_attempt_is_applied() {
 /// Kills all but a follower, reads there at once, and says how many of its calls have failed for that.
 fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
     let [leader, other, follower] = roles(cluster);
-    // The second write tells the follower that the first is committed.
-    for _ in 0..2 {
-        call(&cluster[follower], "UpdateItem", &increment()).expect(200);
-    }
+    // A write does not wait for this follower. So writes go on until it is known to have applied the first one.
+    let write = || drop(call(&cluster[follower], "UpdateItem", &increment()).expect(200));
+    let copy = |node: usize, field: &str| {
+        let status = cluster[node].json("/v1/status");
+        let mut groups = status["groups"].as_array()?.iter();
+        groups.find(|group| group["bucket"] == "ddb.")?["copy"][field].as_u64()
+    };
+    write();
+    let (first, mut writes) = (copy(leader, "committed"), 1);
+    eventually("the follower has applied a write", WAIT, || {
+        let has_applied = copy(follower, "stored") >= first;
+        write();
+        writes += 1;
+        has_applied
+    });
     cluster[other].kill();
     cluster[leader].kill();
     let found = read(&cluster[follower], false).expect(200).json()["Item"]["n"]["N"].take();
-    assert!(found == "1" || found == "2", "{found}");
+    assert!((1..=writes).any(|count: u32| found == count.to_string()), "{found}");
     let metrics = cluster[follower].get("/metrics").text();
     let series = "torc_requests_total{operation=\"call\",outcome=\"failed\"} ";
     let failed = metrics.lines().find_map(|line| line.strip_prefix(series)?.parse().ok());
