@@ -63,6 +63,10 @@ async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
         if security.is_secured() && clients.open() >= clients.max() / 2 {
             tokio::task::yield_now().await;
         }
+        // Those on other threads get no turn by that.
+        if security.is_secured() && clients.open() > clients.max() / 4 * 3 {
+            sleep(Duration::from_millis(1)).await;
+        }
     }
 }
 
