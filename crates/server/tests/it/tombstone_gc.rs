@@ -152,6 +152,8 @@ fn the_space_of_what_was_deleted_comes_back() {
     const ROUNDS: u32 = 8;
     const KEYS: u32 = 2_500;
     const NAME_BYTES: usize = 2_000;
+    // Less garbage is not worth a merge.
+    const LEFT_BYTES_MAX: u64 = 4 << 20;
     let cluster = Cluster::start(&Settings {
         nodes: 1,
         top: "memory_max = \"64 MiB\"\n",
@@ -161,7 +163,7 @@ fn the_space_of_what_was_deleted_comes_back() {
     cluster[0].admin("reaping", r#"{"bytes_per_second":67108864}"#);
     let mut resp = cluster[0].resp();
     let mut noise = 1_u64;
-    let mut in_tables: Vec<u64> = Vec::new();
+    let mut most = 0;
     for round in 1..=ROUNDS {
         let mut names = Vec::new();
         for _ in 0..KEYS {
@@ -186,15 +188,15 @@ fn the_space_of_what_was_deleted_comes_back() {
             look_now(&cluster, 0..1);
             tombstone_gc(&cluster, 0)["reaped"].as_u64() >= Some(u64::from(round * KEYS))
         });
-        // A merge may be due after any one round. If nothing came back, tables would only grow.
-        let now = tables_bytes(&cluster);
-        let most = in_tables.iter().max().copied().unwrap_or_default();
-        if now + u64::from(KEYS) * NAME_BYTES as u64 / 2 < most {
-            return;
+        most = most.max(tables_bytes(&cluster));
+        if round >= 2 && most > LEFT_BYTES_MAX {
+            break;
         }
-        in_tables.push(now);
     }
-    panic!("no space came back in {ROUNDS} rounds; in tables: {in_tables:?}");
+    assert!(most > LEFT_BYTES_MAX, "the tables never had more than {most} bytes");
+    eventually("the space is back", Duration::from_secs(120), || {
+        tables_bytes(&cluster) <= LEFT_BYTES_MAX
+    });
 }
 
 fn tables_bytes(cluster: &Cluster) -> u64 {

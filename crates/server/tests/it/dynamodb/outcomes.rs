@@ -95,7 +95,8 @@ fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
     cluster[other].kill();
     cluster[leader].kill();
     let found = read(&cluster[follower], false).expect(200).json()["Item"]["n"]["N"].take();
-    assert!((1..=writes).any(|count: u32| found == count.to_string()), "{found}");
+    let count = found.as_str().and_then(|count| count.parse::<u32>().ok());
+    assert!(count.is_some_and(|count| (1..=writes).contains(&count)), "{found}");
     let metrics = cluster[follower].get("/metrics").text();
     let series = "torc_requests_total{operation=\"call\",outcome=\"failed\"} ";
     let failed = metrics.lines().find_map(|line| line.strip_prefix(series)?.parse().ok());
