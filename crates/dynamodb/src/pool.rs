@@ -117,7 +117,7 @@ impl Counts {
     /// An item or entry of the old size has been replaced by one of the new; `None` for none.
     pub(crate) fn replace(&mut self, scope: Option<Scope>, old: Option<usize>, new: Option<usize>) {
         let count = self.0.entry(scope).or_default();
-        count.items = (count.items + u64::from(new.is_some())).saturating_sub(old.is_some().into());
-        count.bytes = (count.bytes + new.unwrap_or(0) as u64).saturating_sub(old.unwrap_or(0) as u64);
+        count.items = (count.items.saturating_add(new.is_some().into())).saturating_sub(old.is_some().into());
+        count.bytes = (count.bytes.saturating_add(new.unwrap_or(0) as u64)).saturating_sub(old.unwrap_or(0) as u64);
     }
 }

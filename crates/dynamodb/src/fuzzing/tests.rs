@@ -41,6 +41,8 @@ fn edited_jobs_cause_no_panic() {
 #[test]
 fn damaged_records_cause_no_panic() {
     survives(super::record);
+    // A table's counts at the highest number.
+    super::record(b"\x64\xec\xc5\x03\x9b\xc0");
 }
 
 #[test]
