@@ -8,6 +8,7 @@ use std::path::Path;
 use flate2::bufread::MultiGzDecoder;
 use serde_json::Value;
 
+use super::line::{self, Flaw};
 use crate::cli::failure::Failure;
 use crate::cli::lines::misshapen;
 use crate::cli::proof::{self, Sum};
@@ -33,34 +34,6 @@ pub fn canonical(item: &mut Value, sum: &mut Sum) -> String {
     let json = item.to_string();
     sum.add(proof::digest("", "", &json));
     json
-}
-
-/// Gives the numbers within an attribute value an exponent. What is no number stays as it is.
-fn shorten_numbers(value: &mut Value) {
-    let shorten = |number: &mut Value| {
-        let Some(text) = number.as_str().filter(|text| !text.contains(['e', 'E'])) else {
-            return;
-        };
-        let (sign, digits) = text.split_at(usize::from(text.starts_with('-')));
-        let (kept, exponent) = match digits.strip_prefix("0.") {
-            Some(fraction) => (fraction.trim_start_matches('0'), format!("-{}", fraction.len())),
-            None if digits.contains('.') => return,
-            None => {
-                let kept = digits.trim_end_matches('0');
-                (kept, (digits.len() - kept.len()).to_string())
-            }
-        };
-        if !kept.is_empty() && kept.bytes().all(|byte| byte.is_ascii_digit()) {
-            *number = format!("{sign}{kept}E{exponent}").into();
-        }
-    };
-    match value.as_object_mut().and_then(|typed| typed.iter_mut().next()) {
-        Some((kind, number)) if kind == "N" => shorten(number),
-        Some((kind, Value::Array(numbers))) if kind == "NS" => numbers.iter_mut().for_each(shorten),
-        Some((_, Value::Array(elements))) => elements.iter_mut().for_each(shorten_numbers),
-        Some((_, Value::Object(members))) => members.values_mut().for_each(shorten_numbers),
-        Some(_) | None => {}
-    }
 }
 
 pub struct Reader<'a> {
@@ -106,58 +79,28 @@ impl<'a> Reader<'a> {
                 Err(error) if error.kind() == ErrorKind::InvalidData => return Err(self.bad(&error.to_string())),
                 Err(error) => return Err(unreadable(self.origin, &error)),
             }
-            // Concatenated files have byte order marks in the middle.
-            let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
-            if text.is_empty() {
-                continue;
-            }
-            return match serde_json::from_slice(text) {
-                Ok(line) => self.item(line).map(Some),
-                Err(error) if error.is_eof() && !bytes.ends_with(b"\n") => {
+            return match line::parse(&bytes) {
+                Ok(None) => continue,
+                Ok(Some(item)) => Ok(Some(self.item(item))),
+                Err(Flaw::Cut) => {
                     self.cut = Some(at_line(self.line, self.origin, "the file is cut short in this line"));
                     Ok(None)
                 }
-                Err(_) if text == b"{" => Err(self.bad(
-                    "the JSON is spread over several lines; `jq -c .` puts each item on one, and for the answer of a \
-                     scan `jq -c '{Item: .Items[]}'` does",
-                )),
-                Err(error) => Err(self.bad(misshapen(text).unwrap_or(&format!("it is not JSON ({error})")))),
+                Err(Flaw::NoJson(text, error)) => {
+                    Err(self.bad(misshapen(text).unwrap_or(&format!("it is not JSON ({error})"))))
+                }
+                Err(Flaw::NoItem(why)) => Err(self.bad(&why)),
             };
         }
     }
 
-    fn item(&mut self, mut line: Value) -> Result<Item, Failure> {
-        if line.as_object().is_some_and(|members| members.len() == 1) && line["Item"].is_object() {
-            let item = &mut line["Item"];
-            if let Some((name, _)) = item
-                .as_object()
-                .into_iter()
-                .flatten()
-                .find(|(_, value)| !value.is_object())
-            {
-                let why =
-                    format!(r#"'{name:.64}' has no type; DynamoDB's JSON is like {{"S":"text"}} and {{"N":"1"}}"#);
-                return Err(self.bad(&why));
-            }
-            let mut json = canonical(item, &mut self.sum);
-            if json.len() > PLAIN_BYTES_MAX {
-                item.as_object_mut()
-                    .into_iter()
-                    .flatten()
-                    .for_each(|(_, value)| shorten_numbers(value));
-                json = item.to_string();
-            }
-            return Ok(Item { line: self.line, json });
+    fn item(&mut self, mut item: Value) -> Item {
+        let mut json = canonical(&mut item, &mut self.sum);
+        if json.len() > PLAIN_BYTES_MAX {
+            line::shorten(&mut item);
+            json = item.to_string();
         }
-        Err(self.bad(if line.is_array() {
-            "it is a JSON array, and a table's file has an item on each line; `jq -c '.[]'` makes those"
-        } else if line["Items"].is_array() {
-            "it is the answer of a scan; `jq -c '{Item: .Items[]}'` makes lines of it"
-        } else if line["record"].is_string() {
-            "it is of the export of a bucket, not of a table"
-        } else {
-            r#"it must be {"Item":{…}} in DynamoDB's JSON, and have no other field"#
-        }))
+        Item { line: self.line, json }
     }
 
     pub fn bad(&self, why: &str) -> Failure {

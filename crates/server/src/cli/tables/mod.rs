@@ -4,6 +4,7 @@
 pub mod export;
 pub mod import;
 mod items;
+mod line;
 mod s3;
 mod schema;
 pub mod source;
