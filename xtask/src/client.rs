@@ -114,14 +114,30 @@ impl Client {
 
     /// An operation of DynamoDB's protocol, at a server that takes any signature. It has to succeed.
     pub fn dynamodb(&self, address: &str, operation: &str, request: &Value) -> anyhow::Result<Value> {
+        let answer = self
+            .try_dynamodb(address, operation, &[], request)
+            .map_err(|error| anyhow!("{operation}: {error}"))?;
+        ensure!(answer.status == 200, "{operation}: {}", answer.body);
+        Ok(serde_json::from_str(&answer.body)?)
+    }
+
+    /// The same with more headers, whatever its answer is.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    pub fn try_dynamodb(
+        &self,
+        address: &str,
+        operation: &str,
+        headers: &[(&str, &str)],
+        request: &Value,
+    ) -> Result<Answer, String> {
         let mut post = self.agent.post(format!("http://{address}/"));
-        for (name, value) in DYNAMODB_HEADERS {
+        for (name, value) in DYNAMODB_HEADERS.iter().chain(headers) {
             post = post.header(*name, *value);
         }
         let post = post.header("X-Amz-Target", format!("DynamoDB_20120810.{operation}"));
-        let answer = read(post.send(request.to_string())).map_err(|error| anyhow!("{operation}: {error}"))?;
-        ensure!(answer.status == 200, "{operation}: {}", answer.body);
-        Ok(serde_json::from_str(&answer.body)?)
+        read(post.send(request.to_string()))
     }
 
     /// A node's metrics, each summed over its labels; none if it does not answer.

@@ -101,8 +101,14 @@ impl Key {
             }
             ("GETDEL", []) => json!(self.value.take()),
             ("SETNX", &[value]) => self.swap(None, value),
-            ("swap-script", &[old, new]) => self.swap(Some(old), new),
+            ("swap" | "swap-script" | "swap-both", &[old, new]) => self.swap(Some(old), new),
             ("INCRBY" | "add-script", &[more]) => json!(self.value.insert(self.value.unwrap_or(0) + more)),
+            // Two items that transactions keep equal.
+            ("get-both", []) => json!([self.value, self.value]),
+            ("add-both", &[more]) => {
+                self.value = Some(self.value.unwrap_or(0) + more);
+                json!("OK")
+            }
             ("SADD", &[member]) => json!(u8::from(self.members.insert(member))),
             ("SREM", &[member]) => json!(u8::from(self.members.remove(&member))),
             ("SMEMBERS", []) => json!(self.members),
@@ -163,6 +169,12 @@ mod tests {
     fn a_command_with_an_unknown_outcome_runs_once_or_never() {
         let ends_with = |sum| is_linearizable(&[("INCRBY", &[1], "1"), ("INCRBY", &[1], "?"), ("GET", &[], sum)]);
         assert_eq!(["null", "1", "2", "3"].map(ends_with), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_transaction_is_seen_whole_and_counts_once() {
+        let reads = |both| is_linearizable(&[("add-both", &[2], r#""OK""#), ("get-both", &[], both)]);
+        assert_eq!(["[2,2]", "[2,null]", "[4,4]"].map(reads), [true, false, false]);
     }
 
     #[test]

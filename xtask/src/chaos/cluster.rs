@@ -105,6 +105,11 @@ impl Cluster {
         self.started.elapsed().as_secs_f64()
     }
 
+    /// The same, for a history.
+    pub fn now_us(&self) -> u64 {
+        self.started.elapsed().as_micros() as u64
+    }
+
     /// Prints a line, and keeps it for the history of a broken promise.
     pub fn note(&self, line: String) {
         println!("chaos: {:>6.1} s  {line}", self.seconds());

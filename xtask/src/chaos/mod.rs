@@ -1,7 +1,7 @@
 //! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one
 //! machine. Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back.
 //! After each fault the ring must come to rest by itself, and at the end all replicas must hold the same. What clients
-//! of the consistent bucket were answered must be linearizable.
+//! of the consistent bucket and of tables were answered must be linearizable.
 
 mod access;
 mod calm;
@@ -9,6 +9,8 @@ mod change;
 mod cluster;
 mod fault;
 mod flood;
+mod group;
+mod history;
 mod known;
 mod meter;
 mod node;
@@ -20,6 +22,7 @@ mod sample;
 mod securing;
 mod stages;
 mod strong;
+mod tables;
 mod upgrade;
 mod wave;
 mod writer;
@@ -43,6 +46,7 @@ use self::meter::Meter;
 use self::report::Report;
 use self::sample::Sampler;
 use self::strong::Strong;
+use self::tables::Tables;
 use self::writer::{Totals, Writer};
 
 #[derive(clap::Args)]
@@ -95,7 +99,7 @@ pub struct Options {
     /// Secure the cluster, and rotate its token during the faults. With --upgrade-to: secure it after the upgrade.
     #[arg(long, conflicts_with_all = ["calm", "wave", "stages"])]
     secured: bool,
-    /// Where chaos.json, chaos.svg and the history strong.jsonl go.
+    /// Where chaos.json, chaos.svg and the histories strong.jsonl and tables.jsonl go.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
 }
@@ -118,7 +122,7 @@ pub fn check(root: &Path, words: &str, programs: &[(&str, &Path)]) -> anyhow::Re
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
     let is_calm = options.calm || options.wave;
-    let judge = (!is_calm).then(|| strong::build_judge(root)).transpose()?;
+    let judge = (!is_calm).then(|| history::build_judge(root)).transpose()?;
     children::adopt_orphans()?;
     let dir = root.join("target/chaos/nodes");
     let _ = std::fs::remove_dir_all(&dir);
@@ -180,11 +184,17 @@ fn inject_fault(
     let mut sampler = Sampler::new(cluster, tally);
     let mut marks = Vec::new();
     let strong = Strong::new(cluster)?;
+    // These clients don't sign their requests, and the previous release has no tables.
+    let has_tables = !options.secured && options.upgrade_to.is_none();
+    let tables = has_tables.then(|| Tables::new(cluster, options.seed)).transpose()?;
     let beside = |is_over: &AtomicBool| {
         std::thread::scope(|scope| {
             for client in 0..strong::CLIENTS {
                 let strong = &strong;
                 scope.spawn(move || strong.work(client, options.seed, is_over));
+            }
+            if let Some(tables) = &tables {
+                scope.spawn(|| tables.work(is_over));
             }
             sampler.work(is_over);
         })
@@ -198,20 +208,24 @@ fn inject_fault(
             Ok(())
         } else if options.stages {
             stages::run(options, cluster, &mut marks)
-        } else if options.secured {
-            rotation::during(cluster, || rounds::run(options, cluster, &strong, tally, &mut marks))
         } else {
-            rounds::run(options, cluster, &strong, tally, &mut marks)
+            let mut rounds = || rounds::run(options, cluster, &strong, tables.as_ref(), tally, &mut marks);
+            if options.secured {
+                rotation::during(cluster, rounds)
+            } else {
+                rounds()
+            }
         }
     });
     cluster.note("the load has ended; what was promised is looked up".to_owned());
     let ended = ended.and_then(|()| strong.read_everything());
+    let ended = ended.and_then(|()| tables.iter().try_for_each(Tables::read_everything));
     let names = writers.iter().flat_map(Writer::names).collect();
     let unequal = ended.and_then(|()| cluster.await_equal(names));
     all_at_once(writers, Writer::check_everything);
     let count = unequal.as_ref().ok().copied();
     std::fs::create_dir_all(out)?;
-    let report = Report::new(
+    let mut report = Report::new(
         options.seed,
         cluster,
         tally,
@@ -220,6 +234,7 @@ fn inject_fault(
         count,
         strong.judge(judge, out)?,
     );
+    report.tables = tables.map(|tables| tables.judge(judge, out)).transpose()?;
     report.write(out).context("cannot write the report")?;
     println!("{}chaos: report in {}", report.summary(), out.display());
     unequal?;

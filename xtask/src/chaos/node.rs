@@ -211,6 +211,10 @@ impl Node {
         self.base_port + 3
     }
 
+    pub fn dynamodb_address(&self) -> String {
+        format!("127.0.0.1:{}", self.base_port + 4)
+    }
+
     pub fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}{path}", self.base_port + 2)
     }

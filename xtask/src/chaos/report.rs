@@ -8,11 +8,10 @@ use serde::Serialize;
 
 use super::cluster::Cluster;
 use super::node::MEMORY_MAX_MIB;
-use super::plot;
 use super::rounds::Mark;
 use super::sample::Sample;
-use super::strong::Notes;
 use super::writer::Totals;
+use super::{plot, strong, tables};
 
 /// What a process is promised to take at most.
 const MEMORY_BYTES_MAX: u64 = (MEMORY_MAX_MIB + 150) << 20;
@@ -32,7 +31,8 @@ pub struct Report {
     /// Keys whose replicas differed at the end; none were compared if the nodes did not become whole.
     pub unequal_keys: Option<u64>,
     pub memory_bytes_max_of_a_node: u64,
-    pub strong: Notes,
+    pub strong: strong::Notes,
+    pub tables: Option<tables::Notes>,
     #[serde(rename = "troubles")]
     pub faults: Vec<Mark>,
     pub samples: Vec<Sample>,
@@ -46,7 +46,7 @@ impl Report {
         samples: Vec<Sample>,
         faults: Vec<Mark>,
         unequal_keys: Option<u64>,
-        strong: Notes,
+        strong: strong::Notes,
     ) -> Self {
         let tally = tally.lock().expect("no holder panics");
         let (largest, peak_bytes) = cluster.peak();
@@ -72,6 +72,7 @@ impl Report {
             unequal_keys,
             memory_bytes_max_of_a_node: peak_bytes,
             strong,
+            tables: None,
             faults,
             samples,
         }
@@ -79,7 +80,10 @@ impl Report {
 
     /// True if every promise was kept.
     pub fn is_clean(&self) -> bool {
-        self.broken_promises == 0 && self.strong.is_linearizable && self.unequal_keys == Some(0)
+        self.broken_promises == 0
+            && self.strong.history.is_linearizable
+            && self.tables.iter().all(tables::Notes::is_clean)
+            && self.unequal_keys == Some(0)
     }
 
     /// `chaos.json` and `chaos.svg` in a folder.
@@ -114,6 +118,7 @@ impl Report {
             self.unequal_keys
                 .map_or("not compared".to_owned(), |count| count.to_string())
         ));
+        text.extend(self.tables.iter().map(tables::Notes::summary));
         text + &self.strong.summary()
     }
 }

@@ -11,8 +11,10 @@ use serde::Serialize;
 use super::change::{self, Change};
 use super::cluster::{Cluster, REST_TIME_MAX, View};
 use super::fault::{Fault, Strike};
+use super::group;
 use super::node::{Node, Standing};
-use super::strong::{Strong, group};
+use super::strong::{self, Strong};
+use super::tables::Tables;
 use super::writer::Totals;
 use super::{Draw, Options, patiently};
 
@@ -46,6 +48,7 @@ pub fn run(
     options: &Options,
     cluster: &Cluster,
     strong: &Strong,
+    tables: Option<&Tables>,
     tally: &Mutex<Totals>,
     marks: &mut Vec<Mark>,
 ) -> anyhow::Result<()> {
@@ -64,6 +67,7 @@ pub fn run(
         let mark = round(cluster, change, fault, lasts, &mut draw);
         marks.push(mark.with_context(|| format!("{change:?} with {fault:?}"))?);
         strong.drill(marks.len() - 1)?;
+        tables.map_or(Ok(()), Tables::drill)?;
         let tally = tally.lock().expect("no holder panics");
         let (done, failed) = (tally.reads + tally.writes, tally.errors.values().sum::<u64>());
         cluster.note(format!(
@@ -85,7 +89,7 @@ fn deal<T: ValueEnum>(left: &mut Vec<T>, chosen: &[T], draw: &mut Draw) -> T {
 fn round(cluster: &Cluster, change: Change, fault: Fault, lasts: Duration, draw: &mut Draw) -> anyhow::Result<Mark> {
     let begun = change.begin(cluster, draw)?;
     let mut view = await_moves(cluster, draw.one_of(&[0, 0, 1, 1, 20, 40, 70, 100]))?;
-    view.strong_leader = group::leader(cluster);
+    view.strong_leader = group::leader(cluster, strong::BUCKET);
     let moves_left = view.moves();
     let is_aborted = draw.below(ABORTS_ONE_IN) == 0 && moves_left > 0;
     if is_aborted {

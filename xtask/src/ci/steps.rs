@@ -83,7 +83,8 @@ pub const PLAN: &[Round] = &[
             step("failing-calls", &[], failing_calls),
             step("judge", &[], judge),
             step("upgrade", &[], upgrade),
-            step("secured-chaos", &[], secured_chaos),
+            step("chaos", &[], |root| chaos(root, "")),
+            step("secured-chaos", &[], |root| chaos(root, "--secured ")),
             step("hosts", &[], crate::hosts::step),
             step("search", &[], search),
             step("mutants", &[], mutants),
@@ -310,10 +311,10 @@ fn upgrade(root: &Path) -> anyhow::Result<String> {
     Ok(format!(": from {:.7}", previous::COMMIT))
 }
 
-/// A minute of faults on a secured cluster whose token is being rotated.
-fn secured_chaos(root: &Path) -> anyhow::Result<String> {
-    let words = "--secured --minutes 1 --fault-seconds 8 --keys 2000 --rate 200 --partitions 32";
-    crate::chaos::check(root, words, &[("--torc", &crate::server::build_quickly(root)?)]).map(|()| String::new())
+/// A minute of faults.
+fn chaos(root: &Path, flags: &str) -> anyhow::Result<String> {
+    let words = format!("{flags}--minutes 1 --fault-seconds 8 --keys 2000 --rate 200 --partitions 32");
+    crate::chaos::check(root, &words, &[("--torc", &crate::server::build_quickly(root)?)]).map(|()| String::new())
 }
 
 fn mutants(root: &Path) -> anyhow::Result<String> {

@@ -22,7 +22,7 @@ pub struct Connection {
 
 impl Connection {
     pub fn open(node: &Node) -> io::Result<Self> {
-        Self::open_in(node, "strong")
+        Self::open_in(node, super::BUCKET)
     }
 
     pub fn open_in(node: &Node, bucket: &str) -> io::Result<Self> {

@@ -9,9 +9,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::{CLIENTS, Strong, group};
+use super::{BUCKET, CLIENTS, Strong};
 use crate::chaos::node::Node;
-use crate::chaos::patiently;
+use crate::chaos::{group, patiently};
 
 const RETURN_TIME_MAX: Duration = Duration::from_secs(60);
 /// Clients write for so long before the leader is killed, and after.
@@ -38,11 +38,11 @@ impl Strong<'_> {
             2 => self.cut_voters_apart()?,
             _ => {}
         }
-        group::await_rest(self.cluster).map(drop)
+        group::await_rest(self.cluster, BUCKET).map(drop)
     }
 
     fn kill_leader(&self) -> anyhow::Result<()> {
-        let leader = group::await_rest(self.cluster)?[0];
+        let leader = group::await_rest(self.cluster, BUCKET)?[0];
         let others = self
             .cluster
             .members()
@@ -86,7 +86,7 @@ impl Strong<'_> {
     }
 
     fn kill_majority(&self) -> anyhow::Result<()> {
-        let voters = group::await_rest(self.cluster)?;
+        let voters = group::await_rest(self.cluster, BUCKET)?;
         self.cluster
             .note(format!("all voters of strong but {} are killed", voters[0].name));
         voters[1..].iter().for_each(|node| node.kill());
@@ -96,7 +96,7 @@ impl Strong<'_> {
     }
 
     fn cut_voters_apart(&self) -> anyhow::Result<()> {
-        let voters = group::await_rest(self.cluster)?;
+        let voters = group::await_rest(self.cluster, BUCKET)?;
         self.cluster
             .note("the voters of strong are cut off from one another".to_owned());
         for node in &voters {

@@ -1,15 +1,10 @@
 //! Clients of the consistent bucket `strong`. They share a register, a counter, a set and a lock, and note every
-//! command with its times and its answer. The program in `xtask/judge` judges that history.
-//!
-//! Keys rotate, so that each has a short history. At the end every key is read once more.
+//! command in a [`History`]. At the end every key is read once more.
 
 mod connection;
 pub mod drills;
-pub mod group;
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -20,18 +15,12 @@ use serde_json::{Value, json};
 
 pub use self::connection::Connection;
 use super::cluster::Cluster;
-use super::{Draw, patiently};
-use crate::children;
+use super::history::{BEAT_US, History, Line};
+use super::{Draw, group, patiently};
 
+pub const BUCKET: &str = "strong";
 pub const CLIENTS: u64 = 6;
-/// Clients begin their commands at multiples of this, so that the commands overlap.
-const BEAT_US: u64 = 40_000;
-/// Keys rotate after so many commands.
-const GENERATION_COMMANDS: u64 = 600;
-/// An unknown outcome counts as so many commands: each one doubles the judge's search.
-const UNKNOWN_COMMANDS: u64 = 60;
 const LOCK_TTL_MS: i64 = 1_000;
-const JUDGE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 const READ_TIME_MAX: Duration = Duration::from_secs(30);
 /// These errors promise that nothing was written.
 const REFUSALS: [&str; 3] = ["NOREPLICAS", "BUSY", "DISKFULL"];
@@ -48,23 +37,9 @@ pub struct Strong<'a> {
 /// What the clients and the drills have seen.
 #[derive(Debug, Default, Serialize)]
 pub struct Notes {
-    #[serde(skip)]
-    history: String,
-    #[serde(skip)]
-    age: u64,
-    /// By command.
-    answered: BTreeMap<&'static str, u64>,
-    errors: BTreeMap<String, u64>,
+    #[serde(flatten)]
+    pub history: History,
     drills: drills::Results,
-    pub is_linearizable: bool,
-}
-
-/// Builds the judge, and says where it is.
-pub fn build_judge(root: &Path) -> anyhow::Result<PathBuf> {
-    let mut build = children::cargo(root);
-    build.args(["build", "--locked", "--manifest-path", "xtask/judge/Cargo.toml"]);
-    children::run(build.args(["--target-dir", "target/judge"]), JUDGE_TIME_MAX)?;
-    Ok(root.join("target/judge/debug/torc-judge"))
 }
 
 impl<'a> Strong<'a> {
@@ -75,7 +50,7 @@ impl<'a> Strong<'a> {
             notes: Mutex::default(),
         };
         strong.insist("register-0", "SET", &[0])?;
-        group::await_rest(cluster)?;
+        group::await_rest(cluster, BUCKET)?;
         Ok(strong)
     }
 
@@ -84,7 +59,7 @@ impl<'a> Strong<'a> {
         let mut draw = Draw::new(seed, u64::MAX - client);
         let (mut kept, mut seen, mut token) = (None, 0, None);
         while !is_over.load(Ordering::Relaxed) {
-            std::thread::sleep(Duration::from_micros(BEAT_US - self.now_us() % BEAT_US));
+            std::thread::sleep(Duration::from_micros(BEAT_US - self.cluster.now_us() % BEAT_US));
             let open = || Connection::open(draw.one_of(&self.cluster.members())).ok();
             let Some(mut connection) = kept.take().or_else(open) else {
                 continue;
@@ -119,7 +94,7 @@ impl<'a> Strong<'a> {
 
     /// Reads every key, so that the judge also sees what was lost long after it was written.
     pub fn read_everything(&self) -> anyhow::Result<()> {
-        let last = self.notes().age / GENERATION_COMMANDS;
+        let last = self.notes().history.generation();
         for generation in 0..=last {
             for (kind, verb) in [
                 ("register", "GET"),
@@ -135,9 +110,8 @@ impl<'a> Strong<'a> {
 
     /// Writes the history into a folder, and has it judged.
     pub fn judge(self, judge: &Path, folder: &Path) -> anyhow::Result<Notes> {
-        let (mut notes, file) = (std::mem::take(&mut *self.notes()), folder.join("strong.jsonl"));
-        std::fs::write(&file, &notes.history)?;
-        notes.is_linearizable = children::run(Command::new(judge).arg(file), JUDGE_TIME_MAX).is_ok();
+        let mut notes = std::mem::take(&mut *self.notes());
+        notes.history.judge(judge, &folder.join("strong.jsonl"))?;
         Ok(notes)
     }
 
@@ -154,7 +128,7 @@ impl<'a> Strong<'a> {
         patiently(READ_TIME_MAX, ask).with_context(|| format!("strong does not answer {verb} {key}"))
     }
 
-    /// Sends a command and notes it. A refused one stays out of the history: the judge objects if its effect shows.
+    /// Sends a command and notes it.
     fn call(
         &self,
         client: u64,
@@ -170,60 +144,48 @@ impl<'a> Strong<'a> {
         };
         let texts: Vec<String> = numbers.iter().map(i64::to_string).collect();
         words.extend(texts.iter().map(String::as_str));
-        let began_us = self.now_us();
+        let began_us = self.cluster.now_us();
         let answer = connection
             .ask(&words)
             .unwrap_or_else(|error| Err(format!("connection {error}")));
-        let mut line = json!({
-            "key": key, "client": client, "node": connection.node, "verb": verb, "numbers": numbers,
-            "answer": answer.as_ref().ok(), "began_us": began_us, "ended_us": self.now_us(),
-        });
-        let mut notes = self.notes();
+        let mut line = Line {
+            key,
+            client,
+            node: &connection.node,
+            verb,
+            numbers,
+            answer: answer.clone().unwrap_or_default(),
+            began_us,
+            ended_us: Some(self.cluster.now_us()),
+        };
+        let history = &mut self.notes().history;
         if let Err(error) = &answer {
             let kind = error.split(' ').next().unwrap_or_default();
-            *notes.errors.entry(kind.to_owned()).or_default() += 1;
+            history.count_error(kind);
             match kind {
                 _ if REFUSALS.contains(&kind) => anyhow::bail!("{error}"),
                 "UNKNOWN" | "connection" if ["GET", "SMEMBERS"].contains(&verb) => anyhow::bail!("{error}"),
-                "UNKNOWN" | "connection" => line["ended_us"] = Value::Null,
+                "UNKNOWN" | "connection" => line.ended_us = None,
                 // No model gives this answer.
-                _ => line["answer"] = json!(error),
+                _ => line.answer = json!(error),
             }
-            notes.age += UNKNOWN_COMMANDS;
-        } else {
-            *notes.answered.entry(verb).or_default() += 1;
-            notes.age += 1;
         }
-        notes.history.push_str(&format!("{line}\n"));
+        history.add(&line);
         answer.map_err(anyhow::Error::msg)
     }
 
     fn key(&self, kind: &str) -> String {
-        format!("{kind}-{}", self.notes().age / GENERATION_COMMANDS)
+        format!("{kind}-{}", self.notes().history.generation())
     }
 
     fn notes(&self) -> MutexGuard<'_, Notes> {
         self.notes.lock().expect("no holder panics")
-    }
-
-    fn now_us(&self) -> u64 {
-        (self.cluster.seconds() * 1e6) as u64
     }
 }
 
 impl Notes {
     /// A few lines.
     pub fn summary(&self) -> String {
-        let verdict = if self.is_linearizable {
-            "linearizable"
-        } else {
-            "NOT PROVEN LINEARIZABLE"
-        };
-        let answered: u64 = self.answered.values().sum();
-        format!(
-            "chaos: strong: {answered} commands answered, {verdict}; errors: {:?}\n{}",
-            self.errors,
-            self.drills.summary()
-        )
+        format!("chaos: strong: {}\n{}", self.history.summary(), self.drills.summary())
     }
 }

@@ -1,4 +1,4 @@
-//! The group of the bucket `strong`, as its nodes describe it.
+//! The group of a consistent bucket, as its nodes describe it.
 
 use std::collections::BTreeSet;
 
@@ -6,9 +6,9 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::chaos::cluster::{Cluster, REST_TIME_MAX};
-use crate::chaos::node::Node;
-use crate::chaos::patiently;
+use super::cluster::{Cluster, REST_TIME_MAX};
+use super::node::Node;
+use super::patiently;
 
 #[derive(Debug, Deserialize)]
 struct Group {
@@ -21,20 +21,20 @@ struct Group {
     copy: Value,
 }
 
-pub fn leader(cluster: &Cluster) -> Option<String> {
-    seen_by(cluster.contact()).ok()?.leader
+pub fn leader(cluster: &Cluster, bucket: &str) -> Option<String> {
+    seen_by(cluster.contact(), bucket).ok()?.leader
 }
 
 /// Waits until the voters are the replicas and all are caught up: only then may the next disk be lost. The leader comes
 /// first.
-pub fn await_rest(cluster: &Cluster) -> anyhow::Result<Vec<&Node>> {
+pub fn await_rest<'a>(cluster: &'a Cluster, bucket: &str) -> anyhow::Result<Vec<&'a Node>> {
     let look = || {
-        let Group { leader, replicas, .. } = seen_by(cluster.contact())?;
+        let Group { leader, replicas, .. } = seen_by(cluster.contact(), bucket)?;
         let mut nodes = cluster.members();
         nodes.retain(|node| replicas.contains(&node.name));
         nodes.sort_by_key(|node| Some(&node.name) != leader.as_ref());
         for node in &nodes {
-            let mut group = seen_by(node)?;
+            let mut group = seen_by(node, bucket)?;
             group.voters.sort();
             let agrees = group.leader == leader && group.voters.iter().eq(&replicas);
             ensure!(
@@ -45,13 +45,13 @@ pub fn await_rest(cluster: &Cluster) -> anyhow::Result<Vec<&Node>> {
         }
         Ok(nodes)
     };
-    patiently(REST_TIME_MAX, look).context("the group of strong does not come to rest")
+    patiently(REST_TIME_MAX, look).with_context(|| format!("the group of {bucket} does not come to rest"))
 }
 
-fn seen_by(node: &Node) -> anyhow::Result<Group> {
+fn seen_by(node: &Node, bucket: &str) -> anyhow::Result<Group> {
     let groups: Vec<Group> = serde_json::from_value(node.ask("/v1/status")?["groups"].take())?;
     groups
         .into_iter()
-        .find(|group| group.bucket == "strong")
-        .context("there is no bucket strong")
+        .find(|group| group.bucket == bucket)
+        .with_context(|| format!("there is no bucket {bucket}"))
 }

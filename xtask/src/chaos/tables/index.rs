@@ -1,0 +1,120 @@
+//! A table whose global index is created, backfilled and dropped again and again while clients write. Before each drop
+//! the clients pause, and the index must hold what a filtered scan of the table finds.
+
+use std::collections::BTreeSet;
+use std::sync::RwLock;
+
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
+
+use super::requests::with;
+use super::sdk::Sdk;
+use crate::chaos::cluster::REST_TIME_MAX;
+use crate::chaos::{Draw, patiently};
+
+pub const TABLE: &str = "indexed";
+const INDEX: &str = "by_g";
+/// Enough for a backfill of many steps, and for few items to be written twice between two comparisons.
+const ITEMS: u64 = 4_000;
+const BATCH_ITEMS: u64 = 25;
+
+#[derive(Default)]
+pub struct Indexed {
+    /// Writers share it, and a comparison has it alone.
+    pause: RwLock<()>,
+}
+
+impl Indexed {
+    pub fn fill(sdk: &mut Sdk) -> anyhow::Result<Self> {
+        for first in (0..ITEMS).step_by(BATCH_ITEMS as usize) {
+            let put = |number| json!({"PutRequest": {"Item": item(number, &mut sdk.draw)}});
+            let puts = Vec::from_iter((first..first + BATCH_ITEMS).map(put));
+            sdk.ask("BatchWriteItem", &json!({"RequestItems": {TABLE: puts}}))?;
+        }
+        Ok(Self::default())
+    }
+
+    /// An item enters the index, moves in it or leaves it. The outcome does not matter.
+    pub fn write(&self, sdk: &mut Sdk) {
+        let Ok(_writing) = self.pause.try_read() else {
+            return;
+        };
+        let item = item(sdk.draw.below(ITEMS), &mut sdk.draw);
+        let at = json!({"TableName": TABLE, "Key": {"k": item["k"]}});
+        let update = json!({"UpdateExpression": "ADD g :v", "ExpressionAttributeValues": {":v": item["v"]}});
+        let _ = match sdk.draw.below(6) {
+            0 => sdk.call("DeleteItem", &at),
+            1 => sdk.call("UpdateItem", &with(at, json!({"UpdateExpression": "REMOVE g"}))),
+            2 | 3 => sdk.call("UpdateItem", &with(at, update)),
+            _ => sdk.call("PutItem", &json!({"TableName": TABLE, "Item": item})),
+        };
+    }
+
+    /// The life of one index.
+    pub fn create_compare_and_drop(&self, sdk: &mut Sdk) -> anyhow::Result<()> {
+        let create = json!({"Create": {
+            "IndexName": INDEX, "KeySchema": [{"AttributeName": "g", "KeyType": "HASH"}],
+            "Projection": {"ProjectionType": "ALL"},
+        }});
+        let defined = json!({"AttributeDefinitions": [{"AttributeName": "g", "AttributeType": "N"}]});
+        change(sdk, &with(update_of(create), defined), None, Some("ACTIVE"))?;
+        let paused = self.pause.write().expect("no holder panics");
+        // A follower may answer for the index, and a write whose outcome was unknown may still arrive.
+        patiently(REST_TIME_MAX, || compare(sdk))?;
+        drop(paused);
+        let delete = update_of(json!({"Delete": {"IndexName": INDEX}}));
+        change(sdk, &delete, Some("ACTIVE"), None)
+    }
+}
+
+fn item(number: u64, draw: &mut Draw) -> Value {
+    let mut item = json!({"k": {"S": number.to_string()}, "v": {"N": draw.below(1_000_000).to_string()}});
+    if draw.below(4) > 0 {
+        item["g"] = json!({"N": draw.below(50).to_string()});
+    }
+    item
+}
+
+fn update_of(index: Value) -> Value {
+    json!({"TableName": TABLE, "GlobalSecondaryIndexUpdates": [index]})
+}
+
+/// Sends the update while the index has the status `from`, until it has `to`.
+fn change(sdk: &mut Sdk, update: &Value, from: Option<&str>, to: Option<&str>) -> anyhow::Result<()> {
+    patiently(REST_TIME_MAX, || {
+        let table = sdk.ask("DescribeTable", &json!({"TableName": TABLE}))?;
+        let status = table["Table"]["GlobalSecondaryIndexes"][0]["IndexStatus"].as_str();
+        if status == from {
+            sdk.ask("UpdateTable", update)?;
+        }
+        ensure!(status == to, "the index is {status:?}");
+        Ok(())
+    })
+    .with_context(|| format!("the index does not become {to:?}"))
+}
+
+fn compare(sdk: &mut Sdk) -> anyhow::Result<()> {
+    let filtered = json!({"ConsistentRead": true, "FilterExpression": "attribute_exists(g)"});
+    let (in_table, in_index) = (scan(sdk, filtered)?, scan(sdk, json!({"IndexName": INDEX}))?);
+    ensure!(!in_table.is_empty(), "the table has lost its items");
+    let lacking = in_table.difference(&in_index).next();
+    ensure!(lacking.is_none(), "the index lacks {lacking:?}");
+    let surplus = in_index.difference(&in_table).next();
+    ensure!(surplus.is_none(), "only the index has {surplus:?}");
+    Ok(())
+}
+
+fn scan(sdk: &mut Sdk, request: Value) -> anyhow::Result<BTreeSet<String>> {
+    let (mut request, mut items) = (with(request, json!({"TableName": TABLE})), BTreeSet::new());
+    loop {
+        let mut page = sdk.ask("Scan", &request)?;
+        for item in page["Items"].as_array_mut().context("a page has items")? {
+            item.sort_all_objects();
+            ensure!(items.insert(item.to_string()), "a scan has {item} twice");
+        }
+        match page["LastEvaluatedKey"].take() {
+            Value::Null => return Ok(items),
+            key => request["ExclusiveStartKey"] = key,
+        }
+    }
+}
