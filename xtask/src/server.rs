@@ -57,7 +57,7 @@ impl Durability {
 /// What runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Debian's Redis with an append-only file.
+    /// Redis, or a server that takes arguments as it does: Valkey, Kvrocks.
     Redis,
     /// One node of Torc.
     Torc,
@@ -96,7 +96,8 @@ pub struct Server {
     kind: Kind,
     program: PathBuf,
     folder: PathBuf,
-    durability: Durability,
+    /// Of a Redis, beside its address and folder.
+    arguments: Vec<String>,
     base_port: u16,
     children: Vec<Child>,
     /// Where its nodes speak the Redis protocol; those of etcd: gRPC; dynalite: DynamoDB's.
@@ -144,11 +145,21 @@ fn build_with(root: &Path, profile: &str) -> anyhow::Result<()> {
 impl Server {
     /// Starts a server on a folder and waits until it answers.
     pub fn start(kind: Kind, program: &Path, folder: &Path, durability: Durability) -> anyhow::Result<Server> {
+        let server = Self::start_with(kind, program, folder, Vec::new())?;
+        let is_one_torc = matches!(kind, Kind::Torc | Kind::TorcWithin(_) | Kind::TorcOfShards(_));
+        if is_one_torc && durability != Durability::Always {
+            server.make_bucket_anew(durability)?;
+        }
+        Ok(server)
+    }
+
+    /// The same for a Redis, whose arguments decide its durability.
+    pub fn start_with(kind: Kind, program: &Path, folder: &Path, arguments: Vec<String>) -> anyhow::Result<Server> {
         let mut server = Server {
             kind,
             program: program.to_owned(),
             folder: folder.to_owned(),
-            durability,
+            arguments,
             base_port: free_base_port()?,
             children: Vec::new(),
             addresses: Vec::new(),
@@ -156,20 +167,16 @@ impl Server {
             pids: Vec::new(),
         };
         server.launch()?;
-        let is_one_torc = matches!(kind, Kind::Torc | Kind::TorcWithin(_) | Kind::TorcOfShards(_));
-        if is_one_torc && durability != Durability::Always {
-            server.make_bucket_anew()?;
-        }
         Ok(server)
     }
 
     /// The bucket `redis` of a new cluster is `synced`, and a bucket's durability can't change.
-    fn make_bucket_anew(&self) -> anyhow::Result<()> {
+    fn make_bucket_anew(&self, durability: Durability) -> anyhow::Result<()> {
         let (client, url) = (
             Client::new(),
             format!("http://127.0.0.1:{}/v1/buckets/redis", self.base_port + 2),
         );
-        let settings = serde_json::json!({"conflict": "lww", "durability": self.durability.torc()});
+        let settings = serde_json::json!({"conflict": "lww", "durability": durability.torc()});
         client.json("DELETE", &url, None)?;
         client.json("PUT", &url, Some(&settings)).map(drop)
     }
@@ -193,15 +200,6 @@ impl Server {
             .collect()
     }
 
-    /// kill -9, then the same again on the same folder.
-    pub fn kill_and_restart(&mut self) -> anyhow::Result<()> {
-        for child in &mut self.children {
-            children::end_group(child);
-        }
-        self.children.clear();
-        self.launch()
-    }
-
     /// kill -9 of one node of `torc dev`.
     pub fn kill_node(&self, index: usize) -> anyhow::Result<()> {
         let pid = Pid::from_raw(self.pids[index].cast_signed()).context("a node has a process")?;
@@ -218,8 +216,6 @@ impl Server {
     }
 
     fn launch(&mut self) -> anyhow::Result<()> {
-        self.addresses.clear();
-        self.pids.clear();
         match self.kind {
             Kind::Redis => self.launch_redis(self.base_port, &self.folder.clone())?,
             Kind::ThreeRedis => {
@@ -247,23 +243,10 @@ impl Server {
     }
 
     fn launch_redis(&mut self, port: u16, folder: &Path) -> anyhow::Result<()> {
-        let mut command = Command::new("redis-server");
-        // No snapshots: the append-only file alone is what makes writes durable, as Torc's journal does.
-        command.args([
-            "--bind",
-            "127.0.0.1",
-            "--port",
-            &port.to_string(),
-            "--save",
-            "",
-            "--appendonly",
-            "yes",
-        ]);
-        command
-            .args(["--appendfsync", self.durability.redis()])
-            .arg("--dir")
-            .arg(folder);
-        self.add(logged(&mut command, &folder.join("redis.log"))?, "redis-server", port)
+        let mut command = Command::new(&self.program);
+        command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--dir"]);
+        command.arg(folder).args(&self.arguments);
+        self.add(logged(&mut command, &folder.join("server.log"))?, "the server", port)
     }
 
     fn launch_etcd(&mut self) -> anyhow::Result<()> {
@@ -272,7 +255,7 @@ impl Server {
         let members = ports.map(|port| format!("{port}={}", url(port + 1))).join(",");
         for port in ports {
             let (name, clients, peers) = (port.to_string(), url(port), url(port + 1));
-            let mut command = Command::new("etcd");
+            let mut command = Command::new(&self.program);
             command
                 .current_dir(&folder)
                 .args(["--name", &name, "--initial-cluster", &members])

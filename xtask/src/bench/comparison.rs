@@ -1,38 +1,15 @@
-//! Alternating runs of one case against both servers, and the medians of what they measured.
+//! The medians of what `torc bench` or the DynamoDB load measured on one side of a comparison.
 
 use serde::Serialize;
 
-use super::case::Case;
-use super::load::{Generator, Measurement};
-use crate::server::Server;
-
-/// One case on both sides.
-#[derive(Debug, Serialize)]
-pub struct Comparison {
-    pub case: Case,
-    /// Redis.
-    pub redis: Side,
-    /// Torc.
-    pub torc: Side,
-    /// Torc's median throughput over Redis's: above 1 is better.
-    pub throughput_ratio: f64,
-    /// Torc's median server CPU of an operation over Redis's: below 1 is better.
-    pub cpu_ratio: f64,
-}
-
-/// One case on three nodes.
-#[derive(Debug, Serialize)]
-pub struct Cluster {
-    pub case: Case,
-    pub torc: Side,
-}
+use super::load::Measurement;
 
 /// All runs of one side.
 #[derive(Debug, Serialize)]
 pub struct Side {
     /// The median of each number by itself.
     pub median: Measurement,
-    /// (Highest − lowest) throughput over the median: how far the runs can be trusted.
+    /// Of the throughput.
     pub spread: f64,
     /// Each run.
     pub runs: Vec<Measurement>,
@@ -51,65 +28,18 @@ impl Side {
             p99_9_us: by(|run| run.p99_9_us),
             peak_memory_bytes: runs.iter().map(|run| run.peak_memory_bytes).max().unwrap_or(0),
         };
-        let highest = runs
-            .iter()
-            .map(|run| run.operations_per_second)
-            .fold(f64::MIN, f64::max);
-        let lowest = runs
-            .iter()
-            .map(|run| run.operations_per_second)
-            .fold(f64::MAX, f64::min);
         Side {
-            spread: (highest - lowest) / median.operations_per_second,
+            spread: spread(&Vec::from_iter(runs.iter().map(|run| run.operations_per_second))),
             median,
             runs,
         }
     }
 }
 
-/// Runs a case `pairs` times on each side, in turn.
-pub fn run(
-    generator: &Generator,
-    case: &Case,
-    pairs: usize,
-    redis: &Server,
-    torc: &Server,
-) -> anyhow::Result<Comparison> {
-    let (mut first, mut second) = (Vec::new(), Vec::new());
-    for _ in 0..pairs {
-        first.push(generator.measure(redis, case)?);
-        second.push(generator.measure(torc, case)?);
-    }
-    let (redis, torc) = (Side::of(first), Side::of(second));
-    let throughput_ratio = torc.median.operations_per_second / redis.median.operations_per_second;
-    let cpu_ratio = torc.median.server_cpu_us / redis.median.server_cpu_us;
-    println!(
-        "{}: {:.0} against {:.0} operations/s, ratio {throughput_ratio:.2}; CPU ratio {cpu_ratio:.2}",
-        case.name(),
-        torc.median.operations_per_second,
-        redis.median.operations_per_second,
-    );
-    Ok(Comparison {
-        case: *case,
-        redis,
-        torc,
-        throughput_ratio,
-        cpu_ratio,
-    })
-}
-
-/// Runs a case as often on three nodes alone.
-pub fn run_cluster(generator: &Generator, case: &Case, runs: usize, server: &Server) -> anyhow::Result<Cluster> {
-    let runs = (0..runs)
-        .map(|_| generator.measure(server, case))
-        .collect::<anyhow::Result<Vec<_>>>()?;
-    let torc = Side::of(runs);
-    println!(
-        "three nodes, {}: {:.0} operations/s",
-        case.name(),
-        torc.median.operations_per_second
-    );
-    Ok(Cluster { case: *case, torc })
+/// (Highest − lowest) over the median: how far runs can be trusted. There is at least one.
+pub fn spread(values: &[f64]) -> f64 {
+    let of = |pick: fn(f64, f64) -> f64| values.iter().copied().fold(values[0], pick);
+    (of(f64::max) - of(f64::min)) / median(values.to_vec())
 }
 
 /// The middle one, or the mean of the middle two; there is at least one.

@@ -6,7 +6,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::case::Case;
+use super::entrants::Entrant;
+use super::run::Answered;
 use crate::server::Server;
 
 /// How the generator is run.
@@ -16,8 +17,6 @@ pub struct Generator {
     pub program: PathBuf,
     /// Measured seconds of one run.
     pub seconds: f64,
-    /// The bucket, if it is not that of database 0.
-    pub bucket: Option<&'static str>,
     /// Keys.
     pub keys: u64,
     /// Bytes of a value.
@@ -236,24 +235,35 @@ impl Generator {
         Ok(report.run.context("the generator reports the run")?.series)
     }
 
-    /// One run of a case. A failed operation or a missing key makes the numbers worthless: an error.
-    pub fn measure(&self, server: &Server, case: &Case) -> anyhow::Result<Measurement> {
-        self.run(
-            server,
-            &case.name(),
-            &[
-                "--mix",
-                case.operation.mix(),
-                "--connections",
-                &case.connections.to_string(),
-                "--pipeline",
-                &case.pipeline.to_string(),
-                "--duration",
-                &self.seconds.to_string(),
-                "--warm-up",
-                &(self.seconds / 3.0).to_string(),
-            ],
-        )
+    /// One run of a mix. A failed operation or a missing key makes the numbers worthless: an error.
+    pub fn measure(&self, server: &Server, mix: &str, connections: usize) -> anyhow::Result<Measurement> {
+        let (seconds, warm_up) = (self.seconds, self.seconds / 3.0);
+        let arguments = format!("--mix {mix} --connections {connections} --duration {seconds} --warm-up {warm_up}");
+        self.run(server, mix, &Vec::from_iter(arguments.split(' ')))
+    }
+
+    /// The same without a warm-up, on 50 connections, and on the keys that [`super::workload::Workload::Set`] writes.
+    pub fn run_mix(&self, entrant: &Entrant, mix: &str, pipeline: u64, seed: u64) -> anyhow::Result<Answered> {
+        // A server that stalls its writers is slow, not broken.
+        let mut arguments = format!(
+            "--mix {mix} --connections 50 --pipeline {pipeline} --seed {seed} --duration {} --warm-up 0 \
+             --key-prefix key: --timeout-ms 60000",
+            self.seconds
+        );
+        if entrant.database != 0 {
+            arguments += &format!(" --database {}", entrant.database);
+        }
+        let (server, arguments) = (&entrant.server, Vec::from_iter(arguments.split(' ')));
+        let report = self.generate(&server.addresses, &server.pids, self.keys, &arguments)?;
+        let run = report.run.context("the generator reports the run")?;
+        ensure!(run.missing == 0, "{mix}: {} keys missing", run.missing);
+        let (operations, measured) = (run.operations, run.measurement(mix)?);
+        Ok(Answered {
+            operations,
+            operations_per_second: measured.operations_per_second,
+            p50_us: measured.p50_us,
+            p99_us: measured.p99_us,
+        })
     }
 
     fn run(&self, server: &Server, name: &str, arguments: &[&str]) -> anyhow::Result<Measurement> {
@@ -276,7 +286,6 @@ impl Generator {
             ])
             .args(["--resp", &addresses.join(",")])
             .args(pids.iter().flat_map(|pid| ["--server-pid", pid]))
-            .args(self.bucket.iter().flat_map(|bucket| ["--bucket", bucket]))
             .args(arguments)
             .stdin(Stdio::null())
             .output()

@@ -1,152 +1,83 @@
-//! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has
-//! five times more data than memory, three that repair what differs between them, one with more threads, three of which
-//! one is killed, a consistent bucket against etcd, what keys and TLS cost, and the DynamoDB port against dynalite.
+//! `cargo xtask bench`: Torc against Valkey, Redis, Kvrocks, etcd and dynalite at the same durability, and what its own
+//! mechanisms cost. [`options::Part`] lists the parts; each has a file or folder.
 //!
-//! Runs alternate (Redis, Torc, Redis, Torc, …), so that a machine that slows down slows both; what is compared are
-//! medians. Every result stands beside the disk's fdatasync rate; directories in memory are refused.
+//! Runs alternate between the servers, so that a machine that slows down slows all; what is compared are medians. Every
+//! result stands beside the disk's fdatasync rate; directories in memory are refused.
 
-mod case;
+mod cgroup;
+mod chart;
+mod cluster;
 mod comparison;
+mod connection;
+mod cpu;
 mod dynamodb;
+mod entrants;
 mod etcd;
+mod expiry;
 mod failover;
-mod grpc;
 mod load;
 mod loading;
-mod memory;
+mod options;
 mod picture;
 mod repair;
+mod run;
 mod security;
 mod shards;
+mod single;
+mod standing;
 mod table;
+mod valkey_benchmark;
+mod workload;
+mod ycsb;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::Context;
-use clap::{Args, ValueEnum};
+use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::children;
-use crate::packages::{self, Program};
 use crate::server::{self, Durability, Kind, Server};
-use case::{Case, Operation};
-use comparison::{Cluster, Comparison};
+use entrants::Rival;
 use failover::Failover;
 use load::{Disk, Generator};
+pub use options::Options;
+use options::Part;
 use repair::Repair;
-use shards::Sharded;
 
 /// How many keys both sides hold.
 const KEYS: u64 = 100_000;
 
-/// Options of the comparison.
-#[derive(Debug, Clone, Args)]
-pub struct Options {
-    /// A short run: 50 connections only, three pairs of one second.
-    #[arg(long)]
-    quick: bool,
-    /// Try the harness itself: Redis on both sides, so all ratios should be near 1.
-    #[arg(long)]
-    self_check: bool,
-    /// Pairs of runs of each case [default: 5, quick: 3, only security: 7].
-    #[arg(long)]
-    pairs: Option<usize>,
-    /// Measured seconds of each run [default: 3, quick or only security: 1].
-    #[arg(long)]
-    seconds: Option<f64>,
-    /// Where the servers keep their data; must be on a disk [default: target/bench/data].
-    #[arg(long, value_name = "DIR")]
-    dir: Option<PathBuf>,
-    /// One part alone.
-    #[arg(long, value_enum)]
-    only: Option<Part>,
-    /// Measure this `torc` instead of one that is built now with the profile `dist`.
-    #[arg(long, value_name = "FILE")]
-    program: Option<PathBuf>,
-    /// An older `torc`, with which the part `security` compares an unsecured node.
-    #[arg(long, value_name = "FILE")]
-    before: Option<PathBuf>,
-    /// Keys of the nodes in the anti-entropy benchmark.
-    #[arg(long, default_value_t = 1_000_000)]
-    repair_keys: u64,
-    /// Items of the large table in the part `dynamodb`.
-    #[arg(long, default_value_t = 10_000_000)]
-    table_items: u64,
-}
-
-/// What is measured.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Part {
-    /// One node against Redis.
-    Single,
-    /// Three nodes at quorum.
-    Cluster,
-    /// Reads from five times more data than memory.
-    Memory,
-    /// Reads while two million documents are loaded.
-    Loading,
-    /// Three nodes whose copies differ.
-    Repair,
-    /// One node with more threads.
-    Shards,
-    /// Three nodes of which one is killed and returns.
-    Failover,
-    /// A consistent bucket on three nodes against etcd.
-    Etcd,
-    /// What keys and TLS cost one node, and Valkey.
-    Security,
-    /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.
-    Dynamodb,
-}
-
-impl Options {
-    fn wants(&self, part: Part) -> bool {
-        self.only.is_none_or(|only| only == part)
-    }
-
-    fn pairs(&self) -> usize {
-        // Differences of a few percent need many runs.
-        let usual = if self.only == Some(Part::Security) { 7 } else { 5 };
-        self.pairs.unwrap_or(if self.quick { 3 } else { usual }).max(1)
-    }
-
-    fn seconds(&self) -> f64 {
-        let is_short = self.quick || self.only == Some(Part::Security);
-        self.seconds.unwrap_or(if is_short { 1.0 } else { 3.0 })
-    }
-}
-
 /// All that was measured, as written to the JSON file.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Results {
     /// Redis stood on both sides.
     pub self_check: bool,
     /// Why some results are missing.
     pub ended_early: Option<String>,
-    /// Pairs of runs of each case.
+    /// Pairs of runs of each case, in the parts that name no pace of their own.
     pub pairs: usize,
     /// Measured seconds of each run.
     pub seconds: f64,
     /// Processors of the machine.
     pub processors: usize,
-    /// What `redis-server --version` says.
-    pub redis_version: String,
     /// The disk, once before each part.
     pub disks: Vec<Disk>,
-    /// One node against Redis.
-    pub comparisons: Vec<Comparison>,
-    /// The same after both were killed and started again.
-    pub after_kill: Vec<Comparison>,
+    /// The common commands on one node.
+    pub single: Option<single::Single>,
     /// Three nodes.
-    pub cluster: Vec<Cluster>,
-    /// One node with memory for all of the data (in Redis's place) against one with memory for a fifth.
-    pub memory: Vec<Comparison>,
+    pub cluster: Vec<cluster::Cluster>,
+    /// One node with more data than memory.
+    pub ycsb: Option<ycsb::Ycsb>,
     /// One node that is loaded while clients read.
     pub loading: Option<loading::Loading>,
     /// Three nodes that repair their differences.
     pub repair: Option<Repair>,
     /// One node with one, two and three shards.
-    pub shards: Vec<Sharded>,
+    pub shards: Option<shards::Shards>,
+    /// Keys that are written with a ttl, and expire.
+    pub expiry: Option<expiry::Expiry>,
     /// A minute in which a node is killed and returns.
     pub failover: Option<Failover>,
     /// Three nodes against etcd.
@@ -157,167 +88,111 @@ pub struct Results {
     pub dynamodb: Option<dynamodb::Port>,
 }
 
-/// Builds, measures, prints, and writes `target/bench/bench.json` and `bench.md`.
+/// Builds, measures, prints, and writes `bench.json`, `bench.md` and the pictures into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    if !packages::is_present("redis-server") {
-        println!(
-            "redis-server is missing: installing Debian's package (it may start a service of its own on port 6379)"
-        );
-    }
-    packages::ensure(&[Program {
-        command: "redis-server",
-        package: "redis-server",
-    }])?;
+    let found = |program: &PathBuf| program.canonicalize().with_context(|| program.display().to_string());
+    let before = options.before.as_ref().map(found).transpose()?;
     let program = match &options.program {
-        Some(program) => program
-            .canonicalize()
-            .with_context(|| format!("--program {}", program.display()))?,
+        Some(program) => found(program)?,
         None => server::build_as_shipped(root)?,
     };
 
     let folder = root.join("target/bench");
     let data = options.dir.clone().unwrap_or_else(|| folder.join("data"));
     std::fs::create_dir_all(&data).with_context(|| format!("cannot make {}", data.display()))?;
+    let pace = options.common_pace();
     let generator = Generator {
         program: program.clone(),
-        seconds: options.seconds(),
-        bucket: None,
+        seconds: pace.seconds,
         keys: KEYS,
         value_bytes: 100,
         directory: data.clone(),
     };
     let bench = Bench {
+        root: root.to_owned(),
+        options: options.clone(),
         program,
+        before,
         data,
         generator,
-        pairs: options.pairs(),
-        self_check: options.self_check,
+        pairs: pace.rounds,
     };
 
     let mut results = Results {
         self_check: options.self_check,
-        ended_early: None,
-        pairs: options.pairs(),
-        seconds: options.seconds(),
+        pairs: pace.rounds,
+        seconds: pace.seconds,
         processors: std::thread::available_parallelism().map_or(1, usize::from),
-        redis_version: children::ask("redis-server", &["--version"]).unwrap_or_default(),
-        disks: Vec::new(),
-        comparisons: Vec::new(),
-        after_kill: Vec::new(),
-        cluster: Vec::new(),
-        memory: Vec::new(),
-        loading: None,
-        repair: None,
-        shards: Vec::new(),
-        failover: None,
-        etcd: None,
-        security: None,
-        dynamodb: None,
+        ..Results::default()
     };
     // What was measured before a failure is still written.
-    let measured = bench.measure(root, options, &mut results);
+    let measured = bench.measure(&mut results);
     results.ended_early = measured.as_ref().err().map(|error| format!("{error:#}"));
     std::fs::create_dir_all(&folder)?;
     let text = table::markdown(&results);
-    std::fs::write(folder.join("bench.json"), serde_json::to_string_pretty(&results)?)?;
-    std::fs::write(folder.join("bench.md"), &text)?;
-    if let Some(failover) = &results.failover {
-        std::fs::write(folder.join("failover.svg"), picture::draw(failover))?;
+    println!("\n{text}");
+    let files = [
+        ("bench.json", Some(serde_json::to_string_pretty(&results)?)),
+        ("bench.md", Some(text)),
+        ("single.svg", results.single.as_ref().and_then(single::Single::chart)),
+        ("failover.svg", results.failover.as_ref().map(picture::draw)),
+    ];
+    for (name, content) in files {
+        if let Some(content) = content {
+            std::fs::write(folder.join(name), content)?;
+            println!("written: {}", folder.join(name).display());
+        }
     }
-    println!("\n{text}\nwritten: {0}/bench.json and {0}/bench.md", folder.display());
     measured
 }
 
 struct Bench {
+    root: PathBuf,
+    options: Options,
     program: PathBuf,
+    /// An older `torc`.
+    before: Option<PathBuf>,
     data: PathBuf,
     generator: Generator,
     pairs: usize,
-    self_check: bool,
 }
 
 impl Bench {
-    fn measure(&self, root: &Path, options: &Options, results: &mut Results) -> anyhow::Result<()> {
-        if options.wants(Part::Single) {
-            for durability in [Durability::Always, Durability::EverySecond] {
-                self.compare(durability, &Case::all(durability, options.quick), results)?;
+    fn measure(&self, results: &mut Results) -> anyhow::Result<()> {
+        let (root, options) = (&self.root, &self.options);
+        for &part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
+            match part {
+                Part::Single => single::measure(self, results)?,
+                Part::Cluster => cluster::measure(self, results)?,
+                Part::Ycsb => ycsb::measure(self, results)?,
+                Part::Loading => loading::measure(self, results)?,
+                Part::Repair => repair::measure(self, options.repair_keys, results)?,
+                Part::Shards => shards::measure(self, results)?,
+                Part::Expiry => expiry::measure(self, results)?,
+                Part::Failover => failover::measure(self, results)?,
+                Part::Etcd => etcd::measure(self, results)?,
+                Part::Security => results.security = Some(security::measure(root, self, self.before.as_deref())?),
+                Part::Dynamodb => dynamodb::measure(root, self, options.table_items, results)?,
             }
         }
-        if options.wants(Part::Cluster) {
-            self.three_nodes(results)?;
-        }
-        // The others have nothing of Redis's to be checked against.
-        if options.wants(Part::Memory) && !self.self_check {
-            memory::measure(self, results)?;
-        }
-        if options.wants(Part::Loading) && !self.self_check {
-            loading::measure(self, results)?;
-        }
-        if options.wants(Part::Repair) && !self.self_check {
-            repair::measure(self, options.repair_keys, results)?;
-        }
-        if options.wants(Part::Shards) && !self.self_check {
-            shards::measure(self, results)?;
-        }
-        if options.wants(Part::Failover) && !self.self_check {
-            failover::measure(self, results)?;
-        }
-        if options.wants(Part::Etcd) && !self.self_check {
-            etcd::measure(self, results)?;
-        }
-        if options.wants(Part::Security) && !self.self_check {
-            results.security = Some(security::measure(root, self, options.before.as_deref())?);
-        }
-        if options.wants(Part::Dynamodb) && !self.self_check {
-            dynamodb::measure(root, self, options.table_items, results)?;
-        }
         Ok(())
     }
 
-    /// One durability: all cases on fresh directories, then a few again after kill -9 of both servers.
-    fn compare(&self, durability: Durability, cases: &[Case], results: &mut Results) -> anyhow::Result<()> {
-        let torc = if self.self_check { Kind::Redis } else { Kind::Torc };
-        let folders = [
-            self.fresh(&format!("{}-redis", durability.redis()))?,
-            self.fresh(&format!("{}-torc", durability.redis()))?,
-        ];
-        let mut redis = Server::start(Kind::Redis, &self.program, &folders[0], durability)?;
-        let mut torc = Server::start(torc, &self.program, &folders[1], durability)?;
-        results.disks.push(self.generator.fill(&redis)?);
-        self.generator.fill(&torc)?;
-        for case in cases {
-            results
-                .comparisons
-                .push(comparison::run(&self.generator, case, self.pairs, &redis, &torc)?);
-        }
-        redis.kill_and_restart()?;
-        torc.kill_and_restart()?;
-        for case in cases.iter().filter(|case| case.connections == 50 && case.pipeline == 1) {
-            results
-                .after_kill
-                .push(comparison::run(&self.generator, case, self.pairs, &redis, &torc)?);
-        }
-        Ok(())
-    }
-
-    /// Three nodes of Torc at quorum, synced.
-    fn three_nodes(&self, results: &mut Results) -> anyhow::Result<()> {
-        let folder = self.fresh("cluster")?;
-        let kind = if self.self_check {
-            Kind::ThreeRedis
-        } else {
-            Kind::TorcDev
+    /// The disk's rate, for a part whose servers `torc bench` does not fill.
+    fn disk(&self) -> anyhow::Result<Disk> {
+        let server = Server::start(Kind::Torc, &self.program, &self.fresh("disk")?, Durability::Always)?;
+        let generator = Generator {
+            keys: 1,
+            ..self.generator.clone()
         };
-        let server = Server::start(kind, &self.program, &folder, Durability::Always)?;
-        results.disks.push(self.generator.fill(&server)?);
-        // Three Redises share no keys: reads would miss.
-        let is_measured = |case: &Case| !self.self_check || case.operation == Operation::Set;
-        for case in Case::of_cluster().into_iter().filter(is_measured) {
-            results
-                .cluster
-                .push(comparison::run_cluster(&self.generator, &case, self.pairs, &server)?);
-        }
-        Ok(())
+        generator.fill(&server)
+    }
+
+    /// Torc's and those of the rivals, which are installed if need be.
+    fn versions(&self, rivals: &[Rival]) -> anyhow::Result<Vec<String>> {
+        let torc = children::said(Command::new(&self.program).arg("--version"));
+        let rivals = rivals.iter().map(|rival| rival.version(&self.root));
+        std::iter::once(torc).chain(rivals).collect()
     }
 
     fn fresh(&self, name: &str) -> anyhow::Result<PathBuf> {

@@ -6,17 +6,16 @@
 
 mod subject;
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
 
 use self::subject::{Subject, USER, VALUE_BYTES};
 use super::comparison::median;
+use super::cpu::Reading;
 use super::{Bench, KEYS};
 use crate::children;
 use crate::dist::tools::{self, Tool};
@@ -24,9 +23,6 @@ use crate::dist::tools::{self, Tool};
 const CONNECTIONS: u64 = 50;
 /// Round trips of each connection in the run that warms a server up, and tells its speed.
 const TRIAL_TRIPS: u64 = 200;
-/// A server is at rest once it runs for less than a tenth of this time.
-const LOOK_EVERY: Duration = Duration::from_millis(30);
-const LOOKS_MAX: u32 = 1_000;
 
 #[derive(Debug, Serialize)]
 pub struct Costs {
@@ -57,9 +53,6 @@ struct Setting<'a> {
     /// The place in the list of the setting that it is compared with.
     against: Option<usize>,
 }
-
-/// For how many nanoseconds each thread has run.
-type Times = BTreeMap<std::ffi::OsString, u64>;
 
 /// `before` is an older `torc`.
 pub fn measure(root: &Path, bench: &Bench, before: Option<&Path>) -> anyhow::Result<Costs> {
@@ -161,55 +154,23 @@ impl Setting<'_> {
             "-h 127.0.0.1 -p {port} -t {operation} -n {count} -P {pipeline} -c {CONNECTIONS} -r {KEYS} -d \
              {VALUE_BYTES} --csv"
         );
-        let before = times_at_rest(self.subject.pid())?;
+        let before = Reading::at_rest(&[self.subject.pid()])?;
         // It ends with an error as soon as the server answers with one.
         let output = command
             .args(words.split(' '))
             .output()
             .context("cannot start redis-benchmark")?;
-        let after = times_at_rest(self.subject.pid())?;
+        let after = Reading::at_rest(&[self.subject.pid()])?;
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{}: redis-benchmark failed: {said}", self.name);
         let table = String::from_utf8_lossy(&output.stdout);
         let rate = table.lines().last().and_then(|row| row.split('"').nth(3)?.parse().ok());
         Ok((
             rate.with_context(|| format!("redis-benchmark names no rate: {table}"))?,
-            spent(&before, &after),
+            // Ticks are too coarse for a difference of one percent.
+            (after.since(&before).threads_us * 1e3) as u64,
         ))
     }
-}
-
-/// Waits for flushes and compactions, which belong to the run that has caused them.
-fn times_at_rest(pid: u32) -> anyhow::Result<Times> {
-    let mut before = thread_times(pid)?;
-    for _ in 0..LOOKS_MAX {
-        std::thread::sleep(LOOK_EVERY);
-        let after = thread_times(pid)?;
-        if Duration::from_nanos(spent(&before, &after)) < LOOK_EVERY / 10 {
-            return Ok(after);
-        }
-        before = after;
-    }
-    anyhow::bail!("the server stays busy without any load")
-}
-
-fn spent(before: &Times, after: &Times) -> u64 {
-    let of = |(thread, ns): (_, &u64)| ns.saturating_sub(before.get(thread).copied().unwrap_or(0));
-    after.iter().map(of).sum()
-}
-
-/// The ticks of `stat` are too coarse for a difference of one percent.
-fn thread_times(pid: u32) -> anyhow::Result<Times> {
-    let mut times = BTreeMap::new();
-    for task in std::fs::read_dir(format!("/proc/{pid}/task")).context("the server runs")? {
-        let task = task?;
-        // A thread may end while it is looked at.
-        if let Ok(line) = std::fs::read_to_string(task.path().join("schedstat")) {
-            times.insert(task.file_name(), line.split(' ').next().unwrap_or_default().parse()?);
-        }
-    }
-    ensure!(!times.is_empty(), "this kernel has no /proc/PID/schedstat");
-    Ok(times)
 }
 
 impl Row {

@@ -1,0 +1,141 @@
+//! The CPU time of servers and of their threads, from `/proc`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+
+/// A server is at rest once it runs for less than a tenth of this time.
+const LOOK_EVERY: Duration = Duration::from_millis(30);
+/// The compactions after a load of gigabytes take this long.
+const REST_TIME_MAX: Duration = Duration::from_secs(300);
+
+/// What some processes have used so far.
+#[derive(Default)]
+pub struct Reading {
+    threads: BTreeMap<u32, Thread>,
+    /// Coarser than the threads' times, but with the threads and children that have ended.
+    ticks_us: f64,
+    has_children: bool,
+}
+
+struct Thread {
+    is_main: bool,
+    name: String,
+    ran_ns: u64,
+}
+
+/// What they used between two readings.
+#[derive(Debug, Default)]
+pub struct Spent {
+    /// With threads that have ended, and children such as the one that rewrites an append-only file. Exact to a tick.
+    pub all_us: f64,
+    /// The threads that still live, exact to a microsecond.
+    pub threads_us: f64,
+    /// The first thread: Torc's core, or the one on which Valkey runs commands.
+    pub main_us: f64,
+    /// Torc's WAL writer.
+    pub writer_us: f64,
+}
+
+impl Reading {
+    pub fn now(pids: &[u32]) -> anyhow::Result<Self> {
+        let mut reading = Self::default();
+        for pid in pids {
+            for task in std::fs::read_dir(format!("/proc/{pid}/task")).context("the server has ended")? {
+                let task = task?;
+                let read = |file| std::fs::read_to_string(task.path().join(file));
+                // A thread may end while it is looked at.
+                let (Ok(times), Ok(name)) = (read("schedstat"), read("comm")) else {
+                    continue;
+                };
+                let id = task.file_name().to_string_lossy().parse()?;
+                let thread = Thread {
+                    is_main: id == *pid,
+                    name: name.trim().to_owned(),
+                    ran_ns: times.split(' ').next().unwrap_or_default().parse()?,
+                };
+                reading.threads.insert(id, thread);
+                reading.has_children |= read("children").is_ok_and(|children| !children.is_empty());
+            }
+            reading.ticks_us += ticks_us(*pid)?.iter().sum::<f64>();
+        }
+        ensure!(!reading.threads.is_empty(), "this kernel has no /proc/PID/schedstat");
+        Ok(reading)
+    }
+
+    /// Waits for flushes, compactions and rewrites: they belong to the run that caused them, and would slow the next.
+    pub fn at_rest(pids: &[u32]) -> anyhow::Result<Self> {
+        let (started, mut before) = (Instant::now(), Self::now(pids)?);
+        loop {
+            std::thread::sleep(LOOK_EVERY);
+            let after = Self::now(pids)?;
+            if !after.has_children && after.since(&before).threads_us < LOOK_EVERY.as_micros() as f64 / 10.0 {
+                return Ok(after);
+            }
+            ensure!(
+                started.elapsed() < REST_TIME_MAX,
+                "the server stays busy without any load"
+            );
+            before = after;
+        }
+    }
+
+    pub fn since(&self, earlier: &Self) -> Spent {
+        let mut spent = Spent::default();
+        for (id, thread) in &self.threads {
+            let before_ns = earlier.threads.get(id).map_or(0, |thread| thread.ran_ns);
+            let us = thread.ran_ns.saturating_sub(before_ns) as f64 / 1e3;
+            spent.threads_us += us;
+            if thread.is_main {
+                spent.main_us += us;
+            } else if thread.name == "torc-writer" {
+                spent.writer_us += us;
+            }
+        }
+        spent.all_us = spent.threads_us.max(self.ticks_us - earlier.ticks_us);
+        spent
+    }
+}
+
+/// The time of this task's children that have ended, such as load generators.
+pub fn of_ended_children_us() -> anyhow::Result<f64> {
+    let [_, children] = ticks_us(std::process::id())?;
+    Ok(children)
+}
+
+/// The time of a process, and that of its ended children.
+fn ticks_us(pid: u32) -> anyhow::Result<[f64; 2]> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    let (_, fields) = stat.rsplit_once(") ").context("a process has a name")?;
+    let ticks = fields.split(' ').skip(11).take(4).map(str::parse);
+    let ticks: Vec<f64> = ticks.collect::<Result<_, _>>()?;
+    let tick_us = 1e6 / rustix::param::clock_ticks_per_second() as f64;
+    Ok([ticks[0] + ticks[1], ticks[2] + ticks[3]].map(|ticks| ticks * tick_us))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Reading, Thread};
+
+    fn reading(threads: &[(u32, &str, u64)], ticks_us: f64) -> Reading {
+        let thread = |&(id, name, us): &(u32, &str, u64)| {
+            let (is_main, name, ran_ns) = (id == 1, name.to_owned(), us * 1_000);
+            (id, Thread { is_main, name, ran_ns })
+        };
+        Reading {
+            threads: threads.iter().map(thread).collect(),
+            ticks_us,
+            has_children: false,
+        }
+    }
+
+    #[test]
+    fn a_thread_that_begins_or_ends_between_two_readings_counts() {
+        let before = reading(&[(1, "torc", 10), (2, "torc-writer", 5), (3, "ends", 7)], 22.0);
+        let after = reading(&[(1, "torc", 40), (2, "torc-writer", 9), (4, "begins", 6)], 100.0);
+        let spent = after.since(&before);
+        assert_eq!([spent.main_us, spent.writer_us], [30.0, 4.0]);
+        assert_eq!([spent.threads_us, spent.all_us], [40.0, 78.0]);
+    }
+}

@@ -1,0 +1,167 @@
+//! The servers of a comparison on one node: Torc, an older Torc, and its rivals from conda-forge.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::ValueEnum;
+
+use super::Bench;
+use super::connection::Connection;
+use crate::chaos::patiently;
+use crate::server::{Durability, Kind, Server};
+use crate::{children, packages};
+
+/// A consistent bucket serves once it has elected its leader.
+const ELECTION_TIME_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Rival {
+    Valkey,
+    Redis,
+    Kvrocks,
+}
+
+/// The kind of Torc's bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    Available,
+    Consistent,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Torc(Mode),
+    /// The `torc` of `--before`.
+    Before(Mode),
+    Rival(Rival),
+}
+
+/// A server that runs.
+pub struct Entrant {
+    pub name: String,
+    pub server: Server,
+    /// The one that it is measured in.
+    pub database: u8,
+}
+
+impl Rival {
+    /// Installs it if need be. One on the path is not taken: it may be years old.
+    pub fn program(self, root: &Path) -> anyhow::Result<PathBuf> {
+        let (name, version) = match self {
+            Self::Valkey => ("valkey-server", "9.1"),
+            Self::Redis => ("redis-server", "8.8"),
+            Self::Kvrocks => ("kvrocks", "2.14"),
+        };
+        let program = format!("bin/{name}");
+        Ok(packages::from_conda_forge(root, &format!("{name}={version}"), &program)?.join(program))
+    }
+
+    /// Its name and the version that it reports.
+    pub fn version(self, root: &Path) -> anyhow::Result<String> {
+        let said = children::said(Command::new(self.program(root)?).arg("--version"))?;
+        let word = said.split(' ').find(|word| word.contains('.'));
+        let word = word.with_context(|| format!("no version in `{said}`"))?;
+        Ok(format!("{self:?} {}", word.trim_start_matches("v=")))
+    }
+
+    /// The arguments that give it this durability.
+    pub fn settings(self, durability: Durability) -> Vec<String> {
+        let settings: &[&str] = match (self, durability) {
+            (Self::Kvrocks, Durability::Always) => &["--rocksdb.write_options.sync", "yes"],
+            (Self::Kvrocks, Durability::EverySecond) => &["--rocksdb.write_options.sync", "no"],
+            // No snapshots: the append-only file alone makes writes durable, as Torc's WAL does.
+            _ => &["--save", "", "--appendonly", "yes", "--appendfsync", durability.redis()],
+        };
+        settings.iter().map(|&word| word.to_owned()).collect()
+    }
+}
+
+impl Mode {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Available => "available",
+            Self::Consistent => "consistent",
+        }
+    }
+
+    /// The database of a new cluster that has such a bucket.
+    pub fn database(self) -> u8 {
+        match self {
+            Self::Available => 0,
+            Self::Consistent => 1,
+        }
+    }
+}
+
+impl Role {
+    /// A Torc for each mode, the same of `--before`, and the rivals.
+    pub fn all(bench: &Bench, modes: &[Mode], rivals: &[Rival]) -> Vec<Self> {
+        let mut roles = Vec::new();
+        for &mode in modes {
+            roles.push(Self::Torc(mode));
+            roles.extend(bench.before.as_ref().map(|_| Self::Before(mode)));
+        }
+        roles.extend(rivals.iter().copied().map(Self::Rival));
+        roles
+    }
+
+    /// The heading of its column.
+    pub fn heading(self) -> String {
+        match self {
+            Self::Torc(_) => "Torc".to_owned(),
+            Self::Before(_) => "Torc before".to_owned(),
+            Self::Rival(rival) => format!("{rival:?}"),
+        }
+    }
+}
+
+impl Entrant {
+    /// Starts it on an empty folder. `torc` is the kind of a Torc; `more` are further arguments of a rival.
+    pub fn start(bench: &Bench, role: Role, durability: Durability, torc: Kind, more: &str) -> anyhow::Result<Self> {
+        let name = match role {
+            Role::Torc(mode) | Role::Before(mode) => format!("{}, {}", role.heading(), mode.name()),
+            Role::Rival(_) => role.heading(),
+        };
+        Self::start_as(bench, name, role, durability, torc, more)
+    }
+
+    /// The same for one of several in a role. The name is also that of its folder.
+    pub fn start_as(
+        bench: &Bench,
+        name: String,
+        role: Role,
+        durability: Durability,
+        torc: Kind,
+        more: &str,
+    ) -> anyhow::Result<Self> {
+        let folder = bench.fresh(&name.to_lowercase().replace(',', "").replace([' ', '/'], "-"))?;
+        let start_torc =
+            |program, mode: Mode| anyhow::Ok((Server::start(torc, program, &folder, durability)?, mode.database()));
+        let start_rival = |rival: Rival| {
+            let mut settings = rival.settings(durability);
+            settings.extend(more.split_whitespace().map(str::to_owned));
+            let program = rival.program(&bench.root)?;
+            anyhow::Ok((Server::start_with(Kind::Redis, &program, &folder, settings)?, 0))
+        };
+        let (server, database) = match role {
+            Role::Torc(_) if bench.options.self_check => start_rival(Rival::Redis),
+            Role::Torc(mode) => start_torc(&bench.program, mode),
+            Role::Before(mode) => start_torc(bench.before.as_ref().context("there is no --before")?, mode),
+            Role::Rival(rival) => start_rival(rival),
+        }?;
+        let entrant = Self { name, server, database };
+        patiently(ELECTION_TIME_MAX, || entrant.connect()?.ask(&["EXISTS", "key"]))?;
+        Ok(entrant)
+    }
+
+    pub fn connect(&self) -> anyhow::Result<Connection> {
+        Connection::open(&self.server.addresses[0], self.database)
+    }
+}
+
+/// For [`super::run::Pace::alternate`].
+pub fn names(entrants: &[Entrant]) -> Vec<&str> {
+    entrants.iter().map(|entrant| entrant.name.as_str()).collect()
+}

@@ -1,0 +1,153 @@
+//! The command line of `cargo xtask bench`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum, value_parser};
+
+use super::entrants::Rival;
+use super::run::Pace;
+use super::single::Row;
+use super::ycsb::Mix;
+
+/// Options of the comparison.
+#[derive(Debug, Clone, Args)]
+pub struct Options {
+    /// A short run: at most three pairs of one second.
+    #[arg(long)]
+    quick: bool,
+    /// Try the harness itself: Redis on both sides, so all ratios should be near 1.
+    #[arg(long)]
+    pub(super) self_check: bool,
+    /// Runs of each server in each case [default: 3 in single, etcd, ycsb and shards, 1 in expiry, 7 with only
+    /// security, else 5].
+    #[arg(long)]
+    pairs: Option<usize>,
+    /// Measured seconds of each run [default: 1 in single, shards and with only security, 2 in etcd and ycsb, else 3].
+    #[arg(long, value_parser = positive)]
+    seconds: Option<f64>,
+    /// Where the servers keep their data; must be on a disk [default: target/bench/data].
+    #[arg(long, value_name = "DIR")]
+    pub(super) dir: Option<PathBuf>,
+    /// One part alone.
+    #[arg(long, value_enum)]
+    only: Option<Part>,
+    /// Measure this `torc` instead of one that is built now with the profile `dist`.
+    #[arg(long, value_name = "FILE")]
+    pub(super) program: Option<PathBuf>,
+    /// An older `torc`. It replaces the other stores in single, ycsb and shards, and is added in expiry and security.
+    #[arg(long, value_name = "FILE")]
+    pub(super) before: Option<PathBuf>,
+    /// The other stores in single, ycsb and shards; with no name, none [default: all, or none with --before].
+    #[arg(long, value_enum, value_delimiter = ',', num_args = 0..)]
+    against: Option<Vec<Rival>>,
+    /// The rows of single [default: all].
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub(super) rows: Vec<Row>,
+    /// The mixes of ycsb [default: all].
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub(super) mixes: Vec<Mix>,
+    /// Commands that a connection sends at once in single, ycsb and shards.
+    #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
+    pub(super) pipelines: Vec<u64>,
+    /// Multiplies the keys and elements of single, etcd, ycsb, shards and expiry.
+    #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
+    scale: f64,
+    /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches].
+    #[arg(long, value_parser = value_parser!(u64).range(1..))]
+    pub(super) rate: Option<u64>,
+    /// The cgroup below which ycsb makes its own, which need the memory controller [default: that of this task].
+    #[arg(long, value_name = "DIR")]
+    pub(super) cgroup: Option<PathBuf>,
+    /// Keys of the nodes in the anti-entropy benchmark.
+    #[arg(long, default_value_t = 1_000_000)]
+    pub(super) repair_keys: u64,
+    /// Items of the large table in the part `dynamodb`.
+    #[arg(long, default_value_t = 10_000_000)]
+    pub(super) table_items: u64,
+}
+
+/// What is measured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Part {
+    /// The common commands on one node, against Valkey, Redis and Kvrocks.
+    Single,
+    /// Three nodes at quorum.
+    Cluster,
+    /// YCSB's mixes on ten times more data than memory, against Kvrocks.
+    #[value(alias = "memory")]
+    Ycsb,
+    /// Reads while two million documents are loaded.
+    Loading,
+    /// Three nodes whose copies differ.
+    Repair,
+    /// One node with more threads, and Valkey with I/O threads.
+    Shards,
+    /// A million keys are written with a ttl, and expire.
+    Expiry,
+    /// Three nodes of which one is killed and returns.
+    Failover,
+    /// Three nodes against etcd.
+    Etcd,
+    /// What keys and TLS cost one node, and Valkey.
+    Security,
+    /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.
+    Dynamodb,
+}
+
+impl Options {
+    pub(super) fn wants(&self, part: Part) -> bool {
+        // The others have nothing of Redis's to be checked against.
+        let is_possible = !self.self_check || matches!(part, Part::Single | Part::Cluster);
+        is_possible && self.only.is_none_or(|only| only == part)
+    }
+
+    /// A part's `usual` pace, unless another is asked for.
+    pub(super) fn pace(&self, usual: Pace) -> Pace {
+        let (rounds, seconds) = if self.quick {
+            (usual.rounds.min(3), 1.0)
+        } else {
+            (usual.rounds, usual.seconds)
+        };
+        Pace {
+            rounds: self.pairs.unwrap_or(rounds).max(1),
+            seconds: self.seconds.unwrap_or(seconds),
+        }
+    }
+
+    /// That of the parts that have none of their own.
+    pub(super) fn common_pace(&self) -> Pace {
+        // Differences of a few percent need many runs.
+        let (rounds, seconds) = if self.only == Some(Part::Security) {
+            (7, 1.0)
+        } else {
+            (5, 3.0)
+        };
+        self.pace(Pace { rounds, seconds })
+    }
+
+    pub(super) fn scaled(&self, keys: u64) -> u64 {
+        (keys as f64 * self.scale).round().max(1.0) as u64
+    }
+
+    pub(super) fn rivals(&self) -> Vec<Rival> {
+        let is_wanted = |rival: &Rival| match &self.against {
+            Some(rivals) => rivals.contains(rival),
+            None if self.self_check => *rival == Rival::Redis,
+            None => self.before.is_none(),
+        };
+        Rival::value_variants().iter().copied().filter(is_wanted).collect()
+    }
+
+    /// For a part that has only this rival: it, or none.
+    pub(super) fn rival(&self, only: Rival) -> Vec<Rival> {
+        self.rivals().into_iter().filter(|rival| *rival == only).collect()
+    }
+}
+
+fn positive(text: &str) -> Result<f64, &'static str> {
+    let number = text
+        .parse()
+        .ok()
+        .filter(|number: &f64| number.is_finite() && *number > 0.0);
+    number.ok_or("it has to be a number above 0")
+}
