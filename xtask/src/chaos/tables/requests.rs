@@ -23,7 +23,10 @@ pub fn request(verb: &str, key: &str, numbers: &[i64]) -> (&'static str, Value) 
         with(at(table), update)
     };
     let put = || json!({"TableName": TABLES[0], "Item": {"k": {"S": key}, "n": number(0)}});
-    let both = |kind: &str, each: &dyn Fn(&'static str) -> Value| json!({"TransactItems": TABLES.map(|table| json!({kind: each(table)}))});
+    let both = |kind: &str, each: &dyn Fn(&'static str) -> Value| {
+        let items = TABLES.map(|table| json!({kind: each(table)}));
+        json!({"TransactItems": items})
+    };
     match verb {
         "GET" => ("GetItem", with(at(TABLES[0]), json!({"ConsistentRead": true}))),
         "SET" => ("PutItem", put()),
