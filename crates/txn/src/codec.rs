@@ -18,6 +18,31 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Takes what [`put_number`] wrote off the front.
+#[inline]
+pub fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    let mut number = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = *bytes.split_off_first()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+/// The same without its value, which is several times faster for a long number.
+#[inline]
+pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
+    let Some(front) = bytes.first_chunk() else {
+        return take_number(bytes).map(drop);
+    };
+    let last_bytes = !u128::from_le_bytes(*front) & u128::from_le_bytes([0x80; 16]);
+    let length = last_bytes.trailing_zeros() as usize / 8 + 1;
+    (length <= 10).then(|| *bytes = &bytes[length..])
+}
+
 /// Reads without copying. Each function answers `None` if the input ends too early.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
@@ -31,10 +56,17 @@ impl<'a> Reader<'a> {
         Self { whole, left: whole }
     }
 
+    /// Begins after so many bytes, which it must have.
     #[inline]
-    pub(crate) fn after(whole: &'a Bytes, skipped: usize) -> Self {
+    pub fn after(whole: &'a Bytes, skipped: usize) -> Self {
         let left = &whole[skipped..];
         Self { whole, left }
+    }
+
+    /// What it has not read yet.
+    #[inline]
+    pub fn left(&self) -> &'a [u8] {
+        self.left
     }
 
     #[inline]
@@ -50,15 +82,7 @@ impl<'a> Reader<'a> {
     /// What [`put_number`] wrote.
     #[inline]
     pub fn number(&mut self) -> Option<u64> {
-        let mut number = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(number);
-            }
-        }
-        None
+        take_number(&mut self.left)
     }
 
     /// A number below 2^63. It fits a reply, and can rise without overflow.
@@ -88,5 +112,20 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn rest(&mut self) -> Bytes {
         self.whole.slice_ref(std::mem::take(&mut self.left))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_skipped_exactly_where_it_can_be_read() {
+        for (length, after) in (0..20).flat_map(|length| [0, 1, 20].map(|after| (length, after))) {
+            let bytes = [vec![0x81; length], vec![1; after]].concat();
+            let (mut read, mut skipped) = (&bytes[..], &bytes[..]);
+            let left = take_number(&mut read).map(|_| read.len());
+            assert_eq!(skip_number(&mut skipped).map(|()| skipped.len()), left, "{bytes:?}");
+        }
     }
 }

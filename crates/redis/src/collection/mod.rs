@@ -7,6 +7,7 @@
 //! | hash, set | | key, value; note: counts insertions |
 //! | sorted set | order: the score; key | key; note: the score |
 
+mod entry;
 mod members;
 mod node;
 mod parts;
@@ -23,9 +24,9 @@ use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number};
 use torc_txn::{Head, Kind};
 
+pub(crate) use crate::collection::entry::{Entry, Text};
 pub(crate) use crate::collection::members::hash_of;
 use crate::collection::node::Node;
-pub(crate) use crate::collection::node::{Entry, Text};
 use crate::collection::parts::Parts;
 pub(crate) use crate::collection::scores::order_of;
 pub(crate) use crate::collection::scores::score_of;

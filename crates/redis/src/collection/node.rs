@@ -1,44 +1,45 @@
-//! A node of a tree, and its bytes. All numbers are of variable length.
+//! A node of a tree. Its entries stay encoded: a command reads a few of them, and copies the others as they are.
 //!
 //! ```text
-//! node   height, number of entries, entries; above the leaves each entry is followed by: part, count
-//! entry  one byte with a bit for each field that is not zero or empty, then these: order, note, key, value
-//! text   its length, then its bytes if it is short, or else the number of its part
+//! height, number of entries, entries; above the leaves each entry is followed by: part, count
 //! ```
 
 use bytes::Bytes;
-use torc_txn::codec::{Reader, put_number};
+use torc_txn::codec::{Reader, put_number, take_number};
 
-use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX, SHORT_TEXT_BYTES_MAX};
+use crate::collection::entry::Entry;
+use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX};
 
 /// No tree reaches this height or count. A record that claims more is damaged.
 const HEIGHT_MAX: u8 = 48;
 const COUNT_MAX: u64 = 1 << 48;
-
-/// A member, field or value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Text {
-    Short(Bytes),
-    Long { part: u64, length: usize },
-}
-
-/// An element. [`crate::collection`] says what each type keeps in the fields.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Entry {
-    pub order: u64,
-    pub note: u64,
-    pub key: Text,
-    pub value: Text,
-}
+/// More than the entries of a node have. Beyond it, those that were replaced or removed are dropped.
+const ADDED_BYTES_MAX: usize = if cfg!(test) { 64 } else { 12 << 10 };
 
 /// A leaf has elements. Any other node has children, and for each an entry that sorts like the child's first element.
 #[derive(Debug, Default)]
 pub(crate) struct Node {
     pub height: u8,
-    pub entries: Vec<Entry>,
-    pub children: Vec<Child>,
     /// Whether it differs from its record.
     pub is_changed: bool,
+    slots: Vec<Slot>,
+    children: Vec<Child>,
+    /// What it was read from.
+    record: Bytes,
+    /// The entries that it has got since.
+    added: Vec<u8>,
+}
+
+/// Where an entry's bytes are.
+#[derive(Debug, Clone, Copy)]
+struct Slot {
+    start: u32,
+    length: u16,
+    /// How many of them are its key and value.
+    inline_bytes: u16,
+    /// So many bytes of the record hold the entry and its child as they are now; 0 if it holds none, or not both.
+    unchanged_bytes: u16,
+    is_added: bool,
 }
 
 #[derive(Debug)]
@@ -51,12 +52,26 @@ pub(crate) struct Child {
 }
 
 impl Node {
+    /// The number of its entries.
+    pub(crate) fn len(&self) -> usize {
+        self.slots.len()
+    }
+
     /// The number of elements in or below it.
     pub(crate) fn count(&self) -> u64 {
         match self.height {
-            0 => self.entries.len() as u64,
+            0 => self.len() as u64,
             _ => self.children.iter().map(|child| child.count).sum(),
         }
+    }
+
+    pub(crate) fn children(&self) -> &[Child] {
+        &self.children
+    }
+
+    /// The place of a child's node while that is loaded.
+    pub(crate) fn loaded(&mut self, at: usize) -> &mut Option<Box<Node>> {
+        &mut self.children[at].node
     }
 
     /// The child that has a rank, and the rank within it. The rank after the last element belongs to the last child.
@@ -69,133 +84,174 @@ impl Node {
         (at, rank)
     }
 
+    pub(crate) fn order(&self, at: usize) -> Option<u64> {
+        Entry::order_in(self.bytes_of(self.slots.get(at)?))
+    }
+
+    pub(crate) fn entry(&self, at: usize) -> Option<Entry> {
+        let slot = self.slots.get(at)?;
+        if slot.is_added {
+            Entry::decode(&mut Reader::new(&Bytes::copy_from_slice(self.bytes_of(slot))))
+        } else {
+            Entry::decode(&mut Reader::after(&self.record, slot.start as usize))
+        }
+    }
+
+    /// Adds an entry, which has a child unless this is a leaf.
+    pub(crate) fn insert(&mut self, at: usize, entry: &Entry, child: Option<Child>) {
+        let slot = self.add(entry);
+        self.slots.insert(at, slot);
+        if let Some(child) = child {
+            self.children.insert(at, child);
+        }
+        self.is_changed = true;
+    }
+
+    pub(crate) fn replace(&mut self, at: usize, entry: &Entry) {
+        let slot = self.add(entry);
+        if self.bytes_of(&slot) == self.bytes_of(&self.slots[at]) {
+            self.added.truncate(slot.start as usize);
+        } else {
+            (self.slots[at], self.is_changed) = (slot, true);
+        }
+    }
+
+    /// Removes an entry, and returns its child.
+    pub(crate) fn remove(&mut self, at: usize) -> Option<Child> {
+        self.slots.remove(at);
+        self.is_changed = true;
+        (self.height > 0).then(|| self.children.remove(at))
+    }
+
+    pub(crate) fn set_count(&mut self, at: usize, count: u64) {
+        if std::mem::replace(&mut self.children[at].count, count) != count {
+            (self.slots[at].unchanged_bytes, self.is_changed) = (0, true);
+        }
+    }
+
     pub(crate) fn is_overfull(&self) -> bool {
-        let bytes = |entry: &Entry| entry.key.inline().len() + entry.value.inline().len();
-        self.entries.len() > NODE_ENTRIES_MAX
-            || (self.height == 0 && self.entries.iter().map(bytes).sum::<usize>() > LEAF_BYTES)
+        let inline_bytes = || self.slots.iter().map(|slot| usize::from(slot.inline_bytes));
+        self.len() > NODE_ENTRIES_MAX || (self.height == 0 && inline_bytes().sum::<usize>() > LEAF_BYTES)
     }
 
     /// Moves the entries from `at` on to a new node.
     pub(crate) fn split_off(&mut self, at: usize) -> Node {
-        Node {
+        self.is_changed = true;
+        let mut right = Node {
             height: self.height,
-            entries: self.entries.split_off(at),
-            children: self.children.split_off(at.min(self.children.len())),
             is_changed: true,
-        }
+            slots: self.slots.split_off(at),
+            children: self.children.split_off(at.min(self.children.len())),
+            record: self.record.clone(),
+            added: Vec::new(),
+        };
+        right.added = in_use(&self.added, &mut right.slots);
+        right
+    }
+
+    /// No fewer bytes than its encoding has.
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        let child_bytes = if self.height > 0 { 20 } else { 0 };
+        let of_slot = |slot: &Slot| match slot.unchanged_bytes {
+            0 => usize::from(slot.length) + child_bytes,
+            bytes => bytes.into(),
+        };
+        2 + self.slots.iter().map(of_slot).sum::<usize>()
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.height);
-        put_number(out, self.entries.len() as u64);
-        for (at, entry) in self.entries.iter().enumerate() {
-            entry.encode(out);
+        put_number(out, self.len() as u64);
+        // Neighbours in the record are copied together.
+        let mut run = 0..0;
+        for (at, slot) in self.slots.iter().enumerate() {
+            let start = slot.start as usize;
+            if slot.unchanged_bytes == 0 || start != run.end {
+                out.extend_from_slice(&self.record[std::mem::take(&mut run)]);
+            }
+            if slot.unchanged_bytes > 0 {
+                run = if run.is_empty() { start } else { run.start }..start + usize::from(slot.unchanged_bytes);
+                continue;
+            }
+            out.extend_from_slice(self.bytes_of(slot));
             if let Some(child) = self.children.get(at) {
                 put_number(out, child.part);
                 put_number(out, child.count);
             }
         }
+        out.extend_from_slice(&self.record[run]);
     }
 
+    /// Checks all entries, and decodes none.
     pub(crate) fn decode(reader: &mut Reader) -> Option<Node> {
         let height = reader.byte().filter(|height| *height <= HEIGHT_MAX)?;
         let lengths = u64::from(height > 0)..=NODE_ENTRIES_MAX as u64;
         let length = reader.number().filter(|length| lengths.contains(length))? as usize;
-        let mut entries = Vec::with_capacity(length + 1);
+        if length == 0 {
+            return Some(Node::default());
+        }
+        let mut slots = Vec::with_capacity(length + 1);
         let mut children = Vec::with_capacity(if height > 0 { length } else { 0 });
+        let (mut rest, whole_bytes) = (reader.left(), reader.left().len());
         for _ in 0..length {
-            entries.push(Entry::decode(reader)?);
+            let before = rest.len();
+            let inline_bytes = Entry::skip(&mut rest)? as u16;
+            let length = (before - rest.len()) as u16;
             if height > 0 {
-                let part = reader.number()?;
-                let count = reader.number().filter(|count| (1..=COUNT_MAX).contains(count))?;
+                let part = take_number(&mut rest)?;
+                let count = take_number(&mut rest).filter(|count| (1..=COUNT_MAX).contains(count))?;
                 children.push(Child {
                     part,
                     count,
                     node: None,
                 });
             }
+            slots.push(Slot {
+                start: (whole_bytes - before) as u32,
+                length,
+                inline_bytes,
+                unchanged_bytes: (before - rest.len()) as u16,
+                is_added: false,
+            });
         }
         Some(Node {
             height,
-            entries,
-            children,
             is_changed: false,
+            slots,
+            children,
+            record: reader.take(whole_bytes - rest.len())?,
+            added: Vec::new(),
         })
     }
-}
 
-impl Entry {
-    /// The length of its key and value.
-    pub(crate) fn bytes(&self) -> usize {
-        self.key.len() + self.value.len()
+    fn bytes_of(&self, slot: &Slot) -> &[u8] {
+        let bytes = if slot.is_added { &self.added[..] } else { &self.record };
+        &bytes[slot.start as usize..][..slot.length.into()]
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
-        let fields_at = out.len();
-        out.push(0);
-        for (bit, number) in [(1, self.order), (2, self.note)] {
-            if number != 0 {
-                out[fields_at] |= bit;
-                put_number(out, number);
-            }
+    fn add(&mut self, entry: &Entry) -> Slot {
+        if self.added.len() > ADDED_BYTES_MAX {
+            self.added = in_use(&self.added, &mut self.slots);
         }
-        for (bit, text) in [(4, &self.key), (8, &self.value)] {
-            if text.len() != 0 {
-                out[fields_at] |= bit;
-                put_number(out, text.len() as u64);
-                match text {
-                    Text::Short(bytes) => out.extend_from_slice(bytes),
-                    Text::Long { part, .. } => put_number(out, *part),
-                }
-            }
+        let (start, inline_bytes) = (self.added.len(), entry.key.inline().len() + entry.value.inline().len());
+        self.added.reserve(inline_bytes + 32);
+        entry.encode(&mut self.added);
+        Slot {
+            start: start as u32,
+            length: (self.added.len() - start) as u16,
+            inline_bytes: inline_bytes as u16,
+            unchanged_bytes: 0,
+            is_added: true,
         }
-    }
-
-    fn decode(reader: &mut Reader) -> Option<Entry> {
-        let fields = reader.byte().filter(|fields| *fields < 16)?;
-        let mut number = |bit: u8| if fields & bit == 0 { Some(0) } else { reader.number() };
-        let (order, note) = (number(1)?, number(2)?);
-        let mut text = |bit: u8| match fields & bit {
-            0 => Some(Text::default()),
-            _ => Text::decode(reader),
-        };
-        let (key, value) = (text(4)?, text(8)?);
-        Some(Entry {
-            order,
-            note,
-            key,
-            value,
-        })
     }
 }
 
-impl Text {
-    pub(crate) fn len(&self) -> usize {
-        match self {
-            Text::Short(bytes) => bytes.len(),
-            Text::Long { length, .. } => *length,
-        }
+/// The added entries that these slots name. The slots point into the result from now on.
+fn in_use(added: &[u8], slots: &mut [Slot]) -> Vec<u8> {
+    let mut kept = Vec::new();
+    for slot in slots.iter_mut().filter(|slot| slot.is_added) {
+        let start = std::mem::replace(&mut slot.start, kept.len() as u32);
+        kept.extend_from_slice(&added[start as usize..][..slot.length.into()]);
     }
-
-    /// The bytes that stand in the node.
-    pub(crate) fn inline(&self) -> &[u8] {
-        match self {
-            Text::Short(bytes) => bytes,
-            Text::Long { .. } => &[],
-        }
-    }
-
-    fn decode(reader: &mut Reader) -> Option<Text> {
-        let length = u32::try_from(reader.number()?).ok()? as usize;
-        if length <= SHORT_TEXT_BYTES_MAX {
-            return reader.take(length).map(Text::Short);
-        }
-        reader.number().map(|part| Text::Long { part, length })
-    }
-}
-
-impl Default for Text {
-    fn default() -> Text {
-        Text::Short(Bytes::new())
-    }
+    kept
 }

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use bytes::Bytes;
 use torc_txn::Name;
 
-use crate::collection::node::Text;
+use crate::collection::entry::Text;
 use crate::error::{Error, Result};
 use crate::limits::SHORT_TEXT_BYTES_MAX;
 use crate::tx::Tx;

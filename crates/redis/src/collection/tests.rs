@@ -77,12 +77,13 @@ impl Bucket {
         let parts: BTreeMap<_, _> = records.iter().map(|(name, record)| (number(name), record)).collect();
         let (mut named, mut nodes) = (BTreeSet::new(), vec![body.sequence, body.members]);
         while let Some(node) = nodes.pop() {
-            for text in node.entries.iter().flat_map(|entry| [&entry.key, &entry.value]) {
+            let entries = (0..node.len()).map(|at| node.entry(at).unwrap());
+            for text in entries.flat_map(|entry| [entry.key, entry.value]) {
                 if let Text::Long { part, .. } = text {
-                    named.insert(*part);
+                    named.insert(part);
                 }
             }
-            for child in node.children {
+            for child in node.children() {
                 named.insert(child.part);
                 nodes.push(Node::decode(&mut Reader::new(parts[&child.part])).unwrap());
             }

@@ -1,6 +1,6 @@
 //! A counted B+tree whose nodes are records. Entries are read and changed by rank; a search gives a rank.
 //!
-//! Nodes stay decoded until [`Tree::store`], so a command with many elements encodes each node once. A node is deleted
+//! Nodes stay loaded until [`Tree::store`], so a command with many elements writes each node once. A node is deleted
 //! when it is empty and is never merged: the height stays logarithmic in the number of insertions (Sen and Tarjan,
 //! "Deletion without rebalancing in multiway search trees").
 
@@ -10,12 +10,13 @@ use std::rc::Rc;
 use bytes::Bytes;
 use torc_txn::codec::Reader;
 
-use crate::collection::node::{Child, Entry, Node, Text};
+use crate::collection::entry::{Entry, Text};
+use crate::collection::node::{Child, Node};
 use crate::collection::parts::Parts;
 use crate::error::{Error, Result};
-use crate::limits::{LEAF_BYTES, LOADED_NODES_MAX};
+use crate::limits::LOADED_NODES_MAX;
 
-/// About how many microseconds it takes to decode and encode a node.
+/// About how many microseconds it takes to read and write a node.
 pub(crate) const NODE_WORK: usize = 5;
 
 pub(crate) struct Tree<'a> {
@@ -92,11 +93,14 @@ impl<'a> Tree<'a> {
         self.make_room().await;
         let (mut node, mut rank) = (&mut self.root, 0);
         loop {
-            let before = self.nodes.count_before(&node.entries, place).await?;
+            let before = self.nodes.count_before(node, place).await?;
             if node.height == 0 || before == 0 {
                 return Ok(rank + before as u64);
             }
-            rank += node.children[..before - 1].iter().map(|child| child.count).sum::<u64>();
+            rank += node.children()[..before - 1]
+                .iter()
+                .map(|child| child.count)
+                .sum::<u64>();
             node = self.nodes.load(node, before - 1).await?;
         }
     }
@@ -104,28 +108,28 @@ impl<'a> Tree<'a> {
     /// The entry at a rank, which must be below the length.
     pub(crate) async fn at(&mut self, rank: u64) -> Result<Entry> {
         let (leaf, at) = self.leaf(rank).await?;
-        leaf.entries.get(at).cloned().ok_or(Error::DAMAGED)
+        leaf.entry(at).ok_or(Error::DAMAGED)
     }
 
     pub(crate) async fn insert(&mut self, rank: u64, entry: Entry) -> Result<()> {
-        self.edit(rank, |entries, at| {
-            (at <= entries.len()).then(|| entries.insert(at, entry))
+        self.edit(rank, |leaf, at| {
+            (at <= leaf.len()).then(|| leaf.insert(at, &entry, None))
         })
         .await
     }
 
     /// Returns the old entry. The caller releases its texts.
     pub(crate) async fn replace(&mut self, rank: u64, entry: Entry) -> Result<Entry> {
-        self.edit(rank, |entries, at| Some(std::mem::replace(entries.get_mut(at)?, entry)))
+        self.edit(rank, |leaf, at| leaf.entry(at).inspect(|_| leaf.replace(at, &entry)))
             .await
     }
 
     /// Returns the entry. The caller releases its texts.
     pub(crate) async fn remove(&mut self, rank: u64) -> Result<Entry> {
         let entry = self
-            .edit(rank, |entries, at| (at < entries.len()).then(|| entries.remove(at)))
+            .edit(rank, |leaf, at| leaf.entry(at).inspect(|_| _ = leaf.remove(at)))
             .await?;
-        while let [Child { part, .. }] = self.root.children[..] {
+        while let [Child { part, .. }] = *self.root.children() {
             self.root = std::mem::take(self.nodes.load(&mut self.root, 0).await?);
             self.nodes.parts.delete(part);
         }
@@ -150,7 +154,7 @@ impl<'a> Tree<'a> {
         Ok((node, rank as usize))
     }
 
-    async fn edit<T>(&mut self, rank: u64, change: impl FnOnce(&mut Vec<Entry>, usize) -> Option<T>) -> Result<T> {
+    async fn edit<T>(&mut self, rank: u64, change: impl FnOnce(&mut Node, usize) -> Option<T>) -> Result<T> {
         self.leaf(rank).await?;
         // A tree that grows at one end leaves full nodes behind.
         let split: Split = match rank {
@@ -161,11 +165,11 @@ impl<'a> Tree<'a> {
         let outcome = self.nodes.edit(&mut self.root, rank, split, change);
         if self.root.is_overfull() {
             let mut left = std::mem::take(&mut self.root);
-            let right = left.split_off(split(left.entries.len()));
+            let right = left.split_off(split(left.len()));
             self.root.height = left.height + 1;
             self.nodes.adopt(&mut self.root, 0, left);
             self.nodes.adopt(&mut self.root, 1, right);
-        } else if self.root.entries.is_empty() {
+        } else if self.root.len() == 0 {
             self.root.height = 0;
         }
         self.is_changed = true;
@@ -192,37 +196,40 @@ struct Nodes<'a> {
 
 impl Nodes<'_> {
     async fn load<'n>(&mut self, parent: &'n mut Node, at: usize) -> Result<&'n mut Node> {
-        let child = &mut parent.children[at];
-        if child.node.is_none() {
-            let record = self.parts.get(child.part).await?;
+        if parent.loaded(at).is_none() {
+            let Child { part, count, .. } = parent.children()[at];
+            let record = self.parts.get(part).await?;
             self.parts.tx.work(NODE_WORK).await;
             self.loaded += 1;
             // Heights fall by one, so damaged records can't lead in a circle.
-            let fits = |node: &Node| node.height + 1 == parent.height && node.count() == child.count;
-            child.node = Node::decode(&mut Reader::new(&record)).filter(fits).map(Box::new);
+            let fits = |node: &Node| node.height + 1 == parent.height && node.count() == count;
+            *parent.loaded(at) = Node::decode(&mut Reader::new(&record)).filter(fits).map(Box::new);
         }
-        child.node.as_deref_mut().ok_or(Error::DAMAGED)
+        parent.loaded(at).as_deref_mut().ok_or(Error::DAMAGED)
     }
 
     fn unload_below(&self, parent: &mut Node) {
-        for child in &mut parent.children {
-            let Some(mut node) = child.node.take() else { continue };
+        for at in 0..parent.children().len() {
+            let Some(mut node) = parent.loaded(at).take() else {
+                continue;
+            };
             self.unload_below(&mut node);
             if node.is_changed {
-                let mut record = Vec::with_capacity(2 * LEAF_BYTES);
+                let mut record = Vec::with_capacity(node.encoded_bytes());
                 node.encode(&mut record);
-                self.parts.put(child.part, Bytes::copy_from_slice(&record));
+                self.parts.put(parent.children()[at].part, record.into());
             }
         }
     }
 
-    async fn count_before(&self, entries: &[Entry], place: &Gap) -> Result<usize> {
-        let (mut low, mut high) = (0, entries.len());
+    async fn count_before(&self, node: &Node, place: &Gap) -> Result<usize> {
+        let (mut low, mut high) = (0, node.len());
         while low < high {
             let middle = low.midpoint(high);
-            let entry = &entries[middle];
-            let mut ordering = place.order.map_or(Ordering::Equal, |order| entry.order.cmp(&order));
+            let own = node.order(middle).ok_or(Error::DAMAGED)?;
+            let mut ordering = place.order.map_or(Ordering::Equal, |order| own.cmp(&order));
             if let (Ordering::Equal, Some(key)) = (ordering, &place.key) {
+                let entry = node.entry(middle).ok_or(Error::DAMAGED)?;
                 ordering = self.parts.read(&entry.key).await?.cmp(key);
             }
             match (ordering, place.side) {
@@ -239,27 +246,26 @@ impl Nodes<'_> {
         node: &mut Node,
         rank: u64,
         split: Split,
-        change: impl FnOnce(&mut Vec<Entry>, usize) -> Option<T>,
+        change: impl FnOnce(&mut Node, usize) -> Option<T>,
     ) -> Option<T> {
         if node.height == 0 {
-            node.is_changed = true;
-            return change(&mut node.entries, rank as usize);
+            return change(node, rank as usize);
         }
         let (at, rank) = node.child_at(rank);
-        let child = &mut node.children[at];
-        let below = child.node.as_deref_mut().expect("the path was loaded");
+        let below = node.loaded(at).as_deref_mut().expect("the path was loaded");
         let outcome = self.edit(below, rank, split, change)?;
-        if below.entries.is_empty() {
-            self.parts.delete(node.children.remove(at).part);
-            node.entries.remove(at);
-            node.is_changed = true;
+        if below.len() == 0 {
+            self.parts.delete(node.remove(at)?.part);
             return Some(outcome);
         }
-        let right = below.is_overfull().then(|| below.split_off(split(below.entries.len())));
+        let right = below.is_overfull().then(|| below.split_off(split(below.len())));
+        let count = below.count();
         // The separator is kept exact. An old one could name a long key whose part is deleted.
-        let (count, separator) = (below.count(), self.separator(below));
-        node.is_changed |= count != child.count || separator != node.entries[at];
-        (child.count, node.entries[at]) = (count, separator);
+        if rank == 0 {
+            let separator = self.separator(below);
+            node.replace(at, &separator);
+        }
+        node.set_count(at, count);
         if let Some(right) = right {
             self.adopt(node, at + 1, right);
         }
@@ -267,24 +273,25 @@ impl Nodes<'_> {
     }
 
     /// Makes a new node a child.
-    fn adopt(&mut self, parent: &mut Node, at: usize, mut node: Node) {
-        (parent.is_changed, node.is_changed) = (true, true);
-        parent.entries.insert(at, self.separator(&node));
+    fn adopt(&mut self, parent: &mut Node, at: usize, node: Node) {
+        let separator = self.separator(&node);
         let child = Child {
             part: self.parts.draw(),
             count: node.count(),
             node: Some(Box::new(node)),
         };
-        parent.children.insert(at, child);
+        parent.insert(at, &separator, Some(child));
         self.loaded += 1;
     }
 
     /// The entry that stands for a node in its parent.
     fn separator(&self, node: &Node) -> Entry {
-        let first = &node.entries[0];
+        let first = node
+            .entry(0)
+            .expect("a node below the root has entries, and they were checked");
         let key = match self.sorted {
             Sorted::ByOrder => Text::default(),
-            Sorted::ByOrderAndKey => first.key.clone(),
+            Sorted::ByOrderAndKey => first.key,
         };
         Entry {
             order: first.order,
