@@ -11,8 +11,8 @@ use torc_txn::{Job, JobWriter, Language};
 
 use crate::caller::Caller;
 use crate::language::Redis;
-use crate::limits::WORDS_MAX;
-use crate::table::{Spec, find};
+use crate::limits::{LOOKED_AT_WORDS_MAX, WORDS_MAX};
+use crate::table::{NONE, Spec, find};
 
 /// A job as a pipeline or a transaction.
 ///
@@ -94,6 +94,31 @@ fn first_key(job: &Job) -> Option<&[u8]> {
         reader.slice()?;
     }
     reader.slice()
+}
+
+/// The keys that have fixed places in the commands, but for the first one and those that repeat the one before.
+pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
+    let (mut keys, mut last) = (Vec::new(), None);
+    let mut read_all = || {
+        let (mut reader, mut words_left) = (open(job, |_, _| {})?, LOOKED_AT_WORDS_MAX);
+        loop {
+            let words = reader.number()? as i64;
+            let places = find(reader.slice()?).map_or(NONE, |spec| spec.keys);
+            let (first, end, step) = (i64::from(places.0), i64::from(places.1), i64::from(places.2));
+            let end = if end < 0 { words + end } else { end };
+            words_left = words_left.checked_sub(1)?;
+            for place in 1..words {
+                let word = reader.slice()?;
+                words_left = words_left.checked_sub(1)?;
+                let is_key = (first..=end).contains(&place) && (step == 1 || (place - first) % step.max(1) == 0);
+                if is_key && last.replace(word).is_some_and(|before| before != word) {
+                    keys.push(word);
+                }
+            }
+        }
+    };
+    let _: Option<()> = read_all();
+    keys
 }
 
 /// Reads up to the first command.
@@ -180,5 +205,27 @@ impl JobBuilder {
 
     pub fn finish(self) -> Job {
         self.writer.finish().declaring(first_key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_keys_are_those_with_fixed_places_after_the_first() {
+        let mut builder = JobBuilder::pipeline();
+        for line in [
+            "get a",
+            "incr a",
+            "mset b 1 c 2",
+            "ping d",
+            "unknown e",
+            "mget f g",
+            "set h i",
+        ] {
+            builder.push(Vec::from_iter(line.split(' ')));
+        }
+        assert_eq!(later_keys(&builder.finish()), [b"b", b"c", b"f", b"g", b"h"]);
     }
 }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use torc_txn::{Job, Language, LanguageId, Languages};
 
+use crate::commands::collections::additions::Additions;
 use crate::error::Error;
 use crate::interpreter::Interpreter;
 use crate::job::{self, RedisJob};
@@ -29,6 +30,10 @@ impl Language for Redis {
         job::checked(job)
     }
 
+    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
+        job::later_keys(job)
+    }
+
     async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {
         let tx = Tx::new(tx, self);
         if job.is_transaction() {
@@ -44,18 +49,32 @@ impl Language for Redis {
 }
 
 async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
-    let (mut commands, mut encoder) = (job.commands().enumerate().peekable(), Encoder::default());
-    while let Some((place, mut words)) = commands.next() {
-        let is_last = commands.peek().is_none();
-        tx.is_single.set(place == 0 && is_last);
-        tx.begin(&mut words);
-        answer(tx, &mut encoder, &tx.call(&words).await, 0)?;
-        if is_last || tx.should_yield() {
-            break;
+    let (mut commands, mut encoder) = (job.commands().peekable(), Encoder::default());
+    // Additions that have failed together.
+    let mut singles = Vec::new().into_iter();
+    let mut is_first = true;
+    loop {
+        let may_gather = singles.len() == 0;
+        let Some(mut words) = singles.next().or_else(|| commands.next()) else {
+            return Ok(());
+        };
+        if may_gather && let Some(additions) = Additions::gather(&mut words, &mut commands) {
+            let Some(replies) = additions.run(tx).await else {
+                singles = additions.commands.into_iter();
+                continue;
+            };
+            (replies.iter()).try_for_each(|reply| answer(tx, &mut encoder, reply, 0))?;
+        } else {
+            tx.is_single.set(is_first && may_gather && commands.peek().is_none());
+            tx.begin(&mut words);
+            answer(tx, &mut encoder, &tx.call(&words).await, 0)?;
+        }
+        if (singles.len() == 0 && commands.peek().is_none()) || tx.should_yield() {
+            return Ok(());
         }
         tx.settle();
+        is_first = false;
     }
-    Ok(())
 }
 
 async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {

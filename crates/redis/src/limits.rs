@@ -2,6 +2,8 @@
 
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
 pub(crate) const WORDS_MAX: usize = 1 << 20;
+/// Words of a job that are searched for keys to prefetch. That is done without a pause.
+pub(crate) const LOOKED_AT_WORDS_MAX: usize = 4096;
 /// Keys of a blocking command. The leader keeps each in memory while it waits, and reads all of them whenever it runs.
 pub(crate) const WAITED_KEYS_MAX: usize = 1024;
 /// A field of a hash and its value together. An import must carry both in one job.
@@ -18,7 +20,7 @@ pub(crate) const SHORT_TEXT_BYTES_MAX: usize = 128;
 pub(crate) const NODE_ENTRIES_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// A leaf is split when its members and values are longer than this.
 pub(crate) const LEAF_BYTES: usize = 1024;
-/// Nodes that a command keeps decoded for one tree. Each takes up to 20 KB.
+/// Nodes that a command keeps loaded for one tree. Each takes up to 30 KB.
 pub(crate) const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest instead, if that is no more than this.
 pub(crate) const REBUILD_BYTES_MAX: usize = 4 << 20;

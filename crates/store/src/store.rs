@@ -38,6 +38,8 @@ use crate::wal::{self, Writer};
 /// hops.
 const ON_THE_SPOT_RECORDS: u32 = 64;
 
+/// A long commit finds the cached records of so many writes together.
+const PREFETCHED_WRITES: usize = 32;
 /// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
 
@@ -296,7 +298,14 @@ impl Store {
         });
         // Nobody else holds the cache's record then, and its memory is used again.
         self.shown = None;
-        for write in are_in(StorageClass::Disk) {
+        for (at, write) in writes.iter().enumerate() {
+            if !is_cold && at % PREFETCHED_WRITES == 0 && writes.len() >= PREFETCHED_WRITES {
+                let next = writes[at..].iter().take(PREFETCHED_WRITES);
+                self.cache.look_ahead(next.map(|write| &write.key));
+            }
+            if write.class != StorageClass::Disk {
+                continue;
+            }
             if is_cold {
                 self.cache.forget(&write.key);
             } else {
@@ -437,7 +446,7 @@ impl AtHand for Store {
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {
-        self.cache.look_ahead(keys);
+        self.cache.look_ahead(keys.iter());
     }
 }
 

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Deref;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
-
-use bytes::Bytes;
 
 use crate::answers::{Answer, CallId};
 use crate::error::{Error, Result};
@@ -15,7 +14,7 @@ use crate::job::{Job, Replies};
 use crate::language::{Language, LanguageId, Languages};
 use crate::limits::KEY_BYTES_MAX;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Name};
+use crate::names;
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
 use crate::sweep;
@@ -106,8 +105,14 @@ impl Database {
     }
 
     /// The name of the key's head, to load it early. It is a guess until the first job has run.
-    pub fn name_of(&self, key: &[u8]) -> Name {
-        Bytes::copy_from_slice(&self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)]))
+    pub fn name_of(&self, key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
+        self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)])
+    }
+
+    /// See [`Language::later_keys`].
+    pub fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
+        let language = self.languages.find(job.language());
+        language.map(|language| language.later_keys(job)).unwrap_or_default()
     }
 
     fn start(&mut self, call: Option<(CallId, LanguageId)>, moment: Moment, coroutine: Coroutine) {

@@ -23,6 +23,11 @@ pub trait Language: 'static {
     /// Takes a job from another node: gives it back with its key declared, or `None` if its body is malformed.
     fn check(&self, job: Job) -> Option<Job>;
 
+    /// Names the keys that a job will probably read after its first, in that order. Only speed depends on it.
+    fn later_keys<'a>(&self, _job: &'a Job) -> Vec<&'a [u8]> {
+        Vec::new()
+    }
+
     /// Runs a job whose call has not run before, and gives its replies to [`Tx::reply`].
     ///
     /// An error takes back all that was done since the last [`Tx::settle`]. So does an abort by the driver, which drops
@@ -95,6 +100,7 @@ impl fmt::Debug for Languages {
 /// A language as a trait object. Its future and the database's own work share one allocation for each job.
 pub(crate) trait DynLanguage {
     fn check(&self, job: Job) -> Option<Job>;
+    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
     fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
@@ -103,6 +109,10 @@ pub(crate) trait DynLanguage {
 impl<L: Language> DynLanguage for L {
     fn check(&self, job: Job) -> Option<Job> {
         Language::check(self, job)
+    }
+
+    fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
+        Language::later_keys(self, job)
     }
 
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {

@@ -45,7 +45,7 @@ use crate::consistent::member::GroupMember;
 use crate::model::bucket::{Bucket, Mode, POOL_ID, language_of};
 use crate::model::command::Call;
 use crate::model::outcome::Cause;
-use crate::model::storage::{GroupLog, StoreReply};
+use crate::model::storage::{AtHand, GroupLog, StoreReply};
 use crate::protocol::consistent::{ConsistentMessage, GroupMessage};
 use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
@@ -325,7 +325,13 @@ impl Groups {
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.
-    pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+    pub(crate) fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        storage: Option<&mut dyn AtHand>,
+        site: &mut Site,
+    ) -> Option<StoreReply> {
         let id = self.index.tokens.remove(&token);
         let Some((id, group)) = id.and_then(|id| Some((id, self.groups.get_mut(&id)?))) else {
             return Some(reply);
@@ -339,7 +345,7 @@ impl Groups {
                 ..
             }) if service.awaits(token) => {
                 service.on_stored(reply, site);
-                (None, service.resume(&journal.share, site))
+                (None, service.resume(&journal.share, storage, site))
             }
             _ => (group.on_stored(token, reply, site), false),
         };

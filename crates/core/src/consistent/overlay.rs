@@ -6,39 +6,52 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use torc_txn::{Name, Page, Range};
 
-use crate::consistent::records::{self, Changes};
+use crate::consistent::records;
+
+/// A name after its first eight bytes as a number, which sorts the same. They hold a hash, so a search mostly compares
+/// numbers.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Ranked(u64, Name);
+
+impl Ranked {
+    fn of(name: Name) -> Self {
+        Self(records::front_of(&name), name)
+    }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
     /// What the next entry will hold.
-    open: Changes,
+    open: BTreeMap<Ranked, Option<Bytes>>,
     open_bytes: usize,
     /// What entries hold, with the last entry that wrote each record.
-    logged: BTreeMap<Name, (u64, Option<Bytes>)>,
+    logged: BTreeMap<Ranked, (u64, Option<Bytes>)>,
     /// No entry up to this one has a record there.
     forgotten: u64,
 }
 
 impl Overlay {
     /// The record's value, or `Some(None)` if it is deleted. `None` means that the store must be asked.
-    pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
-        let logged = || self.logged.get(name).map(|record| &record.1);
-        self.open.get(name).or_else(logged).cloned()
+    pub(crate) fn get(&self, name: Name) -> Option<Option<Bytes>> {
+        let name = Ranked::of(name);
+        let logged = || self.logged.get(&name).map(|record| &record.1);
+        self.open.get(&name).or_else(logged).cloned()
     }
 
     /// A page of the store with the overlay applied.
     pub(crate) fn over(&self, page: Page, range: &Range) -> Page {
-        let logged = range.direction.over(self.logged.range::<Name, _>(range.names()));
-        let open = range.direction.over(self.open.range::<Name, _>(range.names()));
-        page.overlaid(range, logged.map(|(name, record)| (name, record.1.as_ref())))
-            .overlaid(range, open.map(|(name, value)| (name, value.as_ref())))
+        let [start, end] = [range.names().start, range.names().end].map(|name| Ranked::of(name.clone()));
+        let logged = range.direction.over(self.logged.range(&start..&end));
+        let open = range.direction.over(self.open.range(&start..&end));
+        page.overlaid(range, logged.map(|(name, record)| (&name.1, record.1.as_ref())))
+            .overlaid(range, open.map(|(name, value)| (&name.1, value.as_ref())))
     }
 
     pub(crate) fn write(&mut self, writes: Vec<(Name, Option<Bytes>)>) {
         for (name, value) in writes {
             assert!(records::is_name(&name), "members could not read the entry");
             self.open_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
-            self.open.insert(name, value);
+            self.open.insert(Ranked::of(name), value);
         }
     }
 
@@ -49,7 +62,7 @@ impl Overlay {
 
     /// The data of the next entry.
     pub(crate) fn entry(&self) -> Bytes {
-        records::to_entry(&self.open)
+        records::to_entry(self.open.iter().map(|(name, value)| (&name.1, value)))
     }
 
     /// The open entry was appended at this index.

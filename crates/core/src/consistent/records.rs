@@ -6,7 +6,6 @@
 //! an entry:     | name | 0, or 1 and the value | …          each with its length before it (LEB128)
 //! ```
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,15 +18,12 @@ use crate::base::packed::Packed;
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{LwwRecord, Payload, Record, Value};
 use crate::model::key::RecordKey;
-use crate::model::storage::{Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
+use crate::model::storage::{AtHand, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
 
 const PARTITION_KEY: &[u8] = b"r";
 const NAME_BYTES: std::ops::RangeInclusive<usize> = 8..=4_096;
 const CLASS: StorageClass = StorageClass::Disk;
-
-/// New values by name; `None` removes a record.
-pub type Changes = BTreeMap<Name, Option<Bytes>>;
 
 /// True if a record can have this name.
 pub fn is_name(name: &[u8]) -> bool {
@@ -36,10 +32,15 @@ pub fn is_name(name: &[u8]) -> bool {
 
 /// The store's name for a name, or for the bound of a range, which may be shorter.
 pub fn key_of(bucket: BucketId, name: &[u8]) -> RecordKey {
-    let (front, rest) = name.split_at(name.len().min(8));
-    let mut hash = [0; 8];
-    hash[..front.len()].copy_from_slice(front);
-    RecordKey::new(bucket, u64::from_be_bytes(hash), PARTITION_KEY, rest)
+    RecordKey::new(bucket, front_of(name), PARTITION_KEY, name.get(8..).unwrap_or_default())
+}
+
+/// The first eight bytes of a name as a number, with zeros for those that it lacks.
+pub(crate) fn front_of(name: &[u8]) -> u64 {
+    u64::from_be_bytes(match name.first_chunk() {
+        Some(front) => *front,
+        None => std::array::from_fn(|at| name.get(at).copied().unwrap_or(0)),
+    })
 }
 
 /// The inverse of [`key_of`].
@@ -80,6 +81,11 @@ pub fn named(page: &ScanPage, direction: Direction) -> torc_txn::Page {
 /// Asks the store for a record.
 pub fn get(key: RecordKey, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Get { key, class: CLASS })
+}
+
+/// The value of a record, or that there is none, if the store can show that without waiting.
+pub(crate) fn at_hand(key: &RecordKey, storage: &mut dyn AtHand) -> Option<Option<Bytes>> {
+    Some(storage.at_hand(key, CLASS)?.map(|record| value_of(record)))
 }
 
 /// Asks the store for a page between two of its names.
@@ -148,10 +154,10 @@ pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_
     })
 }
 
-/// The data of an entry.
-pub(crate) fn to_entry(changes: &Changes) -> Bytes {
+/// The data of an entry. A value of `None` removes its record.
+pub(crate) fn to_entry<'a>(changes: impl Iterator<Item = (&'a Name, &'a Option<Bytes>)> + Clone) -> Bytes {
     let length = |(name, value): (&Name, &Option<Bytes>)| name.len() + value.as_ref().map_or(0, Bytes::len) + 7;
-    let mut out = Vec::with_capacity(changes.iter().map(length).sum());
+    let mut out = Vec::with_capacity(changes.clone().map(length).sum());
     for (name, value) in changes {
         name.pack(&mut out);
         value.pack(&mut out);
@@ -186,8 +192,9 @@ mod tests {
             key_of(BucketId(3), b"12345678ab").as_bytes(),
             b"\0\0\0\x0312345678r\0\x01ab"
         );
-        let changes = Changes::from([("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
-        assert_eq!(to_entry(&changes)[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
+        let changes =
+            std::collections::BTreeMap::from([("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
+        assert_eq!(to_entry(changes.iter())[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
     }
 
     proptest! {

@@ -22,7 +22,7 @@ use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
 use crate::model::bucket::language_of;
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskSpace, StoreError, StoreReply};
+use crate::model::storage::{AtHand, DiskSpace, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
 
@@ -30,7 +30,7 @@ use crate::site::Site;
 const ROUNDS_MAX: usize = 2;
 /// Steps of jobs in one turn of the node: a millisecond's work, or two.
 pub(crate) const TURN_STEPS: usize = 1_000;
-/// While a job waits for the disk, the first records of so many later jobs are loaded.
+/// While a job waits for the disk, so many of its later records are loaded, and the first ones of so many later jobs.
 const LOOK_AHEAD: usize = 64;
 /// Balancing does not restart a job at another leader once it has run for this many milliseconds.
 const LONG_JOB_MS: u64 = 100;
@@ -58,6 +58,10 @@ struct Running {
     task: Option<Task>,
     deadline: Time,
     state: State,
+    /// The records that it will probably read, as far as they were not asked for.
+    ahead: Vec<RecordKey>,
+    /// The store was told of them.
+    has_told: bool,
 }
 
 #[derive(Debug)]
@@ -173,21 +177,27 @@ impl Service {
             if self.running.is_none() {
                 self.running = self.begin(journal, site);
             }
-            if !self.step(&journal.share, site) {
+            if !self.step(&journal.share, None, site) {
                 return;
             }
         }
     }
 
     /// Goes on with the job that the store has just answered. True if it only waits for the store again: then nothing
-    /// else in the group has changed.
-    pub(crate) fn resume(&mut self, share: &Share, site: &mut Site) -> bool {
-        while self.steps_left > 0 && self.step(share, site) {}
+    /// else in the group has changed. Its further records are taken from `storage` where that has them at hand.
+    pub(crate) fn resume(&mut self, share: &Share, mut storage: Option<&mut dyn AtHand>, site: &mut Site) -> bool {
+        if let (Some(running), Some(storage)) = (&mut self.running, &storage)
+            && !std::mem::replace(&mut running.has_told, true)
+            && !running.ahead.is_empty()
+        {
+            storage.look_ahead(&running.ahead);
+        }
+        while self.steps_left > 0 && self.step(share, storage.as_deref_mut(), site) {}
         self.steps_left > 0 && self.running.is_some()
     }
 
     /// One step of the job that runs; false if there is none, or it waits for the store.
-    fn step(&mut self, share: &Share, site: &mut Site) -> bool {
+    fn step(&mut self, share: &Share, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> bool {
         let Some(running) = &mut self.running else { return false };
         let State::Ready(given) = &mut running.state else {
             return false;
@@ -199,7 +209,7 @@ impl Service {
         }
         self.steps_left -= 1;
         let state = match self.database.go_on(given) {
-            Step::Get(name) => self.get(&name, site),
+            Step::Get(name) => self.get(name, storage, site),
             Step::Scan(range) => self.scan(range, site),
             Step::Pause => {
                 self.steps_left = 0;
@@ -255,16 +265,28 @@ impl Service {
             Some(task) => self.database.begin(task.call, &task.job, moment),
             None => self.database.begin_sweep(moment),
         }
-        let (deadline, state) = (now.plus_ms(JOB_MS_MAX), State::Ready(Given::Nothing));
-        Some(Running { task, deadline, state })
+        let keys = task.iter().flat_map(|task| self.database.later_keys(&task.job));
+        Some(Running {
+            ahead: keys.map(|key| self.key_of_head(key)).collect(),
+            has_told: false,
+            task,
+            deadline: now.plus_ms(JOB_MS_MAX),
+            state: State::Ready(Given::Nothing),
+        })
     }
 
-    fn get(&self, name: &Bytes, site: &mut Site) -> State {
-        if let Some(record) = self.overlay.get(name) {
-            return State::Ready(Given::Record(record));
+    fn key_of_head(&self, key: &[u8]) -> RecordKey {
+        records::key_of(self.bucket, &self.database.name_of(key))
+    }
+
+    /// A record that the overlay lacks has no commit under way, so the store may show it at once.
+    fn get(&self, name: Bytes, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
+        let key = records::key_of(self.bucket, &name);
+        let known = self.overlay.get(name).or_else(|| records::at_hand(&key, storage?));
+        match known {
+            Some(record) => State::Ready(Given::Record(record)),
+            None => State::Getting(records::get(key.clone(), site), key),
         }
-        let key = records::key_of(self.bucket, name);
-        State::Getting(records::get(key.clone(), site), key)
     }
 
     fn scan(&mut self, range: Range, site: &mut Site) -> State {
@@ -377,19 +399,27 @@ impl Service {
 
     /// Prefetches records into the store's cache in parallel, so that jobs need not wait for them one after another.
     fn look_ahead(&mut self, site: &mut Site) {
-        if !self
-            .running
-            .as_ref()
-            .is_some_and(|running| matches!(running.state, State::Getting(..)))
-        {
+        let Some(Running {
+            state: State::Getting(_, awaited),
+            ahead,
+            ..
+        }) = &mut self.running
+        else {
             return;
+        };
+        let mut keys = Vec::new();
+        if ahead.len() <= LOOK_AHEAD {
+            keys = std::mem::take(ahead);
+        } else if let Some(at) = ahead.iter().position(|key| key == awaited) {
+            keys.extend(ahead.drain(..ahead.len().min(at + 1 + LOOK_AHEAD)).skip(at + 1));
         }
         let before = self.looked_ahead;
         for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
             self.looked_ahead = arrival;
-            if let Some(key) = job.first_key() {
-                self.get(&self.database.name_of(&key), site);
-            }
+            keys.extend(job.first_key().map(|key| self.key_of_head(&key)));
+        }
+        for key in keys {
+            self.get(records::name_of(&key), None, site);
         }
     }
 

@@ -187,7 +187,7 @@ impl Node {
                 }
             }
             Input::Message { from, envelope } => self.on_message(from, *envelope),
-            Input::Stored { token, reply } => self.on_stored(token, reply),
+            Input::Stored { token, reply } => self.on_stored(token, reply, None),
             Input::Peer { node, up } => self.on_peer(node, up),
             Input::Unsent { node, op, attempt } => self.on_refused(node, op, attempt, Refusal::Busy),
             Input::Unanswered { node, op, attempt } => self.site.refuse(node, Some(op), attempt, Refusal::Busy),
@@ -327,7 +327,7 @@ impl Node {
         (first != Some(site.id)).then(|| plan.replicas.to_vec())
     }
 
-    fn on_stored(&mut self, token: Token, reply: StoreReply) {
+    fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn AtHand>) {
         if let Some(giving) = self.pulls.remove(&token) {
             return self.give(giving, reply);
         }
@@ -345,7 +345,7 @@ impl Node {
         };
         // The scrub may wait for a write of a group, too.
         let is_done = reply == StoreReply::Done;
-        let unclaimed = self.consistent.on_stored(token, reply, &mut self.site);
+        let unclaimed = self.consistent.on_stored(token, reply, storage, &mut self.site);
         let Some(reply) = unclaimed.or((is_done && self.scrub.is_discarding_any()).then_some(StoreReply::Done)) else {
             return;
         };

@@ -29,10 +29,10 @@ impl Node {
         self.leave(Some(storage), out);
     }
 
-    /// A step with `Input::Stored`, which may begin further puts of a batch.
+    /// A step with `Input::Stored`, which may begin further puts of a batch, or let a job read further records.
     pub fn stored(&mut self, now: Now, token: Token, reply: StoreReply, storage: &mut impl AtHand, out: &mut Outbox) {
         self.enter(now, out);
-        self.on_stored(token, reply);
+        self.on_stored(token, reply, Some(storage));
         self.leave(Some(storage), out);
     }
 

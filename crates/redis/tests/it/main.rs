@@ -1,5 +1,6 @@
 //! The commands, driven over records in memory.
 
+mod additions;
 mod claims;
 mod collections;
 mod jobs;

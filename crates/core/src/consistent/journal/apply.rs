@@ -21,16 +21,16 @@ impl Journal {
         for entry in (self.applied + 1..=upto).filter_map(|index| self.raft.entry(index)) {
             if let Content::Data(data) = &entry.content {
                 // No leader writes a malformed entry. All members would read the same part of it.
-                let _ = records::read_entry(data, |name, value| changes.push((name, value)));
+                let _ = records::read_entry(data, |name, value| changes.push((records::front_of(name), name, value)));
             }
         }
         // The last value of each name counts. Its first bytes are a hash, and compare faster as a number.
         changes.reverse();
-        changes.sort_by_key(|&(name, _)| (name.first_chunk().copied().map(u64::from_be_bytes), name));
-        changes.dedup_by_key(|change| change.0);
+        changes.sort_by_key(|&(front, name, _)| (front, name));
+        changes.dedup_by_key(|&mut (front, name, _)| (front, name));
         let changes = changes
             .into_iter()
-            .map(|(name, value)| (records::key_of(self.bucket(), name), value));
+            .map(|(_, name, value)| (records::key_of(self.bucket(), name), value));
         self.commits
             .push_back((Some(records::commit(changes, !self.is_leading(), site)), upto));
         self.applied = upto;

@@ -30,15 +30,25 @@ pub(crate) const SPECS: &[Spec] = &[
 ];
 
 async fn hset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (pairs, []) = words[2..].as_chunks() else {
-        return Err(Error::arity(&words[0].shown().to_lowercase()));
-    };
+    let pairs = pairs_of(words)?;
     let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let reply = hset_to(&mut hash, pairs).await?;
+    hash.save().await.map(|_| reply)
+}
+
+pub(super) fn pairs_of(words: &[Bytes]) -> Result<&[[Bytes; 2]]> {
+    match words[2..].as_chunks() {
+        (pairs, []) => Ok(pairs),
+        _ => Err(Error::arity(&words[0].shown().to_lowercase())),
+    }
+}
+
+pub(super) async fn hset_to(hash: &mut Collection<'_>, pairs: &[[Bytes; 2]]) -> Result<Reply> {
     let before = hash.len();
     for [field, value] in pairs {
         hash.put(field, value).await?;
     }
-    Ok(counted(hash.save().await? - before))
+    Ok(counted(hash.len() - before))
 }
 
 async fn hmset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

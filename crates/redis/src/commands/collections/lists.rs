@@ -38,10 +38,15 @@ const RANK_IS_ZERO: Error = Error::fixed(
 
 async fn push(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
     let mut list = Collection::open(tx, &words[1], List).await?;
+    let reply = push_to(&mut list, words, end).await?;
+    list.save().await.map(|_| reply)
+}
+
+pub(super) async fn push_to(list: &mut Collection<'_>, words: &[Bytes], end: End) -> Result<Reply> {
     for value in &words[2..] {
         list.insert_at(end.of(list.len()), value).await?;
     }
-    list.save().await.map(counted)
+    Ok(counted(list.len()))
 }
 
 async fn pushx(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {

@@ -2,6 +2,7 @@
 //!
 //! Each checks its arguments and its key in the same order as Redis, so that it returns the same error.
 
+pub(crate) mod additions;
 pub(crate) mod algebra;
 mod arguments;
 pub(crate) mod hashes;

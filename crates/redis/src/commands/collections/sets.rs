@@ -44,11 +44,16 @@ pub(crate) async fn remove(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply
 
 async fn sadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut set = Collection::open(tx, &words[1], Set).await?;
+    let reply = sadd_to(&mut set, words).await?;
+    set.save().await.map(|_| reply)
+}
+
+pub(super) async fn sadd_to(set: &mut Collection<'_>, words: &[Bytes]) -> Result<Reply> {
     let before = set.len();
     for member in &words[2..] {
         set.add(member).await?;
     }
-    Ok(counted(set.save().await? - before))
+    Ok(counted(set.len() - before))
 }
 
 async fn smismember(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

@@ -42,15 +42,28 @@ const OPTIONS: [(&str, u8); 6] = [
 ];
 
 async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
-    let (options, pairs) = options_and_pairs(&words[2..], options)?;
-    let mut scores = Vec::with_capacity(pairs.len());
-    for [score, _] in pairs {
-        tx.work(1).await;
-        scores.push(score.float()?);
-    }
+    let scored = scored_of(tx, words, options).await?;
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
+    let reply = zadd_to(&mut set, scored).await?;
+    set.save().await.map(|_| reply)
+}
+
+/// The options of a ZADD, and its members with their scores.
+type Scored<'a> = (u8, Vec<(&'a Bytes, f64)>);
+
+pub(super) async fn scored_of<'a>(tx: &Tx, words: &'a [Bytes], options: u8) -> Result<Scored<'a>> {
+    let (options, pairs) = options_and_pairs(&words[2..], options)?;
+    let mut members = Vec::with_capacity(pairs.len());
+    for [score, member] in pairs {
+        tx.work(1).await;
+        members.push((member, score.float()?));
+    }
+    Ok((options, members))
+}
+
+pub(super) async fn zadd_to(set: &mut Collection<'_>, (options, members): Scored<'_>) -> Result<Reply> {
     let (mut count, mut last_score) = (0, Reply::Nil);
-    for ([_, member], given) in pairs.iter().zip(scores) {
+    for (member, given) in members {
         let found = set.find(member).await?;
         let old = found.score();
         let Some(score) = new_score(old, given, options)? else {
@@ -62,7 +75,6 @@ async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
             count += u64::from(old.is_none() || options & CH != 0);
         }
     }
-    set.save().await?;
     Ok(if options & INCR != 0 {
         last_score
     } else {

@@ -429,14 +429,13 @@ impl Engine {
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }
-            let input = if let Some((token, reply)) = self.answered_at_once.pop_front() {
-                Input::Stored { token, reply }
+            if let Some((token, reply)) = self.answered_at_once.pop_front() {
+                self.node.stored(self.now, token, reply, &mut self.store, &mut self.out);
             } else if let Some(unsent) = self.unsent.pop_front() {
-                unsent
+                self.node.step(self.now, unsent, &mut self.out);
             } else {
                 return;
-            };
-            self.node.step(self.now, input, &mut self.out);
+            }
         }
     }
 

@@ -1,0 +1,87 @@
+//! Additions to one collection that follow one another in a pipeline. They run as one operation, which reads and
+//! writes the head and each node once. If one of them fails, all are taken back and run one by one.
+
+use std::iter::Peekable;
+
+use bytes::Bytes;
+use torc_txn::Kind;
+
+use super::arguments::End;
+use super::{hashes, lists, sets, sorted_sets};
+use crate::collection::Collection;
+use crate::error::Result;
+use crate::reply::Reply;
+use crate::table::find;
+use crate::tx::Tx;
+
+/// So few that together they stay far below the limits of a job, which each of them alone would not meet.
+const WORDS_MAX: usize = 512;
+const BYTES_MAX: usize = 64 << 10;
+
+#[derive(Clone, Copy)]
+enum Verb {
+    Push(End),
+    Sadd,
+    Hset,
+    Zadd,
+}
+
+/// At least two commands of one name, on one key.
+pub(crate) struct Additions {
+    verb: Verb,
+    kind: Kind,
+    pub commands: Vec<Vec<Bytes>>,
+}
+
+impl Additions {
+    /// Takes `first` and the commands that go with it, if any do.
+    pub(crate) fn gather(
+        first: &mut Vec<Bytes>,
+        rest: &mut Peekable<impl Iterator<Item = Vec<Bytes>>>,
+    ) -> Option<Self> {
+        let front = first.get(..2)?;
+        rest.peek().filter(|next| next.get(1) == Some(&front[1]))?;
+        let (verb, kind) = match find(&front[0])?.name {
+            "lpush" => (Verb::Push(End::Low), Kind::List),
+            "rpush" => (Verb::Push(End::High), Kind::List),
+            "sadd" => (Verb::Sadd, Kind::Set),
+            "hset" => (Verb::Hset, Kind::Hash),
+            "zadd" => (Verb::Zadd, Kind::SortedSet),
+            _ => return None,
+        };
+        let (mut words, mut bytes) = (0, 0);
+        let mut fits = |command: &Vec<Bytes>| {
+            words += command.len();
+            bytes += command.iter().take(WORDS_MAX).map(Bytes::len).sum::<usize>();
+            command.get(..2) == Some(front) && words <= WORDS_MAX && bytes <= BYTES_MAX
+        };
+        fits(first).then_some(())?;
+        let mut commands = vec![Vec::new(), rest.next_if(&mut fits)?];
+        commands.extend(std::iter::from_fn(|| rest.next_if(&mut fits)));
+        commands[0] = std::mem::take(first);
+        Some(Self { verb, kind, commands })
+    }
+
+    /// The replies; `None` if one would be an error, and nothing was done.
+    pub(crate) async fn run(&self, tx: &Tx) -> Option<Vec<Reply>> {
+        tx.operation(Box::pin(self.add_all(tx))).await.ok()
+    }
+
+    async fn add_all(&self, tx: &Tx) -> Result<Vec<Reply>> {
+        let mut collection = Collection::open(tx, &self.commands[0][1], self.kind).await?;
+        let mut replies = Vec::with_capacity(self.commands.len());
+        for words in &self.commands {
+            tx.admit(words)?;
+            replies.push(match self.verb {
+                Verb::Push(end) => lists::push_to(&mut collection, words, end).await?,
+                Verb::Sadd => sets::sadd_to(&mut collection, words).await?,
+                Verb::Hset => hashes::hset_to(&mut collection, hashes::pairs_of(words)?).await?,
+                Verb::Zadd => {
+                    sorted_sets::zadd_to(&mut collection, sorted_sets::scored_of(tx, words, 0).await?).await?
+                }
+            });
+        }
+        collection.save().await?;
+        Ok(replies)
+    }
+}
