@@ -137,10 +137,10 @@ pub const FIELDS: &[Field] = &[
     ),
     field(
         "shards",
-        Kind::Number(1, 64),
-        "1",
+        Kind::Number(0, 64),
+        "0",
         "Threads for clients and the core: with 1, one thread does both; with more, the first runs the core and the \
-         others serve clients",
+         others serve clients; 0 takes half of the processors that the node may use, from 1 to 8",
     ),
     field(
         "memory_max",

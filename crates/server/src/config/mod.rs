@@ -25,6 +25,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::thread::available_parallelism;
 
 use serde::{Deserialize, Serialize};
 use torc_core::base::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
@@ -74,6 +76,7 @@ pub struct Config {
     pub dc: String,
     pub rack: String,
     pub capacity: u32,
+    /// 0 leaves it to [`Self::shards`].
     pub shards: u16,
     pub memory_max: ByteSize,
     pub sync_interval_ms: u64,
@@ -180,7 +183,7 @@ impl Default for Config {
             dc: "dc1".into(),
             rack: "rack1".into(),
             capacity: 1,
-            shards: 1,
+            shards: 0,
             memory_max: ByteSize(1 << 30),
             sync_interval_ms: 100,
             free_space_min: ByteSize(256 << 20),
@@ -213,7 +216,24 @@ impl Default for Config {
     }
 }
 
+/// Half of the processors are left to the store's threads and the kernel. More than eight shards would wait for the
+/// first one, which runs the core.
+fn shards_for(processors: usize) -> u16 {
+    (processors / 2).clamp(1, 8) as u16
+}
+
 impl Config {
+    /// The threads for clients and the core.
+    #[must_use]
+    pub fn shards(&self) -> u16 {
+        // Asked once: an operator may change the process's quota while it runs.
+        static PROCESSORS: LazyLock<usize> = LazyLock::new(|| available_parallelism().map_or(1, usize::from));
+        match self.shards {
+            0 => shards_for(*PROCESSORS),
+            shards => shards,
+        }
+    }
+
     /// How many client requests run at a time, and how long others may wait.
     #[must_use]
     pub fn admission(&self) -> AdmissionLimits {

@@ -270,3 +270,11 @@ fn a_cluster_is_founded_with_the_listed_buckets() {
     });
     assert_eq!(read(text).expect("legal").first_buckets(), expected);
 }
+
+#[test]
+fn shards_follow_the_processors_unless_they_are_set() {
+    assert_eq!([1, 3, 4, 9, 16, 128].map(super::shards_for), [1, 1, 2, 4, 8, 8]);
+    let processors = std::thread::available_parallelism().unwrap().get();
+    assert_eq!(read("").unwrap().shards(), super::shards_for(processors));
+    assert_eq!(read("shards = 13").unwrap().shards(), 13);
+}

@@ -81,7 +81,7 @@ impl Common {
         clock: Clock,
         facts: StartFacts,
     ) -> Self {
-        let shards = usize::from(config.shards);
+        let shards = usize::from(config.shards());
         security.follow(ring.cluster().access());
         Self {
             id,

@@ -227,7 +227,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         http = config.address(HTTP_PORT),
         redis = config.address(RESP_PORT),
         dynamodb,
-        shards = config.shards,
+        shards = config.shards(),
         "the node serves"
     );
     tokio::task::spawn_local(log_when_ready(Rc::clone(shell)));

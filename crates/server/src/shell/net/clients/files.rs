@@ -40,7 +40,7 @@ pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -
         .map_or(usize::MAX, |files| files as usize);
     let kept = torc_store::OPEN_FILES_MAX
         + NODE_FILES
-        + FILES_OF_A_SHARD * usize::from(config.shards)
+        + FILES_OF_A_SHARD * usize::from(config.shards())
         + FILES_OF_A_PEER * members
         + STRANGERS_MAX;
     let left = files.saturating_sub(kept);

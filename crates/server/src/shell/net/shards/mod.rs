@@ -88,7 +88,7 @@ impl Shards {
             has_started.recv()?.context("cannot start the runtime of a shard")?;
             Ok(Away { channel, arrivals })
         };
-        let others = (1..common.config.shards)
+        let others = (1..common.config.shards())
             .map(&mut start)
             .collect::<anyhow::Result<_>>()?;
         let threads = RefCell::new(threads);
