@@ -5,8 +5,8 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use torc_redis::operations::result;
 use torc_redis::{Job, Memory, Redis, RedisJob, RedisReplies, Replies, Reply, commands};
-use torc_txn::Languages;
 use torc_txn::kv::{Found, Listing, Written};
+use torc_txn::{Language, Languages};
 
 /// Stands for the leader's limit on a job's time.
 const STEPS_MAX: usize = 50;
@@ -30,6 +30,7 @@ fuzz_target!(|data: &[u8]| {
     });
     for job in sent.into_iter().chain(lines) {
         job.first_key();
+        Redis::default().later_keys(&job);
         memory.abort_after = Some(STEPS_MAX);
         memory.replies(&job);
         memory.pass(1);

@@ -102,7 +102,7 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
     let mut read_all = || {
         let (mut reader, mut words_left) = (open(job, |_, _| {})?, LOOKED_AT_WORDS_MAX);
         loop {
-            let words = reader.number()? as i64;
+            let words = count(&mut reader).filter(|words| *words > 0)? as i64;
             let places = find(reader.slice()?).map_or(NONE, |spec| spec.keys);
             let (first, end, step) = (i64::from(places.0), i64::from(places.1), i64::from(places.2));
             let end = if end < 0 { words + end } else { end };
@@ -227,5 +227,14 @@ mod tests {
             builder.push(Vec::from_iter(line.split(' ')));
         }
         assert_eq!(later_keys(&builder.finish()), [b"b", b"c", b"f", b"g", b"h"]);
+    }
+
+    #[test]
+    fn a_command_without_words_ends_the_search_for_keys() {
+        // Read from the wrong place, this word is a command of 2^63 words.
+        let mut builder = JobBuilder::pipeline();
+        builder.push([""; 0]);
+        builder.push([b"\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01\x04mget"]);
+        assert!(later_keys(&checked(builder.finish()).unwrap()).is_empty());
     }
 }

@@ -127,6 +127,7 @@ proptest! {
         assert_eq!(checked(sound.as_bytes().clone()).as_ref(), Some(&sound));
         if let Some(job) = checked(damaged(sound.as_bytes(), &damage)) {
             job.first_key();
+            Redis::default().later_keys(&job);
             Memory::new(None).replies(&job);
         }
     }

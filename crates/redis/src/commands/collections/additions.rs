@@ -14,7 +14,7 @@ use crate::reply::Reply;
 use crate::table::find;
 use crate::tx::Tx;
 
-/// So few that together they stay far below the limits of a job, which each of them alone would not meet.
+/// Together they stay far below a job's limits, so they fail only where one alone would.
 const WORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 64 << 10;
 
