@@ -2,7 +2,7 @@
 //! the client list and the shutdown stage.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use tokio::sync::watch;
@@ -65,6 +65,8 @@ pub struct Common {
     pub requests: AtomicU64,
     /// Bytes on disk, as last published by the node's thread.
     pub disk_bytes: AtomicU64,
+    /// Bytes of messages that shards have published, and the node's thread has yet to take.
+    pub published_bytes: AtomicUsize,
     /// The peers' wall clock at `Time(0)`, if times to live are counted from it. Otherwise 0.
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
@@ -110,6 +112,7 @@ impl Common {
             started: Instant::now(),
             requests: AtomicU64::new(0),
             disk_bytes: AtomicU64::new(0),
+            published_bytes: AtomicUsize::new(0),
             peers_wall_at_start: AtomicU64::new(0),
             stage: watch::Sender::new(Stage::Serving),
         }

@@ -22,7 +22,7 @@ use crate::shell::engine::waiters::{Slots, Waiter, may_block};
 use crate::shell::queues::{Handover, Turn};
 use crate::shell::{Shell, TURN_INPUTS_MAX};
 
-/// Most bytes of published messages on their way to the node's thread. Publishers don't wait for it.
+/// Most bytes of published messages on their way from all shards to the node's thread. Publishers don't wait for it.
 const PUBLISHED_BYTES_MAX: usize = 16 << 20;
 
 /// What a shard asks of the node's thread.
@@ -45,7 +45,6 @@ pub struct Channel {
     told: Handover<(u32, Outcome)>,
     /// Commands asked and not yet answered.
     in_flight: AtomicUsize,
-    published_bytes: AtomicUsize,
 }
 
 impl Channel {
@@ -104,7 +103,7 @@ impl Near {
 
     /// Passes a message on to the other nodes. False if too many wait.
     pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
-        let waiting = &self.channel.published_bytes;
+        let waiting = &self.common.published_bytes;
         let has_room = waiting.load(Ordering::Relaxed) < PUBLISHED_BYTES_MAX;
         if has_room {
             waiting.fetch_add(weight(&channel, &message), Ordering::Relaxed);
@@ -193,7 +192,8 @@ pub async fn serve(shell: Rc<Shell>, channel: Arc<Channel>, returns: Rc<Returns>
                     }
                 }
                 Ask::Publish(name, message) => {
-                    channel
+                    shell
+                        .common
                         .published_bytes
                         .fetch_sub(weight(&name, &message), Ordering::Relaxed);
                     shell.engine.borrow_mut().publish(name, message);
