@@ -59,7 +59,7 @@ impl Durability {
 pub enum Kind {
     /// Redis, or a server that takes arguments as it does: Valkey, Kvrocks.
     Redis,
-    /// One node of Torc.
+    /// One node of Torc, with one thread for its clients, as Redis has.
     Torc,
     /// One node of Torc with this many MiB of `memory_max`.
     TorcWithin(u64),
@@ -227,8 +227,8 @@ impl Server {
             }
             Kind::ThreeEtcd => self.launch_etcd()?,
             Kind::Dynalite => self.launch_dynalite()?,
-            Kind::Torc => self.launch_torc("")?,
-            Kind::TorcWithin(mib) => self.launch_torc(&format!("memory_max = \"{mib}MiB\""))?,
+            Kind::Torc => self.launch_torc("shards = 1")?,
+            Kind::TorcWithin(mib) => self.launch_torc(&format!("shards = 1\nmemory_max = \"{mib}MiB\""))?,
             Kind::TorcOfShards(shards) => self.launch_torc(&format!("shards = {shards}"))?,
             Kind::TorcDev
             | Kind::TorcDevThatFails
