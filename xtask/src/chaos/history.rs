@@ -70,6 +70,10 @@ impl History {
         self.lines.push('\n');
     }
 
+    pub fn has_answered(&self, verb: &str) -> bool {
+        self.answered.contains_key(verb)
+    }
+
     pub fn count_error(&mut self, kind: &str) {
         *self.errors.entry(kind.to_owned()).or_default() += 1;
     }

@@ -17,37 +17,47 @@ const INDEX: &str = "by_g";
 /// Enough for a backfill of many steps, and for few items to be written twice between two comparisons.
 const ITEMS: u64 = 4_000;
 const BATCH_ITEMS: u64 = 25;
+/// The first so many are never written again. Only the backfill brings them into the index.
+const STEADY_ITEMS: u64 = 1_000;
 
-#[derive(Default)]
 pub struct Indexed {
+    /// The steady items that belong in the index.
+    steady: BTreeSet<String>,
     /// Writers share it, and a comparison has it alone.
     pause: RwLock<()>,
 }
 
 impl Indexed {
     pub fn fill(sdk: &mut Sdk) -> anyhow::Result<Self> {
-        for first in (0..ITEMS).step_by(BATCH_ITEMS as usize) {
-            let put = |number| json!({"PutRequest": {"Item": item(number, &mut sdk.draw)}});
-            let puts = Vec::from_iter((first..first + BATCH_ITEMS).map(put));
+        let items = Vec::from_iter((0..ITEMS).map(|number| item(number, &mut sdk.draw)));
+        for batch in items.chunks(BATCH_ITEMS as usize) {
+            let puts = Vec::from_iter(batch.iter().map(|item| json!({"PutRequest": {"Item": item}})));
             sdk.ask("BatchWriteItem", &json!({"RequestItems": {TABLE: puts}}))?;
         }
-        Ok(Self::default())
+        let steady = items.into_iter().take(STEADY_ITEMS as usize);
+        Ok(Self {
+            steady: steady.filter(|item| item.get("g").is_some()).map(text_of).collect(),
+            pause: RwLock::default(),
+        })
     }
 
-    /// An item enters the index, moves in it or leaves it. The outcome does not matter.
-    pub fn write(&self, sdk: &mut Sdk) {
+    /// An item enters the index, moves in it or leaves it. Fails only if the request is refused for good.
+    pub fn write(&self, sdk: &mut Sdk) -> anyhow::Result<()> {
         let Ok(_writing) = self.pause.try_read() else {
-            return;
+            return Ok(());
         };
-        let item = item(sdk.draw.below(ITEMS), &mut sdk.draw);
+        let item = item(STEADY_ITEMS + sdk.draw.below(ITEMS - STEADY_ITEMS), &mut sdk.draw);
         let at = json!({"TableName": TABLE, "Key": {"k": item["k"]}});
         let update = json!({"UpdateExpression": "ADD g :v", "ExpressionAttributeValues": {":v": item["v"]}});
-        let _ = match sdk.draw.below(6) {
+        let written = match sdk.draw.below(6) {
             0 => sdk.call("DeleteItem", &at),
             1 => sdk.call("UpdateItem", &with(at, json!({"UpdateExpression": "REMOVE g"}))),
             2 | 3 => sdk.call("UpdateItem", &with(at, update)),
             _ => sdk.call("PutItem", &json!({"TableName": TABLE, "Item": item})),
         };
+        let refusal = written.err().filter(|failure| !failure.is_temporary);
+        ensure!(refusal.is_none(), "a write to the indexed table: {refusal:?}");
+        Ok(())
     }
 
     /// The life of one index.
@@ -58,6 +68,9 @@ impl Indexed {
         }});
         let defined = json!({"AttributeDefinitions": [{"AttributeName": "g", "AttributeType": "N"}]});
         change(sdk, &with(update_of(create), defined), None, Some("ACTIVE"))?;
+        let in_index = patiently(REST_TIME_MAX, || scan(sdk, json!({"IndexName": INDEX})))?;
+        let lacking = self.steady.difference(&in_index).next();
+        ensure!(lacking.is_none(), "the index is active, and lacks {lacking:?}");
         let paused = self.pause.write().expect("no holder panics");
         // A follower may answer for the index, and a write whose outcome was unknown may still arrive.
         patiently(REST_TIME_MAX, || compare(sdk))?;
@@ -73,6 +86,11 @@ fn item(number: u64, draw: &mut Draw) -> Value {
         item["g"] = json!({"N": draw.below(50).to_string()});
     }
     item
+}
+
+fn text_of(mut item: Value) -> String {
+    item.sort_all_objects();
+    item.to_string()
 }
 
 fn update_of(index: Value) -> Value {
@@ -108,9 +126,8 @@ fn scan(sdk: &mut Sdk, request: Value) -> anyhow::Result<BTreeSet<String>> {
     let (mut request, mut items) = (with(request, json!({"TableName": TABLE})), BTreeSet::new());
     loop {
         let mut page = sdk.ask("Scan", &request)?;
-        for item in page["Items"].as_array_mut().context("a page has items")? {
-            item.sort_all_objects();
-            ensure!(items.insert(item.to_string()), "a scan has {item} twice");
+        for item in page["Items"].as_array().context("a page has items")? {
+            ensure!(items.insert(text_of(item.clone())), "a scan has {item} twice");
         }
         match page["LastEvaluatedKey"].take() {
             Value::Null => return Ok(items),

@@ -72,9 +72,7 @@ impl<'a> Tables<'a> {
             let mut sdk = sdk(self.cluster, self.seed, CLIENTS + 1);
             while !is_over.load(Ordering::Relaxed) {
                 if let Err(error) = self.indexed.create_compare_and_drop(&mut sdk) {
-                    self.cluster.note(format!("BROKEN: {error:#}"));
-                    self.notes().index_error = Some(format!("{error:#}"));
-                    return;
+                    return self.note_index_error(&error);
                 }
                 self.notes().indexes += 1;
                 std::thread::sleep(INDEX_PAUSE);
@@ -118,7 +116,9 @@ impl<'a> Tables<'a> {
         let mut sdk = sdk(self.cluster, self.seed, client);
         let (mut item_seen, mut pair_seen) = (0, 0);
         while !is_over.load(Ordering::Relaxed) {
-            self.indexed.write(&mut sdk);
+            if let Err(error) = self.indexed.write(&mut sdk) {
+                return self.note_index_error(&error);
+            }
             std::thread::sleep(Duration::from_micros(BEAT_US - self.cluster.now_us() % BEAT_US));
             let fresh = sdk.draw.below(1_000_000) as i64;
             let (kind, verb, numbers) = match sdk.draw.below(14) {
@@ -179,26 +179,41 @@ impl<'a> Tables<'a> {
         Some(line.answer)
     }
 
+    fn note_index_error(&self, error: &anyhow::Error) {
+        self.cluster.note(format!("BROKEN: {error:#}"));
+        self.notes().index_error = Some(format!("{error:#}"));
+    }
+
     fn notes(&self) -> MutexGuard<'_, Notes> {
         self.notes.lock().expect("no holder panics")
     }
 }
 
 fn sdk(cluster: &Cluster, seed: u64, number: u64) -> Sdk<'_> {
-    Sdk::new(cluster, Draw::new(seed, u64::MAX / 2 - number))
+    Sdk::new(
+        cluster,
+        Draw::new(Draw::new(seed, u64::MAX / 2).below(u64::MAX), number),
+    )
 }
 
 impl Notes {
     pub fn is_clean(&self) -> bool {
-        self.history.is_linearizable && self.index_error.is_none()
+        self.history.is_linearizable && self.index_error.is_none() && self.never_answered().is_empty()
+    }
+
+    /// A cluster that refused a kind of request would break no promise about it.
+    fn never_answered(&self) -> Vec<&str> {
+        let verbs = requests::VERBS.into_iter();
+        verbs.filter(|verb| !self.history.has_answered(verb)).collect()
     }
 
     /// A line.
     pub fn summary(&self) -> String {
         let broken = self.index_error.as_ref().map(|error| format!(", then {error}"));
         format!(
-            "chaos: tables: {}; {} indexes were equal to their table{}\n",
+            "chaos: tables: {}; never answered: {:?}; {} indexes were equal to their table{}\n",
             self.history.summary(),
+            self.never_answered(),
             self.indexes,
             broken.unwrap_or_default()
         )

@@ -6,6 +6,17 @@ use serde_json::{Value, json};
 use super::sdk::Failure;
 
 pub const TABLES: [&str; 2] = ["left", "right"];
+pub const VERBS: [&str; 9] = [
+    "GET",
+    "SET",
+    "SETNX",
+    "GETDEL",
+    "swap",
+    "INCRBY",
+    "get-both",
+    "add-both",
+    "swap-both",
+];
 
 /// The operation and its request.
 pub fn request(verb: &str, key: &str, numbers: &[i64]) -> (&'static str, Value) {

@@ -1,6 +1,8 @@
 //! A client of DynamoDB's protocol that retries as the AWS SDKs do, each time at any node. It also drops some answers
 //! that did come, so that retries of applied writes are frequent.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use serde_json::Value;
 
 use crate::chaos::Draw;
@@ -41,18 +43,19 @@ impl<'a> Sdk<'a> {
     }
 
     pub fn call(&mut self, operation: &str, request: &Value) -> Result<Value, Failure> {
-        let id = format!("{:032x}", self.draw.below(u64::MAX));
-        let (mut attempt, mut is_unknown, mut was_applied) = (1, false, false);
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let id = format!("{:032x}", CALLS.fetch_add(1, Ordering::Relaxed));
+        let (mut attempt, mut may_be_applied) = (1, false);
         loop {
             let answer = self.attempt(operation, request, &id, attempt);
             let is_last = attempt == ATTEMPTS;
             match answer {
-                Ok(_) if !is_last && self.draw.below(ANSWERS_DROPPED_ONE_IN) == 0 => was_applied = true,
+                Ok(_) if !is_last && self.draw.below(ANSWERS_DROPPED_ONE_IN) == 0 => may_be_applied = true,
                 Ok(answer) => return Ok(answer),
-                Err(failure) if failure.is_temporary && !is_last => is_unknown |= failure.is_unknown,
+                Err(failure) if failure.is_temporary && !is_last => may_be_applied |= failure.is_unknown,
                 Err(mut failure) => {
-                    // A false condition after a dropped answer stays an answer: it is the fault that is looked for.
-                    failure.is_unknown |= is_unknown || was_applied && failure.is_temporary;
+                    // A false condition speaks for all attempts: no earlier one was applied, or may yet be.
+                    failure.is_unknown |= may_be_applied && failure.is_temporary;
                     return Err(failure);
                 }
             }
