@@ -10,6 +10,7 @@ use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Job, JobWriter, Language};
 
 use crate::caller::Caller;
+use crate::flags::SCRIPT;
 use crate::language::Redis;
 use crate::limits::{LOOKED_AT_WORDS_MAX, WORDS_MAX};
 use crate::table::{NONE, Spec, find};
@@ -83,11 +84,28 @@ pub(crate) fn checked(job: Job) -> Option<Job> {
     Some(job.declaring(first_key))
 }
 
+/// Reads the name of a command, and says where its keys are. Of a script's keys that is only the first.
+fn places_of(reader: &mut Reader<'_>) -> Option<(i8, i8, i8)> {
+    Some(match find(reader.slice()?) {
+        Some(spec) if spec.has(SCRIPT) => {
+            let mut rest = reader.clone();
+            let count = rest.slice().and_then(|_| rest.slice());
+            if matches!(count, None | Some(b"0")) {
+                NONE
+            } else {
+                (3, 3, 1)
+            }
+        }
+        Some(spec) => spec.keys,
+        None => NONE,
+    })
+}
+
 /// The first key of the first command, if it has a fixed place.
 fn first_key(job: &Job) -> Option<&[u8]> {
     let mut reader = open(job, |_, _| {})?;
     let words = reader.number()?;
-    let place = u64::try_from(find(reader.slice()?)?.keys.0)
+    let place = u64::try_from(places_of(&mut reader)?.0)
         .ok()
         .filter(|place| (1..words).contains(place))?;
     for _ in 1..place {
@@ -103,7 +121,7 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
         let (mut reader, mut words_left) = (open(job, |_, _| {})?, LOOKED_AT_WORDS_MAX);
         loop {
             let words = count(&mut reader).filter(|words| *words > 0)? as i64;
-            let places = find(reader.slice()?).map_or(NONE, |spec| spec.keys);
+            let places = places_of(&mut reader)?;
             let (first, end, step) = (i64::from(places.0), i64::from(places.1), i64::from(places.2));
             let end = if end < 0 { words + end } else { end };
             words_left = words_left.checked_sub(1)?;

@@ -19,7 +19,7 @@ use crate::consistent::service::Service;
 use crate::consistent::{Settings, bucket_of, index, part_of, publish, say};
 use crate::model::command::Call;
 use crate::model::outcome::Answered;
-use crate::model::storage::{GroupLog, StoreReply};
+use crate::model::storage::{AtHand, GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
 use crate::protocol::effect::Effect;
 use crate::raft::HEARTBEAT_MS;
@@ -179,7 +179,7 @@ impl BucketGroup {
     }
 
     /// Does what follows from the last event.
-    pub(crate) fn go_on(&mut self, settings: &Settings, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         let now = site.now.time;
         if site.out_of_service {
             // The member could not make its promises durable. To the others it is down until it is restarted.
@@ -195,12 +195,7 @@ impl BucketGroup {
         }
         let leader = self.leader(site);
         if let Some(member) = &mut self.member {
-            if let (Some(service), Some(leader)) = (&mut member.service, leader.filter(|leader| leader.2 == site.id)) {
-                let share = &member.journal.share;
-                self.calls
-                    .take_asks(leader, now, |ask| service.take(site.id, ask, share, site));
-            }
-            member.go_on(settings, site);
+            member.go_on(settings, storage, site);
         }
         self.send_answers(site);
         if leader.is_some() {
@@ -219,12 +214,31 @@ impl BucketGroup {
         };
     }
 
-    /// Ends the node's turn: sends what was batched, and acts on timers.
-    pub(crate) fn end_turn(&mut self, site: &mut Site) {
+    /// Gives the calls of the turn to the leader. Jobs that run together share their misses of the processor's cache.
+    pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
         if site.now.time >= self.look_at {
             self.look(site);
         }
-        self.send_asks(site);
+        let leader = self.leader(site);
+        if let Some(leader) = leader.filter(|leader| leader.2 != site.id) {
+            self.send_asks(leader, site);
+        }
+        if let Some(GroupMember {
+            service: Some(service),
+            journal,
+            ..
+        }) = &mut self.member
+        {
+            service.renew_steps();
+            if let Some(leader) = leader.filter(|leader| leader.2 == site.id) {
+                let take = |ask| service.take(site.id, ask, &journal.share, site);
+                self.calls.take_asks(leader, site.now.time, take);
+            }
+        }
+    }
+
+    /// Ends the node's turn: sends what was batched, and acts on timers.
+    pub(crate) fn end_turn(&mut self, site: &mut Site) {
         if let Some(member) = &mut self.member {
             // First, so that the commit which the next entry's head announces is left for the next tick.
             member.journal.apply_announced(site);
@@ -236,10 +250,7 @@ impl BucketGroup {
         }
     }
 
-    fn send_asks(&mut self, site: &mut Site) {
-        let Some(leader) = self.leader(site).filter(|leader| leader.2 != site.id) else {
-            return;
-        };
+    fn send_asks(&mut self, leader: Leader, site: &mut Site) {
         let (mut asks, mut bytes) = (Vec::new(), 0);
         self.calls.take_asks(leader, site.now.time, |ask| {
             bytes += ask.job.as_bytes().len() as u64;

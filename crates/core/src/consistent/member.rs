@@ -18,7 +18,7 @@ use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::consistent::stale_reads::StaleReader;
 use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
-use crate::model::storage::{DiskSpace, StoreReply};
+use crate::model::storage::{AtHand, DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
@@ -61,7 +61,7 @@ impl GroupMember {
     }
 
     /// Does what follows from the last event.
-    pub(crate) fn go_on(&mut self, settings: &Settings, site: &mut Site) {
+    pub(crate) fn go_on(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         if !self.journal.is_member() {
             return;
         }
@@ -77,7 +77,7 @@ impl GroupMember {
             self.on_news(news, site);
         }
         if let Some(service) = &mut self.service {
-            service.run(&mut self.journal, site);
+            service.run(&mut self.journal, storage, site);
         }
         self.handover.observe(&self.journal, site.now.time);
     }
@@ -288,7 +288,10 @@ impl GroupMember {
 
     /// Handles a reply of the store, or returns it if the request was not made here.
     pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
-        if self.stale_reader.awaits(token) {
+        if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
+            service.on_stored(reply, site);
+            None
+        } else if self.stale_reader.awaits(token) {
             self.stale_reader.on_stored(reply, site);
             None
         } else if self.loader.awaits(token) {

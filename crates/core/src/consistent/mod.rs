@@ -5,7 +5,7 @@
 //! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ overlay ──────▶ each member:  journal ──▶ records
 //! ```
 //!
-//! Work is batched during a turn of the node's event loop, and sent at the next `Input::Tick`, which is due at once.
+//! Calls gather during a turn of the node's event loop. The next `Input::Tick`, due at once, runs or forwards them.
 
 mod balance;
 mod budget;
@@ -179,6 +179,17 @@ impl Groups {
 
     /// Runs an event on a group, and does what follows from it.
     fn with<T>(&mut self, id: GroupId, site: &mut Site, event: impl FnOnce(&mut BucketGroup, &mut Site) -> T) -> T {
+        self.with_storage(id, None, site, event)
+    }
+
+    /// The same in a step that may read what the store has at hand.
+    fn with_storage<T>(
+        &mut self,
+        id: GroupId,
+        storage: Option<&mut (dyn AtHand + '_)>,
+        site: &mut Site,
+        event: impl FnOnce(&mut BucketGroup, &mut Site) -> T,
+    ) -> T {
         let before = site.last_token();
         let group = self
             .groups
@@ -194,7 +205,7 @@ impl Groups {
             };
         }
         let result = event(group, site);
-        group.go_on(&self.settings, site);
+        group.go_on(&self.settings, storage, site);
         group.held = group.member.as_ref().map(GroupMember::held).unwrap_or_default();
         self.held = others.plus(group.held);
         if !group.is_starved && group.member.as_ref().is_some_and(GroupMember::is_starved) {
@@ -298,7 +309,14 @@ impl Groups {
 
     fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let (id, may_block) = (GroupId::of(call.bucket), call.wait_ms > 0);
-        self.with(id, site, |group, site| group.call(origin, call, deadline, site));
+        match self.groups.get_mut(&id) {
+            // The call only waits for the end of the turn, which is due already.
+            Some(group) if group.due <= site.now.time && !call.options.stale => {
+                group.call(origin, call, deadline, site);
+                self.index.follow(id, group);
+            }
+            _ => self.with(id, site, |group, site| group.call(origin, call, deadline, site)),
+        }
         if may_block
             && let Origin::Client(request) = origin
             && self.groups[&id].calls.is_blocking(request)
@@ -332,28 +350,15 @@ impl Groups {
         storage: Option<&mut dyn AtHand>,
         site: &mut Site,
     ) -> Option<StoreReply> {
-        let id = self.index.tokens.remove(&token);
-        let Some((id, group)) = id.and_then(|id| Some((id, self.groups.get_mut(&id)?))) else {
-            return Some(reply);
-        };
-        let before = site.last_token();
-        // A pipeline reads many records in one job. The group's accounts and timers are left alone between them.
-        let (unclaimed, is_unchanged) = match &mut group.member {
-            Some(GroupMember {
-                service: Some(service),
-                journal,
-                ..
-            }) if service.awaits(token) => {
-                service.on_stored(reply, site);
-                (None, service.resume(&journal.share, storage, site))
-            }
-            _ => (group.on_stored(token, reply, site), false),
-        };
-        self.index.note_tokens(id, before, site.last_token());
-        if unclaimed.is_none() && !is_unchanged {
-            self.with(id, site, |_, _| ());
+        match self
+            .index
+            .tokens
+            .remove(&token)
+            .filter(|id| self.groups.contains_key(id))
+        {
+            Some(id) => self.with_storage(id, storage, site, |group, site| group.on_stored(token, reply, site)),
+            None => Some(reply),
         }
-        unclaimed
     }
 
     /// When `end_turn` is due.
@@ -362,13 +367,14 @@ impl Groups {
         if self.next_starved().is_some() { now } else { self.due }
     }
 
-    /// Sends what was batched, and acts on timers.
-    pub fn end_turn(&mut self, site: &mut Site) {
+    /// Runs the calls that have gathered, sends what was batched, and acts on timers.
+    pub fn end_turn(&mut self, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         self.serve_starved(site);
         for (id, node) in self.balance.next_step(&self.groups, site) {
             self.with(id, site, |group, site| group.pass_to(node, site));
         }
         for id in self.index.due_at(site.now.time) {
+            self.with_storage(id, storage.as_deref_mut(), site, BucketGroup::pass_calls_on);
             self.with(id, site, BucketGroup::end_turn);
         }
         (self.due, self.logs) = (self.index.next_due(), self.index.logs());

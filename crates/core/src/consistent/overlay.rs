@@ -32,8 +32,11 @@ pub(crate) struct Overlay {
 
 impl Overlay {
     /// The record's value, or `Some(None)` if it is deleted. `None` means that the store must be asked.
-    pub(crate) fn get(&self, name: Name) -> Option<Option<Bytes>> {
-        let name = Ranked::of(name);
+    pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
+        if self.open.is_empty() && self.logged.is_empty() {
+            return None;
+        }
+        let name = Ranked::of(name.clone());
         let logged = || self.logged.get(&name).map(|record| &record.1);
         self.open.get(&name).or_else(logged).cloned()
     }

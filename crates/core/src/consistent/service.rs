@@ -91,8 +91,10 @@ pub(crate) struct Service {
     running: Option<Running>,
     steps_left: usize,
     has_swept: bool,
-    /// The last arrival whose first record was prefetched.
+    /// The last arrival whose first record was loaded into the store's cache.
     looked_ahead: u64,
+    /// The same for the processor's cache.
+    prefetched: u64,
     gathering: Round,
     rounds: VecDeque<Round>,
     /// The next entry waits until then.
@@ -116,6 +118,7 @@ impl Service {
             steps_left: TURN_STEPS,
             has_swept: false,
             looked_ahead: 0,
+            prefetched: 0,
             gathering: Round::default(),
             rounds: VecDeque::new(),
             next_entry_at: Time(0),
@@ -168,8 +171,8 @@ impl Service {
         self.running.as_ref().is_some_and(is_long)
     }
 
-    /// Runs jobs until one needs the store, or the turn's work is done.
-    pub(crate) fn run(&mut self, journal: &mut Journal, site: &mut Site) {
+    /// Runs jobs until one must wait for the store, or the turn's work is done.
+    pub(crate) fn run(&mut self, journal: &mut Journal, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         if journal.applied() < self.first || !self.may_write(journal) {
             journal.apply_now(site);
         }
@@ -177,23 +180,44 @@ impl Service {
             if self.running.is_none() {
                 self.running = self.begin(journal, site);
             }
-            if !self.step(&journal.share, None, site) {
+            if let Some(storage) = &storage {
+                self.prefetch(&**storage);
+            }
+            if !self.step(&journal.share, storage.as_deref_mut(), site) {
                 return;
             }
         }
     }
 
-    /// Goes on with the job that the store has just answered. True if it only waits for the store again: then nothing
-    /// else in the group has changed. Its further records are taken from `storage` where that has them at hand.
-    pub(crate) fn resume(&mut self, share: &Share, mut storage: Option<&mut dyn AtHand>, site: &mut Site) -> bool {
-        if let (Some(running), Some(storage)) = (&mut self.running, &storage)
-            && !std::mem::replace(&mut running.has_told, true)
-            && !running.ahead.is_empty()
-        {
+    /// Tells the store, once for each job, of the records that it and the next jobs will probably read.
+    fn prefetch(&mut self, storage: &dyn AtHand) {
+        let Some(running) = self.running.as_mut().filter(|running| !running.has_told) else {
+            return;
+        };
+        running.has_told = true;
+        if !running.ahead.is_empty() {
             storage.look_ahead(&running.ahead);
         }
-        while self.steps_left > 0 && self.step(share, storage.as_deref_mut(), site) {}
-        self.steps_left > 0 && self.running.is_some()
+        if self
+            .queue
+            .upcoming()
+            .next()
+            .is_some_and(|next| next.0 > self.prefetched)
+        {
+            let keys;
+            (keys, self.prefetched) = self.first_keys_after(self.prefetched);
+            storage.look_ahead(&keys);
+        }
+    }
+
+    /// The first records of the next jobs that have arrived after one, and the last arrival among them.
+    fn first_keys_after(&self, before: u64) -> (Vec<RecordKey>, u64) {
+        let (mut keys, mut last) = (Vec::new(), before);
+        for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
+            keys.extend(job.first_key().map(|key| self.key_of_head(&key)));
+            last = arrival;
+        }
+        (keys, last)
     }
 
     /// One step of the job that runs; false if there is none, or it waits for the store.
@@ -281,9 +305,11 @@ impl Service {
 
     /// A record that the overlay lacks has no commit under way, so the store may show it at once.
     fn get(&self, name: Bytes, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
+        if let Some(record) = self.overlay.get(&name) {
+            return State::Ready(Given::Record(record));
+        }
         let key = records::key_of(self.bucket, &name);
-        let known = self.overlay.get(name).or_else(|| records::at_hand(&key, storage?));
-        match known {
+        match storage.and_then(|storage| records::at_hand(&key, storage)) {
             Some(record) => State::Ready(Given::Record(record)),
             None => State::Getting(records::get(key.clone(), site), key),
         }
@@ -363,9 +389,13 @@ impl Service {
         has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
     }
 
+    /// Jobs may do another turn's work.
+    pub(crate) fn renew_steps(&mut self) {
+        self.steps_left = TURN_STEPS;
+    }
+
     /// Ends the node's turn: sends what was batched to the other members.
     pub(crate) fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
-        self.steps_left = TURN_STEPS;
         self.look_ahead(site);
         if !self.has_round(journal) || site.now.time < self.next_entry_at {
             return;
@@ -413,13 +443,13 @@ impl Service {
         } else if let Some(at) = ahead.iter().position(|key| key == awaited) {
             keys.extend(ahead.drain(..ahead.len().min(at + 1 + LOOK_AHEAD)).skip(at + 1));
         }
-        let before = self.looked_ahead;
-        for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
-            self.looked_ahead = arrival;
-            keys.extend(job.first_key().map(|key| self.key_of_head(&key)));
-        }
-        for key in keys {
-            self.get(records::name_of(&key), None, site);
+        let first_keys;
+        (first_keys, self.looked_ahead) = self.first_keys_after(self.looked_ahead);
+        for key in keys.into_iter().chain(first_keys) {
+            // The store must not be asked for a record with a commit under way.
+            if self.overlay.get(&records::name_of(&key)).is_none() {
+                records::get(key, site);
+            }
         }
     }
 

@@ -206,12 +206,14 @@ impl Node {
             Input::Withdraw => self.withdraw(),
             Input::LookAtClients => self.look_at_clients_now(),
             Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
-            Input::Tick => {
-                self.timed_at = Time(0);
-                self.consistent.end_turn(&mut self.site);
-            }
+            Input::Tick => self.on_tick(None),
         }
         self.leave(None, out);
+    }
+
+    fn on_tick(&mut self, storage: Option<&mut dyn AtHand>) {
+        self.timed_at = Time(0);
+        self.consistent.end_turn(storage, &mut self.site);
     }
 
     fn enter(&mut self, now: Now, out: &mut Outbox) {

@@ -36,6 +36,13 @@ impl Node {
         self.leave(Some(storage), out);
     }
 
+    /// A step with `Input::Tick`, in which the jobs of consistent buckets run.
+    pub fn tick(&mut self, now: Now, storage: &mut impl AtHand, out: &mut Outbox) {
+        self.enter(now, out);
+        self.on_tick(Some(storage));
+        self.leave(Some(storage), out);
+    }
+
     pub(super) fn begin_at_hand(&mut self, origin: Origin, command: Command, deadline: Time, storage: &mut dyn AtHand) {
         let is_begun = if let Command::Put(put) = &command
             && !self.waits_for_ring(&command)

@@ -488,6 +488,7 @@ impl World {
             // As a running node: with what its store has at hand.
             Input::Request(request) => node.request(now, *request, disk, &mut out),
             Input::Stored { token, reply } => node.stored(now, token, reply, disk, &mut out),
+            Input::Tick => node.tick(now, disk, &mut out),
             input => node.step(now, input, &mut out),
         }
         let deadline = node.next_deadline();

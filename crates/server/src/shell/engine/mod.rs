@@ -369,7 +369,8 @@ impl Engine {
     pub fn end_burst(&mut self) -> Time {
         self.begin_turn();
         if self.now.time >= self.node.next_deadline() {
-            self.step(Input::Tick);
+            self.node.tick(self.now, &mut self.store, &mut self.out);
+            self.run_effects();
         }
         self.store.write_out();
         self.links.write_out();
