@@ -306,10 +306,10 @@ impl Store {
             if write.class != StorageClass::Disk {
                 continue;
             }
-            if is_cold {
-                self.cache.forget(&write.key);
-            } else {
-                self.cache.put(&write.key, write.record.as_deref());
+            // Few removed records are asked for again, and a million that expire would evict all others.
+            match write.record.as_deref().filter(|_| !is_cold) {
+                Some(record) => self.cache.put(&write.key, record),
+                None => self.cache.forget(&write.key),
             }
             self.loads.written(&write.key);
             self.records_written += 1;

@@ -57,6 +57,13 @@ impl Default for Libraries {
         ] {
             running.set(name, library.frozen());
         }
+        // A removed key keeps its entry, so the copy that a script gets has room for these.
+        for name in ["_G", "KEYS", "ARGV"] {
+            running.set(name, true);
+        }
+        for name in ["_G", "KEYS", "ARGV"] {
+            running.set(name, Value::Nil);
+        }
         Libraries {
             running: strict(running),
             loading: strict(Table::of("redis", strict(redis::library(registry::FUNCTIONS)))),

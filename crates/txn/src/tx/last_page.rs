@@ -26,7 +26,8 @@ impl LastPage {
 
     /// A record, or that there is none; `None`: the store knows.
     pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
-        (self.start <= *name && *name < self.end).then(|| {
+        // Most jobs have no page. With AVX-512, `memcmp` takes 200 ns for the dangling pointer of an empty name.
+        (!self.end.is_empty() && self.start <= *name && *name < self.end).then(|| {
             let first = self.from(name).first().filter(|(found, _)| found == name);
             first.map(|(_, record)| record.clone())
         })
