@@ -12,5 +12,8 @@ pub const ACCESS: u64 = 1 << 3;
 /// DynamoDB's tables have a bucket, the pool, and nodes run its jobs (`cluster/pool.rs`).
 pub const TABLES: u64 = 1 << 4;
 
+/// A replica runs several `HSET`s of a pipeline as one update (`Update::HashSetEach`).
+pub const JOINED_HSETS: u64 = 1 << 5;
+
 /// The features of this release.
-pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES;
+pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS;

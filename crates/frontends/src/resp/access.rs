@@ -2,6 +2,7 @@
 //! `torc_core::access::allows` decides. A bucket is checked by its name, so it need not exist.
 
 use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows, is_sentinel_channel};
+use torc_core::base::features;
 use torc_redis::Caller;
 
 use crate::resp::args::Args;
@@ -160,7 +161,7 @@ pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Re
         return Ok(None);
     }
     let has_all_channels = has(host, Need::Pattern(b"*"));
-    if !host.has_access_feature() {
+    if !host.has_feature(features::ACCESS) {
         // Older leaders keep scripts from Sentinel's events too.
         return has_all_channels
             .then_some(None)

@@ -13,12 +13,13 @@ mod overflow;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use torc_core::base::features;
 use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
 
-use crate::resp::answer::{Answer, Next, Run, Turn};
+use crate::resp::answer::{Answer, Joined, Next, Run, Turn};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::call::Plan;
 use crate::resp::channels::Channels;
@@ -314,6 +315,12 @@ impl Connection {
                 if may_start && let Some(outcome) = host.answer_now(&command) {
                     return self.answered(order, answer, outcome, bytes, host);
                 }
+                let join = |waiting: &mut _, its_answer: &mut _| {
+                    host.has_feature(features::JOINED_HSETS) && Joined::join((waiting, its_answer), (&command, &answer))
+                };
+                if !may_start && self.slots.join_last(bytes, join) {
+                    return;
+                }
                 let state = if may_start {
                     host.submit(Ticket(self.slots.next_ticket()), command);
                     State::Running
@@ -407,6 +414,8 @@ impl Connection {
         };
         let before = out.len();
         let has_changed = matches!(outcome, Outcome::Updated(..));
+        // One error can't stand for several replies.
+        let is_one_reply = !matches!(answer, Answer::Joined(_));
         let scope = answer.scope().copied();
         let mut turn = Turn {
             reply: Writer { out, protocol },
@@ -435,7 +444,9 @@ impl Connection {
             let out = if index == 0 { &self.output } else { &self.scratch };
             self.reply_size.note(out.len() - before);
         }
-        self.reserve_reply(index == 0, before, has_changed);
+        if is_one_reply {
+            self.reserve_reply(index == 0, before, has_changed);
+        }
         let order = self.slots.complete(index);
         if index > 0 {
             self.slots.keep(index, self.scratch.split().freeze());

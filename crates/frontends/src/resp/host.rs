@@ -49,9 +49,9 @@ pub trait Host {
     fn is_founded(&self, _bucket: BucketId) -> bool {
         true
     }
-    /// False while some node would not understand a short cursor of SCAN.
-    fn has_short_cursors(&self) -> bool {
-        true
+    /// False while some member lacks one of [`torc_core::base::features`].
+    fn has_feature(&self, _feature: u64) -> bool {
+        false
     }
     /// How large a job may be.
     fn job_limits(&self) -> JobLimits {
@@ -97,10 +97,6 @@ pub trait Host {
     /// The user of a client of this node, at a secured node.
     fn user_of(&self, _client: u64) -> Option<Arc<str>> {
         None
-    }
-    /// True once the cluster has the feature `ACCESS`: every leader can then hold a script to its caller's channels.
-    fn has_access_feature(&self) -> bool {
-        false
     }
 }
 

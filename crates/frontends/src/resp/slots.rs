@@ -142,6 +142,19 @@ impl Slots {
         self.orders.push_back(order);
     }
 
+    /// Lets `join` add a command of so many bytes to the last one, if that has not started. True if it did.
+    pub(crate) fn join_last(&mut self, bytes: usize, join: impl FnOnce(&mut Command, &mut Answer) -> bool) -> bool {
+        if let Some(slot) = self.slots.back_mut()
+            && let State::Waiting(Some(command)) = &mut slot.state
+            && join(command, &mut slot.answer)
+        {
+            slot.bytes += bytes;
+            self.bytes += bytes;
+            return true;
+        }
+        false
+    }
+
     /// The slot with this ticket, counted from the front.
     pub(crate) fn index_of(&self, ticket: u64) -> Option<usize> {
         let index = usize::try_from(ticket.checked_sub(self.first)?).ok()?;

@@ -451,7 +451,10 @@ impl RedisClients {
                         fields.push((name, bytes(&mut self.rng)));
                     }
                 }
-                Update::HashSet(fields)
+                match &fields[..] {
+                    [first, second] if first.0 < second.0 => Update::HashSetEach(fields),
+                    _ => Update::HashSet(fields),
+                }
             }
             _ => Update::HashDel(vec![field(&mut self.rng)]),
         }

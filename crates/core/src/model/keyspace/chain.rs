@@ -15,6 +15,10 @@ use crate::model::outcome::Cause;
 /// ([`crate::model::keyspace::look_again`]) for one then serves both.
 #[must_use]
 pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
+    let sets_fields = |update| matches!(update, &Update::HashSet(_) | &Update::HashSetEach(_));
+    if sets_fields(one) && sets_fields(other) {
+        return true;
+    }
     let wants = (want_of(one), want_of(other));
     let reads_alike = matches!(wants, (Want::Fields(_), Want::Fields(_))) || wants.0 == wants.1;
     std::mem::discriminant(one) == std::mem::discriminant(other) && reads_alike

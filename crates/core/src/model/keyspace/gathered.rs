@@ -201,7 +201,9 @@ pub(crate) fn want_of(update: &Update) -> Want {
         | Update::Del
         | Update::Expire { .. }
         | Update::Persist => Want::Head,
-        Update::HashSet(pairs) => Want::Fields(pairs.iter().map(|(field, _)| field.clone()).collect()),
+        Update::HashSet(pairs) | Update::HashSetEach(pairs) => {
+            Want::Fields(pairs.iter().map(|(field, _)| field.clone()).collect())
+        }
         Update::HashDel(fields) => Want::Fields(fields.clone()),
     }
 }
@@ -212,7 +214,7 @@ pub(crate) fn want_of(update: &Update) -> Want {
 #[must_use]
 pub(crate) fn look_again(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
     match update {
-        Update::HashSet(_) => {
+        Update::HashSet(_) | Update::HashSetEach(_) => {
             let head = Head::of(gathered, wall);
             let keeps_expiry = head.kind == Kind::HashHead && head.expires_at.is_some();
             (keeps_expiry && !decides(gathered, &Want::Head, wall)).then_some(Want::Head)

@@ -182,6 +182,8 @@ pub enum Update {
     Persist,
     /// HSET and HMSET; answers how many fields are new.
     HashSet(Vec<(Bytes, Bytes)>),
+    /// Several HSETs of one field, in order. Answers a value with a byte for each: 1 if its field is new, else 0.
+    HashSetEach(Vec<(Bytes, Bytes)>),
     /// HDEL; answers how many fields were there.
     HashDel(Vec<Bytes>),
 }
@@ -193,7 +195,9 @@ impl Update {
         match self {
             Self::Set { value, .. } => value.len(),
             Self::Append(data) | Self::SetRange { data, .. } => data.len(),
-            Self::HashSet(fields) => fields.iter().map(|(field, value)| field.len() + value.len()).sum(),
+            Self::HashSet(fields) | Self::HashSetEach(fields) => {
+                fields.iter().map(|(field, value)| field.len() + value.len()).sum()
+            }
             Self::HashDel(fields) => fields.iter().map(Bytes::len).sum(),
             Self::GetDel | Self::GetEx(_) | Self::Del | Self::Expire { .. } | Self::Persist => 0,
         }

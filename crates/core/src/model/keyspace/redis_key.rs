@@ -141,6 +141,14 @@ impl RedisKey {
                 self.content = Some(Content::Hash(hash));
                 added
             }
+            Update::HashSetEach(pairs) => {
+                pairs.iter().try_for_each(|(_, value)| check_size(value.len()))?;
+                let mut hash = self.hash()?;
+                let set = |(field, value)| u8::from(hash.insert(field, value).is_none());
+                let added = pairs.iter().cloned().map(set).collect();
+                self.content = Some(Content::Hash(hash));
+                return Ok(UpdateReply::Value(Some(added)));
+            }
             Update::HashDel(fields) => {
                 let mut hash = self.hash()?;
                 let before = hash.len();

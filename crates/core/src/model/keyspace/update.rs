@@ -100,7 +100,8 @@ pub fn apply(
         }
         Update::Expire { at, condition } => key.expire(*at, *condition),
         Update::Persist => key.persist(),
-        Update::HashSet(pairs) => key.hash_set(pairs)?,
+        Update::HashSet(pairs) => UpdateReply::Integer(key.hash_set(pairs)?.into_iter().map(i64::from).sum()),
+        Update::HashSetEach(pairs) => UpdateReply::Value(Some(key.hash_set(pairs)?.into())),
         Update::HashDel(fields) => key.hash_delete(fields)?,
     };
     Ok(Applied {
@@ -286,15 +287,17 @@ impl Key<'_> {
         ));
     }
 
-    fn hash_set(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<UpdateReply, Cause> {
-        let mut fields: BTreeMap<&Bytes, &Bytes> = BTreeMap::new();
+    /// For each pair 1 if it adds its field, else 0.
+    fn hash_set(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<u8>, Cause> {
+        let (mut fields, mut added) = (BTreeMap::new(), Vec::with_capacity(pairs.len()));
         for (field, value) in pairs {
             if field.len() > SORT_KEY_BYTES_MAX {
                 let (limit, actual) = (SORT_KEY_BYTES_MAX as u64, field.len() as u64);
                 return Err(Cause::KeyTooLarge { limit, actual });
             }
             self.check_size(value.len())?;
-            fields.insert(field, value);
+            let is_first = fields.insert(field, value).is_none();
+            added.push(u8::from(is_first && !self.shows(field)));
         }
         match self.head.kind {
             Kind::String(_) => return Err(Cause::WrongType),
@@ -313,12 +316,10 @@ impl Key<'_> {
                 });
             }
         }
-        let mut added = 0;
         for (field, value) in fields {
-            added += i64::from(!self.shows(field));
             self.write_field(field, Payload::Value(Value::plain(value.clone())));
         }
-        Ok(UpdateReply::Integer(added))
+        Ok(added)
     }
 
     /// True if the head's expiry is that of a hash whose last field is gone (see

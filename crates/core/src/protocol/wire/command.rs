@@ -40,6 +40,7 @@ const UPDATE_EXPIRE: u32 = 7;
 const UPDATE_PERSIST: u32 = 8;
 const UPDATE_HASH_SET: u32 = 9;
 const UPDATE_HASH_DEL: u32 = 10;
+const UPDATE_HASH_SET_EACH: u32 = 11;
 
 /// The prost form of a forwarded command.
 pub(super) fn pack(forward: &Forward) -> Result<v1::Forward, EncodeError> {
@@ -219,8 +220,12 @@ fn pack_update(update: &Update) -> v1::Update {
         }
         Update::Persist => UPDATE_PERSIST,
         Update::HashSet(pairs) => {
-            packed.field_list = lists::push_items(pairs.iter().flat_map(|pair| [&pair.0[..], &pair.1[..]]));
+            packed.field_list = pack_pairs(pairs);
             UPDATE_HASH_SET
+        }
+        Update::HashSetEach(pairs) => {
+            packed.field_list = pack_pairs(pairs);
+            UPDATE_HASH_SET_EACH
         }
         Update::HashDel(fields) => {
             packed.field_list = lists::push_items(fields.iter().map(|field| &field[..]));
@@ -254,9 +259,14 @@ fn unpack_update(update: v1::Update) -> Result<Update, WireError> {
         },
         UPDATE_PERSIST => Update::Persist,
         UPDATE_HASH_SET => Update::HashSet(unpack_pairs(&update.field_list)?),
+        UPDATE_HASH_SET_EACH => Update::HashSetEach(unpack_pairs(&update.field_list)?),
         UPDATE_HASH_DEL => Update::HashDel(lists::items(&update.field_list)?),
         _ => return Err(WireError::Malformed),
     })
+}
+
+fn pack_pairs(pairs: &[(Bytes, Bytes)]) -> Bytes {
+    lists::push_items(pairs.iter().flat_map(|pair| [&pair.0[..], &pair.1[..]]))
 }
 
 fn unpack_pairs(list: &Bytes) -> Result<Vec<(Bytes, Bytes)>, WireError> {

@@ -6,6 +6,7 @@ mod hash;
 mod hash_scan;
 mod items;
 mod job;
+mod joined;
 mod keyspace;
 mod random;
 mod string;
@@ -32,6 +33,7 @@ pub(crate) use hash_scan::HashScan;
 pub(crate) use items::Items;
 pub(crate) use job::Purpose;
 pub(crate) use job::Run;
+pub(crate) use joined::Joined;
 pub use keyspace::KeyCounts;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
@@ -131,6 +133,8 @@ pub(crate) enum Answer {
     Keyspace(Box<Keyspace>),
     /// MGET, MSET, DEL, EXISTS; HMGET; HSET and HDEL of several fields.
     Gather(Box<Gather>),
+    /// Several HSETs, each with a reply of its own.
+    Joined(Box<Joined>),
     /// TORC.GET, with the seal of the context.
     Siblings(Box<Seal>),
     /// TORC.PUT, likewise.
@@ -181,6 +185,9 @@ impl Answer {
     fn reply_to(self, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         if let Self::Gather(gather) = self {
             return gather.on(outcome, turn);
+        }
+        if let Self::Joined(joined) = self {
+            return Ok(joined.on(outcome, turn));
         }
         if let Self::Keyspace(keyspace) = self {
             return keyspace.on(outcome, turn);

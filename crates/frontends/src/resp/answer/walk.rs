@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::limits::{CURSOR_DROPPED_BITS, STEP_RECORDS_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::command::{Command, KeysStart};
@@ -154,7 +155,10 @@ impl Walk {
         };
         let Some(start) = start else {
             self.finish(
-                Scan::cursor_of(page.next_hash.unwrap_or_default(), turn.host.has_short_cursors()),
+                Scan::cursor_of(
+                    page.next_hash.unwrap_or_default(),
+                    turn.host.has_feature(features::SHORT_CURSORS),
+                ),
                 turn,
             );
             return Ok(Next::Done);

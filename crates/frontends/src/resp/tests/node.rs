@@ -247,11 +247,7 @@ impl Host for World {
         Some(&self.hash_cursors)
     }
 
-    fn has_short_cursors(&self) -> bool {
-        !self.has_old_member
-    }
-
-    fn has_access_feature(&self) -> bool {
+    fn has_feature(&self, _: u64) -> bool {
         !self.has_old_member
     }
 

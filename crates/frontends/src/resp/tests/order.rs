@@ -1,6 +1,9 @@
 //! Tests of pipeline ordering: what overlaps, what waits, and that replies keep the order of the requests.
 
-use crate::resp::tests::node::{Client, command};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+
+use crate::resp::tests::node::{Client, World, command};
 
 fn give(client: &mut Client, lines: &[&str]) {
     for line in lines {
@@ -298,4 +301,58 @@ fn a_pipeline_that_is_refused_inside_a_transaction_runs_none_of_it_and_keeps_no_
     assert_eq!(kinds, ["+OK", "+OK", "+QUEUED", "-TOOLARGE", "-TOOLARGE"]);
     assert!(client.connection.has_refused_all());
     Client::of(client.world).script("KEYS * => *1|$6|before");
+}
+
+#[test]
+fn hsets_that_wait_for_one_key_run_as_one_update_and_answer_as_if_alone() {
+    let lines = [
+        "HSET h a 1",
+        "HSET h b 2",
+        "HSET h a 3",
+        "HSET h b 4",
+        "HSET h c 5",
+        "HGET h b",
+        "HSET h b 6",
+    ];
+    for (has_old_member, submitted) in [(false, 4), (true, 7)] {
+        let mut client = Client::new();
+        client.world.has_old_member = has_old_member;
+        give(&mut client, &lines);
+        client.settle();
+        assert_eq!(client.taken(), ":1\r\n:1\r\n:0\r\n:0\r\n:1\r\n$1\r\n4\r\n:0\r\n");
+        assert_eq!(client.world.submitted.len(), submitted);
+        client.script("HMGET h a b c => *3|$1|3|$1|6|$1|5");
+        assert_eq!(client.connection.held_bytes(), 0);
+    }
+}
+
+#[test]
+fn an_hset_that_is_refused_fails_none_of_those_that_it_has_joined() {
+    let mut buckets = Bucket::initial();
+    buckets.iter_mut().for_each(|bucket| bucket.value_bytes_max = 4);
+    let mut client = Client::of(World::of(buckets));
+    give(
+        &mut client,
+        &["HSET h a 1", "HSET h b 2", "HSET h c 12345", "HSET h d 4", "HSET i e 5"],
+    );
+    client.settle();
+    let taken = client.taken();
+    let replies = Vec::from_iter(taken.lines().map(|line| line.split(' ').next().unwrap()));
+    assert_eq!(replies, [":1", ":1", "-TOOLARGE", ":1", ":1"]);
+    client.script("HKEYS h => *3|$1|a|$1|b|$1|d");
+}
+
+#[test]
+fn each_of_the_hsets_that_ran_together_learns_that_its_outcome_is_unknown() {
+    let mut client = Client::new();
+    give(&mut client, &["HSET h a 1", "HSET h b 2", "HSET h c 3", "PING"]);
+    assert!(client.settle_nth(0));
+    let (ticket, _) = client.world.run_one().unwrap();
+    let (cause, certainty) = (Cause::Unavailable("a test".into()), Certainty::Unknown);
+    let outcome = Outcome::Failed(Failure { cause, certainty });
+    client.connection.on_outcome(ticket, outcome, &mut client.world);
+    let taken = client.taken();
+    let replies = Vec::from_iter(taken.lines().map(|line| line.split(' ').next().unwrap()));
+    assert_eq!(replies, [":1", "-UNKNOWN", "-UNKNOWN", "+PONG"]);
+    assert_eq!(client.world.waiting(), 0, "they must not run again");
 }

@@ -218,18 +218,19 @@ fn updates() -> impl Strategy<Value = Update> {
         Just(ExpireIf::SomeEarlier)
     ];
     prop_oneof![
-        2 => (values(), expiry_changes(), any::<bool>())
-            .prop_map(|(value, expiry, return_old)| Update::Set { value, expiry, return_old }),
-        1 => values().prop_map(Update::Append),
-        1 => (0..16_u32, values()).prop_map(|(offset, data)| Update::SetRange { offset, data }),
-        1 => Just(Update::GetDel),
-        1 => expiry_changes().prop_map(Update::GetEx),
-        2 => Just(Update::Del),
-        4 => (moments(), conditions).prop_map(|(at, condition)| Update::Expire { at, condition }),
-        1 => Just(Update::Persist),
-        6 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSet),
-        4 => proptest::collection::vec(names(), 1..4).prop_map(Update::HashDel),
-    ]
+           2 => (values(), expiry_changes(), any::<bool>())
+               .prop_map(|(value, expiry, return_old)| Update::Set { value, expiry, return_old }),
+           1 => values().prop_map(Update::Append),
+           1 => (0..16_u32, values()).prop_map(|(offset, data)| Update::SetRange { offset, data }),
+           1 => Just(Update::GetDel),
+           1 => expiry_changes().prop_map(Update::GetEx),
+           2 => Just(Update::Del),
+           4 => (moments(), conditions).prop_map(|(at, condition)| Update::Expire { at, condition }),
+           1 => Just(Update::Persist),
+           6 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSet),
+           3 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSetEach),
+    4 => proptest::collection::vec(names(), 1..4).prop_map(Update::HashDel),
+       ]
 }
 
 /// Updates that may share a read.

@@ -147,6 +147,7 @@ fn update() -> impl Strategy<Value = Update> {
         }),
         Just(Update::Persist),
         prop::collection::vec((bytes(), bytes()), 0..4).prop_map(Update::HashSet),
+        prop::collection::vec((bytes(), bytes()), 0..4).prop_map(Update::HashSetEach),
         prop::collection::vec(bytes(), 0..4).prop_map(Update::HashDel),
     ]
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::access::{Denied, Identity, Rights};
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::base::time::Wall;
 use torc_core::cluster::ring::Ring;
@@ -97,8 +96,8 @@ impl Host for RespHost<'_> {
         self.ring.cluster().descriptor(GroupId::of(bucket)).is_some()
     }
 
-    fn has_short_cursors(&self) -> bool {
-        self.ring.cluster().has_feature(features::SHORT_CURSORS)
+    fn has_feature(&self, feature: u64) -> bool {
+        self.ring.cluster().has_feature(feature)
     }
 
     fn job_limits(&self) -> JobLimits {
@@ -185,10 +184,6 @@ impl Host for RespHost<'_> {
 
     fn user_of(&self, client: u64) -> Option<Arc<str>> {
         self.shard.common.clients.users().get(&client).cloned()
-    }
-
-    fn has_access_feature(&self) -> bool {
-        self.ring.cluster().has_feature(features::ACCESS)
     }
 
     fn random(&mut self) -> u64 {

@@ -1,0 +1,92 @@
+//! `HSET`s of one field each that wait in a pipeline for the same key. They run as one update, in their order. If that
+//! is refused, they run one by one, so each gets the reply that it would have got alone.
+
+use bytes::{Bytes, BytesMut};
+use torc_core::model::command::{Command, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::{Certainty, Outcome};
+
+use crate::resp::answer::{Answer, Next, Turn, line_of, note_written};
+use crate::resp::writer::Writer;
+
+/// One update stays far below what a replica does in a step.
+const FIELDS_MAX: usize = 32;
+const PAIR_BYTES_MAX: usize = 1 << 10;
+const MISFIT: &str = "UNKNOWN a replica gave an answer that does not fit the command";
+
+#[derive(Debug)]
+pub(crate) struct Joined {
+    commands: Vec<UpdateKey>,
+    /// Which of them runs alone; `None` while they run together.
+    alone: Option<usize>,
+    replies: BytesMut,
+}
+
+impl Joined {
+    /// Adds the next command to one that has not started, if both are such `HSET`s.
+    pub(crate) fn join(waiting: (&mut Command, &mut Answer), next: (&Command, &Answer)) -> bool {
+        let ((Command::Update(all), answer), (Command::Update(next), Answer::Integer)) = (waiting, next) else {
+            return false;
+        };
+        let is_alike = all.target.bucket == next.target.bucket && all.target.key == next.target.key;
+        let Some(pair) = only_pair(next).filter(|_| is_alike && all.options == next.options) else {
+            return false;
+        };
+        if let (Answer::Integer, Some(first)) = (&answer, only_pair(all).cloned()) {
+            *answer = Answer::Joined(Box::new(Self {
+                commands: vec![all.clone()],
+                alone: None,
+                replies: BytesMut::new(),
+            }));
+            all.update = Update::HashSetEach(vec![first]);
+        }
+        match (answer, &mut all.update) {
+            (Answer::Joined(joined), Update::HashSetEach(pairs)) if pairs.len() < FIELDS_MAX => {
+                pairs.push(pair.clone());
+                joined.commands.push(next.clone());
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Takes the outcome of all of them, or of the one that runs alone.
+    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
+        let count = if self.alone.is_some() { 1 } else { self.commands.len() };
+        let (out, protocol) = (&mut self.replies, turn.reply.protocol);
+        let mut reply = Writer { out, protocol };
+        if let Outcome::Updated(_, answered) = &outcome {
+            note_written(*answered, turn.session);
+        }
+        match (outcome, self.alone) {
+            (Outcome::Failed(failure), None) if failure.certainty == Certainty::NotApplied => return self.ask_alone(0),
+            (Outcome::Failed(failure), _) => (0..count).for_each(|_| reply.error(&line_of(&failure))),
+            (Outcome::Updated(UpdateReply::Integer(added), _), Some(_)) => reply.integer(added),
+            (Outcome::Updated(UpdateReply::Value(Some(added)), _), None) if added.len() == count => {
+                added.iter().for_each(|added| reply.integer(i64::from(*added != 0)));
+            }
+            _ => (0..count).for_each(|_| reply.error(MISFIT)),
+        }
+        match self.alone {
+            Some(at) if at + 1 < self.commands.len() => self.ask_alone(at + 1),
+            _ => {
+                turn.reply.out.extend_from_slice(&self.replies);
+                Next::Done
+            }
+        }
+    }
+
+    fn ask_alone(mut self: Box<Self>, at: usize) -> Next {
+        self.alone = Some(at);
+        Next::Ask(Command::Update(self.commands[at].clone()), Answer::Joined(self))
+    }
+}
+
+fn only_pair(command: &UpdateKey) -> Option<&(Bytes, Bytes)> {
+    match &command.update {
+        Update::HashSet(pairs) if pairs.len() == 1 => pairs
+            .first()
+            .filter(|(field, value)| field.len() + value.len() <= PAIR_BYTES_MAX),
+        _ => None,
+    }
+}
