@@ -75,8 +75,6 @@ pub enum Kind {
     TorcDevAsRedisCluster,
     /// The same with `--secure`.
     TorcDevSecured,
-    /// Three Redises that know nothing of each other: only for trying the harness.
-    ThreeRedis,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
     /// dynalite, with its tables in memory.
@@ -218,13 +216,6 @@ impl Server {
     fn launch(&mut self) -> anyhow::Result<()> {
         match self.kind {
             Kind::Redis => self.launch_redis(self.base_port, &self.folder.clone())?,
-            Kind::ThreeRedis => {
-                for node in 1..=3 {
-                    let folder = self.folder.join(format!("n{node}"));
-                    std::fs::create_dir_all(&folder)?;
-                    self.launch_redis(self.base_port + node, &folder)?;
-                }
-            }
             Kind::ThreeEtcd => self.launch_etcd()?,
             Kind::Dynalite => self.launch_dynalite()?,
             Kind::Torc => self.launch_torc("shards = 1")?,

@@ -235,14 +235,7 @@ impl Generator {
         Ok(report.run.context("the generator reports the run")?.series)
     }
 
-    /// One run of a mix. A failed operation or a missing key makes the numbers worthless: an error.
-    pub fn measure(&self, server: &Server, mix: &str, connections: usize) -> anyhow::Result<Measurement> {
-        let (seconds, warm_up) = (self.seconds, self.seconds / 3.0);
-        let arguments = format!("--mix {mix} --connections {connections} --duration {seconds} --warm-up {warm_up}");
-        self.run(server, mix, &Vec::from_iter(arguments.split(' ')))
-    }
-
-    /// The same without a warm-up, on 50 connections, and on the keys that [`super::workload::Workload::Set`] writes.
+    /// One run of a mix, on 50 connections, on the keys that [`super::workload::Workload::Set`] writes.
     pub fn run_mix(&self, entrant: &Entrant, mix: &str, pipeline: u64, seed: u64) -> anyhow::Result<Answered> {
         // A server that stalls its writers is slow, not broken.
         let mut arguments = format!(

@@ -6,7 +6,6 @@
 
 mod cgroup;
 mod chart;
-mod cluster;
 mod comparison;
 mod connection;
 mod cpu;
@@ -66,8 +65,6 @@ pub struct Results {
     pub disks: Vec<Disk>,
     /// The common commands on one node.
     pub single: Option<single::Single>,
-    /// Three nodes.
-    pub cluster: Vec<cluster::Cluster>,
     /// One node with more data than memory.
     pub ycsb: Option<ycsb::Ycsb>,
     /// One node that is loaded while clients read.
@@ -163,7 +160,7 @@ impl Bench {
         for &part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
             match part {
                 Part::Single => single::measure(self, results)?,
-                Part::Cluster => cluster::measure(self, results)?,
+
                 Part::Ycsb => ycsb::measure(self, results)?,
                 Part::Loading => loading::measure(self, results)?,
                 Part::Repair => repair::measure(self, options.repair_keys, results)?,

@@ -71,8 +71,6 @@ pub struct Options {
 pub(super) enum Part {
     /// The common commands on one node, against Valkey, Redis and Kvrocks.
     Single,
-    /// Three nodes at quorum.
-    Cluster,
     /// YCSB's mixes on ten times more data than memory, against Kvrocks.
     #[value(alias = "memory")]
     Ycsb,
@@ -87,6 +85,7 @@ pub(super) enum Part {
     /// Three nodes of which one is killed and returns.
     Failover,
     /// Three nodes against etcd.
+    #[value(alias = "cluster")]
     Etcd,
     /// What keys and TLS cost one node, and Valkey.
     Security,
@@ -97,7 +96,7 @@ pub(super) enum Part {
 impl Options {
     pub(super) fn wants(&self, part: Part) -> bool {
         // The others have nothing of Redis's to be checked against.
-        let is_possible = !self.self_check || matches!(part, Part::Single | Part::Cluster);
+        let is_possible = !self.self_check || part == Part::Single;
         is_possible && self.only.is_none_or(|only| only == part)
     }
 

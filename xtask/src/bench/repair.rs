@@ -99,8 +99,10 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
     );
     let mut repaired = Vec::new();
     for differing in DIFFERING {
+        // Read first: keys may be repaired as soon as the cut ends.
+        let before = nodes.total("keys_repaired")?;
         nodes.make_differ(&generator, differing, &format!("missed{differing}:"))?;
-        let one = nodes.repair(differing, &idle)?;
+        let one = nodes.repair(before, differing, &idle)?;
         println!(
             "{differing} of {keys} keys differ: repaired in {:.1} s, {} bytes between the nodes, {} of them as when \
              idle",
@@ -189,8 +191,8 @@ impl<'a> Nodes<'a> {
         })
     }
 
-    fn repair(&self, differing: u64, idle: &Idle) -> anyhow::Result<Repaired> {
-        let (repaired, bytes) = (self.total("keys_repaired")?, self.bytes_between()?);
+    fn repair(&self, repaired: u64, differing: u64, idle: &Idle) -> anyhow::Result<Repaired> {
+        let bytes = self.bytes_between()?;
         let started = Instant::now();
         while self.total("keys_repaired")? < repaired + differing {
             if started.elapsed() > WAIT_MAX {

@@ -106,13 +106,15 @@ impl Runs {
     /// There is at least one run.
     pub fn of(server: &str, runs: Vec<Run>) -> Self {
         let all = |pick: fn(&Run) -> f64| Vec::from_iter(runs.iter().map(pick));
+        // Flushes and rewrites fall into a minority of the runs, which a median would leave out.
+        let mean = |pick| all(pick).iter().sum::<f64>() / runs.len() as f64;
         Self {
             server: server.to_owned(),
             median: Run {
                 operations_per_second: median(all(|run| run.operations_per_second)),
-                cpu_us: median(all(|run| run.cpu_us)),
-                main_us: median(all(|run| run.main_us)),
-                writer_us: median(all(|run| run.writer_us)),
+                cpu_us: mean(|run| run.cpu_us),
+                main_us: mean(|run| run.main_us),
+                writer_us: mean(|run| run.writer_us),
                 generator_us: median(all(|run| run.generator_us)),
                 p50_us: median(all(|run| run.p50_us)),
                 p99_us: median(all(|run| run.p99_us)),

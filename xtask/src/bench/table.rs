@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
+use super::Results;
 use super::repair::Repair;
-use super::{Results, cluster};
 
 /// All tables, with what they stand on.
 pub fn markdown(results: &Results) -> String {
@@ -40,10 +40,6 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(etcd) = &results.etcd {
         etcd.append(&mut text);
-    }
-    if !results.cluster.is_empty() {
-        cluster::append(&mut text, &results.cluster);
-        let _ = writeln!(text, "\nMedians of {} runs of {} s.", results.pairs, results.seconds);
     }
     if let Some(loading) = &results.loading {
         loading.append(&mut text);

@@ -10,7 +10,9 @@ use crate::chaos::Draw;
 const LIMITER: &str = "local count = redis.call('INCR', KEYS[1]) \
                        if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end \
                        return count";
-const WINDOW_MS: u64 = 60_000;
+const BEGIN_WINDOWS: &str = "for at = 2, #ARGV do redis.call('SET', ARGV[at], 1, 'PX', ARGV[1]) end return 0";
+/// It outlasts the runs. Otherwise a slower server would begin more windows for each call.
+const WINDOW_MS: u64 = 3_600_000;
 
 /// Elements of one command while filling. Kvrocks syncs each command of a pipeline by itself, so they are large.
 const BATCH_ELEMENTS: u64 = 250;
@@ -32,7 +34,7 @@ pub enum Workload {
     Lpush,
     /// New scores for the members of one sorted set.
     Zadd,
-    /// [`LIMITER`], by `EVALSHA`. It makes its keys itself.
+    /// [`LIMITER`], by `EVALSHA`. Each key has begun its window.
     Limiter,
 }
 
@@ -49,7 +51,8 @@ impl Workload {
         let mut draw = Draw::new(0, 0);
         let pool = String::from_iter((0..POOL_BYTES + value_bytes).map(|_| char::from(draw.one_of(LETTERS))));
         let value = |draw: &mut Draw| pool[draw.below(POOL_BYTES as u64) as usize..][..value_bytes].to_owned();
-        let fill = |command, element: &Element| fill(entrant, command, count, element);
+        let fill =
+            |command: &str, element: &Element| write_all(entrant, &Vec::from_iter(command.split(' ')), count, element);
         match self {
             Self::Get | Self::Set => fill("MSET", &|number, draw| vec![format!("key:{number:012}"), value(draw)]),
             Self::Incr => fill("MSET", &|number, _| {
@@ -64,6 +67,9 @@ impl Workload {
             }),
             Self::Limiter => {
                 let hash = entrant.connect()?.ask(&["SCRIPT", "LOAD", LIMITER])?;
+                let begin = ["EVAL", BEGIN_WINDOWS, "0", &WINDOW_MS.to_string()];
+                write_all(entrant, &begin, count, &|number, _| vec![format!("limit:{number:012}")])?;
+                Reading::at_rest(&entrant.server.pids)?;
                 return Ok(format!("EVALSHA {hash} 1 limit:__rand_int__ {WINDOW_MS}"));
             }
         }
@@ -81,11 +87,11 @@ impl Workload {
 /// The words that write the key or element of this number.
 type Element<'a> = dyn Fn(u64, &mut Draw) -> Vec<String> + Sync + 'a;
 
-fn fill(entrant: &Entrant, command: &str, count: u64, element: &Element) -> anyhow::Result<()> {
+fn write_all(entrant: &Entrant, command: &[&str], count: u64, element: &Element) -> anyhow::Result<()> {
     let work = |filler: u64| {
         let (mut connection, mut draw) = (entrant.connect()?, Draw::new(1, filler << 32));
         for first in (filler * BATCH_ELEMENTS..count).step_by((FILLERS * BATCH_ELEMENTS) as usize) {
-            let mut words = Vec::from_iter(command.split(' ').map(str::to_owned));
+            let mut words = Vec::from_iter(command.iter().map(|&word| word.to_owned()));
             for step in first..count.min(first + BATCH_ELEMENTS) {
                 words.extend(element(step * STRIDE % count, &mut draw));
             }

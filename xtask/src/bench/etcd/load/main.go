@@ -36,7 +36,6 @@ type report struct {
 	OperationsPerSecond float64 `json:"operations_per_second"`
 	P50                 int64   `json:"p50_us"`
 	P99                 int64   `json:"p99_us"`
-	P999                int64   `json:"p99_9_us"`
 }
 
 // When an operation was due and when it was answered, since the start of the run.
@@ -130,7 +129,7 @@ func summarise(calls []call, warmUp, measured time.Duration) report {
 	}
 	slices.Sort(latencies)
 	at := func(thousandths int) int64 { return latencies[len(latencies)*thousandths/1000].Microseconds() }
-	return report{len(calls), float64(answered) / measured.Seconds(), at(500), at(990), at(999)}
+	return report{len(calls), float64(answered) / measured.Seconds(), at(500), at(990)}
 }
 
 func together(work func(client int)) {
