@@ -318,7 +318,7 @@ impl Connection {
                 let join = |waiting: &mut _, its_answer: &mut _| {
                     host.has_feature(features::JOINED_HSETS) && Joined::join((waiting, its_answer), (&command, &answer))
                 };
-                if !may_start && self.slots.join_last(bytes, join) {
+                if !may_start && self.slots.join_last(bytes + Joined::COMMAND_BYTES, join) {
                     return;
                 }
                 let state = if may_start {

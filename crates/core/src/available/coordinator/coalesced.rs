@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 
+use crate::base::limits::STEP_RECORDS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::command::{Options, UpdateKey};
@@ -96,10 +97,11 @@ impl CoalescedUpdates {
         if self.is_alone || !self.coalesced.is_empty() {
             return;
         }
-        let mut weight = weight_of(&leader.update);
+        let (mut fields, mut weight) = size_of_update(&leader.update);
         let may_coalesce = |waiting: &&WaitingUpdate| {
-            weight += weight_of(&waiting.command.update);
-            weight <= WEIGHT_MAX && suits(leader, deadline, waiting, site)
+            let (more_fields, more_weight) = size_of_update(&waiting.command.update);
+            (fields, weight) = (fields + more_fields, weight + more_weight);
+            fields <= STEP_RECORDS_MAX as usize && weight <= WEIGHT_MAX && suits(leader, deadline, waiting, site)
         };
         let chosen = site.locks.waiting(group).take_while(may_coalesce).take(COALESCED_MAX);
         self.chosen = chosen.cloned().collect();
@@ -208,7 +210,8 @@ fn suits(leader: &UpdateKey, deadline: Time, waiting: &WaitingUpdate, site: &Sit
         && waiting.deadline <= deadline.plus_ms(PATIENCE_MS)
 }
 
-fn weight_of(update: &Update) -> usize {
+/// How many records it writes, and its weight.
+fn size_of_update(update: &Update) -> (usize, usize) {
     let fields = match keyspace::want_of(update) {
         Want::Fields(fields) => fields.len(),
         Want::Head | Want::AllFields(_) => 1,
@@ -217,5 +220,5 @@ fn weight_of(update: &Update) -> usize {
         Update::SetRange { offset, .. } => *offset as usize,
         _ => 0,
     };
-    update.payload_bytes() + fields * FIELD_BYTES + gap
+    (fields, update.payload_bytes() + fields * FIELD_BYTES + gap)
 }

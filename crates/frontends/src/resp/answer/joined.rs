@@ -1,10 +1,10 @@
 //! `HSET`s of one field each that wait in a pipeline for the same key. They run as one update, in their order. If that
-//! is refused, they run one by one, so each gets the reply that it would have got alone.
+//! is refused for what one of them may have caused, they run one by one.
 
 use bytes::{Bytes, BytesMut};
 use torc_core::model::command::{Command, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
-use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
 use crate::resp::answer::{Answer, Next, Turn, line_of, note_written};
 use crate::resp::writer::Writer;
@@ -23,6 +23,9 @@ pub(crate) struct Joined {
 }
 
 impl Joined {
+    /// What each command holds here beside its words.
+    pub(crate) const COMMAND_BYTES: usize = size_of::<UpdateKey>() + 2 * size_of::<(Bytes, Bytes)>();
+
     /// Adds the next command to one that has not started, if both are such `HSET`s.
     pub(crate) fn join(waiting: (&mut Command, &mut Answer), next: (&Command, &Answer)) -> bool {
         let ((Command::Update(all), answer), (Command::Update(next), Answer::Integer)) = (waiting, next) else {
@@ -59,7 +62,7 @@ impl Joined {
             note_written(*answered, turn.session);
         }
         match (outcome, self.alone) {
-            (Outcome::Failed(failure), None) if failure.certainty == Certainty::NotApplied => return self.ask_alone(0),
+            (Outcome::Failed(failure), None) if may_be_due_to_one(&failure) => return self.ask_alone(0),
             (Outcome::Failed(failure), _) => (0..count).for_each(|_| reply.error(&line_of(&failure))),
             (Outcome::Updated(UpdateReply::Integer(added), _), Some(_)) => reply.integer(added),
             (Outcome::Updated(UpdateReply::Value(Some(added)), _), None) if added.len() == count => {
@@ -80,6 +83,15 @@ impl Joined {
         self.alone = Some(at);
         Next::Ask(Command::Update(self.commands[at].clone()), Answer::Joined(self))
     }
+}
+
+/// A timeout is not tried again for each of them: the client would hear nothing until the last had ended.
+fn may_be_due_to_one(failure: &Failure) -> bool {
+    let is_of_size = matches!(
+        failure.cause,
+        Cause::ValueTooLarge { .. } | Cause::KeyTooLarge { .. } | Cause::ResultTooLarge { .. } | Cause::NoMemory
+    );
+    is_of_size && failure.certainty == Certainty::NotApplied
 }
 
 fn only_pair(command: &UpdateKey) -> Option<&(Bytes, Bytes)> {

@@ -343,16 +343,18 @@ fn an_hset_that_is_refused_fails_none_of_those_that_it_has_joined() {
 }
 
 #[test]
-fn each_of_the_hsets_that_ran_together_learns_that_its_outcome_is_unknown() {
-    let mut client = Client::new();
-    give(&mut client, &["HSET h a 1", "HSET h b 2", "HSET h c 3", "PING"]);
-    assert!(client.settle_nth(0));
-    let (ticket, _) = client.world.run_one().unwrap();
-    let (cause, certainty) = (Cause::Unavailable("a test".into()), Certainty::Unknown);
-    let outcome = Outcome::Failed(Failure { cause, certainty });
-    client.connection.on_outcome(ticket, outcome, &mut client.world);
-    let taken = client.taken();
-    let replies = Vec::from_iter(taken.lines().map(|line| line.split(' ').next().unwrap()));
-    assert_eq!(replies, [":1", "-UNKNOWN", "-UNKNOWN", "+PONG"]);
-    assert_eq!(client.world.waiting(), 0, "they must not run again");
+fn hsets_that_ran_together_share_a_timeout() {
+    for (certainty, code) in [(Certainty::Unknown, "-UNKNOWN"), (Certainty::NotApplied, "-NOREPLICAS")] {
+        let mut client = Client::new();
+        give(&mut client, &["HSET h a 1", "HSET h b 2", "HSET h c 3", "PING"]);
+        assert!(client.settle_nth(0));
+        let (ticket, _) = client.world.run_one().unwrap();
+        let cause = Cause::Deadline { needed: 1, answered: 0, n: 1 };
+        let outcome = Outcome::Failed(Failure { cause, certainty });
+        client.connection.on_outcome(ticket, outcome, &mut client.world);
+        let taken = client.taken();
+        let replies = Vec::from_iter(taken.lines().map(|line| line.split(' ').next().unwrap()));
+        assert_eq!(replies, [":1", code, code, "+PONG"]);
+        assert_eq!(client.world.waiting(), 0, "they must not run again");
+    }
 }
