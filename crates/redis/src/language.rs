@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use torc_txn::{Job, Language, LanguageId, Languages};
 
+use crate::collection::field_expiry;
 use crate::commands::collections::additions::Additions;
 use crate::error::Error;
 use crate::interpreter::Interpreter;
@@ -41,6 +42,10 @@ impl Language for Redis {
         } else {
             pipeline(&tx, job).await
         }
+    }
+
+    async fn sweep(self: Rc<Self>, tx: Rc<torc_txn::Tx>) -> bool {
+        field_expiry::sweep(&Tx::new(tx, self)).await
     }
 
     fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {

@@ -19,9 +19,12 @@ pub mod limits;
 mod memory;
 pub mod number;
 pub mod operations;
+pub mod rdb;
 mod reply;
+mod sketch;
 mod table;
 mod tx;
+pub mod wire;
 mod word;
 
 pub use backup::Piece;

@@ -24,6 +24,13 @@ pub(crate) const LEAF_BYTES: usize = 1024;
 pub(crate) const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest instead, if that is no more than this.
 pub(crate) const REBUILD_BYTES_MAX: usize = 4 << 20;
+/// Expired fields that one command removes from a hash. Each may rewrite three nodes. If more are due, they last until
+/// the expiry sweep has come to them.
+pub(crate) const EXPIRED_FIELDS_MAX: usize = 2_000;
+/// Whoever holds a bucket's expiry renews that, so it ends soon after their death.
+pub(crate) const EXPIRY_HELD_MS_MAX: u64 = 600_000;
+/// The name of a consumer group or a consumer. Each pending entry repeats that of its consumer.
+pub(crate) const CONSUMER_NAME_BYTES_MAX: usize = 2048;
 /// Up to this size, hashes and sets are listed in a natural order. Redis's compact encodings end here too.
 pub(crate) const ORDERED_MEMBERS_MAX: u64 = 512;
 /// Up to this size, HSCAN and its kin ignore COUNT, as they do in Redis.

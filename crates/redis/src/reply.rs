@@ -77,6 +77,16 @@ impl Reply {
         Self::Integer(i64::try_from(number).unwrap_or(i64::MAX))
     }
 
+    /// A map of named fields.
+    pub fn fields(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Self {
+        Self::Map(
+            fields
+                .into_iter()
+                .map(|(name, value)| (Self::bulk(name), value))
+                .collect(),
+        )
+    }
+
     /// The integer 1 or 0.
     pub fn flag(is_set: bool) -> Self {
         Self::Integer(is_set.into())

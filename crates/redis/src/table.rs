@@ -13,6 +13,7 @@ use crate::tx::Tx;
 
 pub(crate) const NONE: (i8, i8, i8) = (0, 0, 0);
 pub(crate) const ONE: (i8, i8, i8) = (1, 1, 1);
+pub(crate) const SECOND: (i8, i8, i8) = (2, 2, 1);
 pub(crate) const TWO: (i8, i8, i8) = (1, 2, 1);
 pub(crate) const ALL: (i8, i8, i8) = (1, -1, 1);
 pub(crate) const PAIRS: (i8, i8, i8) = (1, -1, 2);

@@ -86,6 +86,16 @@ impl Tx {
         }
     }
 
+    /// Refuses to store what some member could not read.
+    pub(crate) fn check_members(&self, what: &str) -> Result<()> {
+        if self.moment().has_old_members {
+            return Err(Error::new(format!(
+                "ERR {what} can be used once all nodes are upgraded"
+            )));
+        }
+        Ok(())
+    }
+
     /// False if the command is part of a pipeline, transaction or script.
     pub(crate) fn can_wait(&self) -> bool {
         self.is_single.get() && !self.is_nested()

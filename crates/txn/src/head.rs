@@ -131,6 +131,12 @@ impl Kind {
         Self::Stream,
     ];
 
+    /// True if a job that finds nothing after this signal shows that there is nothing for others either. The readers
+    /// of a stream each wait for other entries.
+    pub fn is_taken_once(signal: &[u8]) -> bool {
+        signal.first() != Some(&(Self::Stream as u8))
+    }
+
     /// The signal that a key of this kind has got elements.
     pub(crate) fn signal(self, key: &[u8]) -> Bytes {
         [&[self as u8], key].concat().into()

@@ -26,6 +26,8 @@ pub(crate) struct Root {
     /// The notes from `notes_swept` up to this number wait for the expiry sweep.
     pub notes: u64,
     pub notes_swept: u64,
+    /// No key expires before this time of the group. It is stored only if it is not 0.
+    pub expiry_held_until_ms: u64,
 }
 
 impl Root {
@@ -56,6 +58,9 @@ impl Root {
         ] {
             put_number(&mut out, number);
         }
+        if self.expiry_held_until_ms > 0 {
+            put_number(&mut out, self.expiry_held_until_ms);
+        }
         out.into()
     }
 
@@ -71,6 +76,7 @@ impl Root {
             flushes_swept: reader.counter()?,
             notes: reader.counter()?,
             notes_swept: reader.counter()?,
+            expiry_held_until_ms: if reader.is_empty() { 0 } else { reader.number()? },
         })
     }
 }

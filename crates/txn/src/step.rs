@@ -28,6 +28,8 @@ pub struct Moment {
     pub default_ttl_ms: Option<u64>,
     /// Operations that add data are refused.
     pub is_full: bool,
+    /// Some member could not read a stream's consumer groups, or the expiry of a hash's fields.
+    pub has_old_members: bool,
     /// A job that finds nothing may wait.
     pub may_wait: bool,
     /// A key whose ttl has ended stays. For a reader that can't log its deletion.

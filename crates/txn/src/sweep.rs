@@ -85,7 +85,8 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().sweep.expiries_added);
     // An abort takes the deletions back, so the progress counts only at the end.
     let mut progress = tx.state().sweep.clone();
-    if progress.expiries_from.0 < now_ms {
+    let may_expire = !tx.keeps_expired();
+    if may_expire && progress.expiries_from.0 < now_ms {
         progress.expiries_from = expire_keys(tx, &progress.expiries_from, now_ms, keys_max).await;
     }
     follow_notes(tx).await;
@@ -98,7 +99,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         }
     }
     let mut state = tx.state();
-    let is_more = progress.expiries_from.0 < now_ms || !progress.answers_from.is_empty();
+    let is_more = (may_expire && progress.expiries_from.0 < now_ms) || !progress.answers_from.is_empty();
     state.sweep = progress;
     is_more || state.root.notes_swept < state.root.notes
 }

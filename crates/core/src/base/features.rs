@@ -15,5 +15,8 @@ pub const TABLES: u64 = 1 << 4;
 /// A replica runs several `HSET`s of a pipeline as one update (`Update::HashSetEach`).
 pub const JOINED_HSETS: u64 = 1 << 5;
 
+/// In consistent buckets, streams may have consumer groups and the fields of hashes may expire.
+pub const STREAM_GROUPS: u64 = 1 << 6;
+
 /// The features of this release.
-pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS;
+pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::{CallId, Job};
+use torc_txn::{CallId, Job, Kind};
 
 use crate::base::id::NodeId;
 use crate::base::map::FastMap;
@@ -174,9 +174,9 @@ impl Queue {
 
     /// A task has found nothing, and waits for one of these signals.
     pub(crate) fn wait(&mut self, mut task: Task, signals: Vec<Bytes>, share: &Share) {
-        // The key is empty again. Readers of a stream go on: each waits for other entries.
-        if std::mem::take(&mut task.is_woken) && task.job.may_write() {
-            self.signals.pop_front();
+        if std::mem::take(&mut task.is_woken) {
+            // The key is empty again.
+            self.signals.pop_front_if(|(signal, _)| Kind::is_taken_once(signal));
         }
         if !self.is_open(&task) {
             return;
@@ -201,7 +201,10 @@ impl Queue {
     /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not
     /// all retry for it.
     pub(crate) fn on_no_room(&mut self, task: &Task, now: Time) {
-        if let Some((signal, _)) = self.signals.pop_front_if(|_| task.is_woken && task.job.may_write()) {
+        if let Some((signal, _)) = self
+            .signals
+            .pop_front_if(|(signal, _)| task.is_woken && Kind::is_taken_once(signal))
+        {
             self.postponed.push_back((now.plus_ms(FETCH_MS), signal));
         }
     }

@@ -11,6 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use torc_txn::{CallId, Database, Done, Ending, Error, Given, Languages, Moment, Range, Step};
 
+use crate::base::features;
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
@@ -498,6 +499,7 @@ pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
         limits: journal.share.budget.job_limits(site.routing.ring().cluster()),
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
         is_full: site.health.space != DiskSpace::Enough,
+        has_old_members: !site.routing.ring().cluster().has_feature(features::STREAM_GROUPS),
         may_wait: false,
         keeps_expired: false,
     })

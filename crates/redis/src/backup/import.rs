@@ -9,9 +9,8 @@ use torc_txn::codec::Reader;
 use torc_txn::limits::LABEL_BYTES_MAX;
 use twox_hash::XxHash3_64;
 
-use crate::backup::{Piece, UNFINISHED};
+use crate::backup::{Element, Piece, UNFINISHED};
 use crate::collection::Collection;
-use crate::commands::collections::streams::id::Id;
 use crate::commands::keys::arrive;
 use crate::commands::scripts::libraries::Library;
 use crate::commands::strings;
@@ -49,14 +48,14 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     } else {
         (awaiting(piece.number + 1), Some(UNFINISHED_MS))
     };
-    if ttl_ms == Some(0) || tx.head(key).await?.is_some() {
+    if (ttl_ms == Some(0) && !tx.keeps_expired()) || tx.head(key).await?.is_some() {
         tx.remove(&awaiting(piece.number)).await?;
         return Ok(Reply::flag(false));
     }
     if piece.number > 0 && tx.head(&before).await?.is_none() {
         return tx.head(&after).await?.map(|_| Reply::flag(false)).ok_or(OUT_OF_ORDER);
     }
-    add(tx, &before, kind, &piece).await?;
+    build(tx, &before, kind, piece.elements().ok_or(UNSOUND)?, piece.number == 0).await?;
     let mut head = tx.head(&before).await?.ok_or(UNSOUND)?;
     if before != after {
         tx.detach(&before, &head);
@@ -76,54 +75,104 @@ async fn add_library(tx: &Tx, piece: &Piece) -> Result<Reply> {
     Ok(Reply::flag(is_new))
 }
 
-async fn add(tx: &Tx, key: &Bytes, kind: Kind, piece: &Piece) -> Result<()> {
-    let (width, words) = match (kind, &piece.words[..]) {
-        (Kind::String, [content_type, value]) if content_type.len() <= LABEL_BYTES_MAX => {
+/// Makes a key of elements, whatever it held; or adds them to the key, if they are not its first ones.
+pub(crate) async fn build(tx: &Tx, key: &Bytes, kind: Kind, elements: Vec<Element>, are_first: bool) -> Result<()> {
+    let mut all = match (kind, &elements[..]) {
+        (Kind::String, [Element::String { content_type, value }]) if content_type.len() <= LABEL_BYTES_MAX => {
             let mut head = strings::fresh(tx, value.clone())?;
             head.content_type = content_type.clone();
             return Ok(tx.put_head(key, &head).await?);
         }
-        (Kind::List | Kind::Set, words) => (1, words),
-        (Kind::Hash | Kind::SortedSet, words) | (Kind::Stream, [_, words @ ..]) => (2, words),
-        (Kind::String | Kind::Stream, _) => return Err(UNSOUND),
+        (Kind::String, _) => return Err(UNSOUND),
+        _ if are_first => Collection::replacing(tx, key, kind),
+        _ => Collection::open_as_stored(tx, key, &[kind]).await?,
     };
-    let mut all = match piece.number {
-        0 => Collection::replacing(tx, key, kind),
-        _ => Collection::open(tx, key, kind).await?,
-    };
-    for element in words.chunks(width) {
-        add_element(&mut all, element).await?;
-    }
-    if kind == Kind::Stream && piece.is_last {
-        all.serial = all.serial.max(u128::from_be_bytes(fixed(&piece.words[0])?));
-        all.sequence.is_changed = true;
+    for element in elements {
+        match kind {
+            Kind::Stream => Box::pin(add_to_stream(&mut all, element)).await?,
+            _ => add(&mut all, element).await?,
+        }
     }
     all.save().await.map(drop)
 }
 
-async fn add_element(all: &mut Collection<'_>, element: &[Bytes]) -> Result<()> {
+async fn add(all: &mut Collection<'_>, element: Element) -> Result<()> {
     match (all.kind, element) {
-        (Kind::List, [value]) => all.insert_at(all.len(), value).await,
-        (Kind::Set, [member]) => all.add(member).await.map(drop),
-        (Kind::Hash, [field, value]) => all.put(field, value).await.map(drop),
-        (Kind::SortedSet, [member, score]) => match f64::from_be_bytes(fixed(score)?) {
-            score if score.is_nan() => Err(UNSOUND),
-            score => all.put_score(member, score).await,
-        },
-        (Kind::Stream, [id, fields]) => {
-            let (id, text) = (Id(u128::from_be_bytes(fixed(id)?)), all.parts.keep(fields)?);
-            if id.0 <= all.serial || !are_pairs(fields) {
-                return Err(UNSOUND);
-            }
-            all.serial = id.0;
-            all.sequence.insert(all.len(), id.entry(text)).await
+        (Kind::List, Element::Item(value)) => all.insert_at(all.len(), &value).await,
+        (Kind::Set, Element::Item(member)) => all.add(&member).await.map(drop),
+        (Kind::SortedSet, Element::Scored(member, score)) if !score.is_nan() => all.put_score(&member, score).await,
+        (
+            Kind::Hash,
+            Element::Field {
+                name,
+                value,
+                expires_ms,
+            },
+        ) => {
+            all.put(&name, &value).await?;
+            let Some(ms) = expires_ms else { return Ok(()) };
+            all.set_expiry(
+                &name,
+                Some(all.tx.expiry_in(ms.saturating_sub(all.tx.moment().wall_ms))),
+            )
+            .await
         }
         _ => Err(UNSOUND),
     }
 }
 
-fn fixed<const N: usize>(word: &[u8]) -> Result<[u8; N]> {
-    word.try_into().map_err(|_| UNSOUND)
+/// A group that was made between two pieces of an export is missing, and so its rows are left out.
+async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<()> {
+    stream.sequence.is_changed = true;
+    match element {
+        Element::Entry(id, fields) if id.0 > stream.serial && are_pairs(&fields) => {
+            (stream.serial, stream.history.added) = (id.0, stream.history.added.max(stream.len() + 1));
+            stream
+                .sequence
+                .insert(stream.len(), id.entry(stream.parts.keep(&fields)?))
+                .await?;
+        }
+        Element::LastId(id) => stream.serial = stream.serial.max(id.0),
+        Element::History { added, deleted_max } => {
+            stream.history.added = added.clamp(stream.len(), i64::MAX as u64);
+            stream.history.deleted_max = deleted_max.0;
+        }
+        Element::Group {
+            name,
+            last,
+            entries_read,
+        } if stream.group(&name).await?.is_none() => {
+            stream.add_group(&name, last, entries_read).await?;
+        }
+        Element::Consumer {
+            group,
+            name,
+            seen_ms,
+            active_ms,
+        } => {
+            let Some(group) = stream.group(&group).await? else {
+                return Ok(());
+            };
+            let mut consumer = stream.join(&group, &name).await?;
+            (consumer.seen_ms, consumer.active_ms) = (seen_ms, active_ms);
+            stream.put_consumer(&group, &consumer).await?;
+        }
+        Element::Pending {
+            group,
+            consumer,
+            id,
+            delivered_ms,
+            deliveries,
+        } => {
+            let Some(group) = stream.group(&group).await? else {
+                return Ok(());
+            };
+            let consumer = stream.join(&group, &consumer).await?;
+            stream.assign(&group, &consumer, id, delivered_ms, deliveries).await?;
+        }
+        _ => return Err(UNSOUND),
+    }
+    Ok(())
 }
 
 fn are_pairs(fields: &Bytes) -> bool {

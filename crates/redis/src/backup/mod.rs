@@ -6,6 +6,8 @@
 //! version | kind | flags | number | stamp | expiry | words, each after its length | checksum (8)
 //! ```
 
+mod element;
+mod elements;
 mod export;
 mod import;
 
@@ -18,7 +20,13 @@ use crate::commands::keys::type_name;
 use crate::flags::{GROWS, NO_SCRIPT, READ, WRITE};
 use crate::table::{NONE, Need, ONE, Spec, spec};
 
-const VERSION: u8 = 1;
+pub(crate) use element::Element;
+pub(crate) use elements::all_elements;
+pub(crate) use import::build;
+
+/// The versions: the words are [`Element`]s in their plain form, or in their extended one.
+const PLAIN: u8 = 1;
+const EXTENDED: u8 = 2;
 /// Stands in the place of a kind for a library of functions.
 const LIBRARY: u8 = 0xff;
 const IS_LAST: u8 = 1;
@@ -26,7 +34,7 @@ const HAS_CHANGED: u8 = 2;
 /// More than an export puts into one piece.
 const WORDS_MAX: usize = 1 << 15;
 /// A key of several pieces is built under a name that begins so. Exports leave such keys out.
-const UNFINISHED: &[u8] = b"\xfftorc-import:";
+pub(crate) const UNFINISHED: &[u8] = b"\xfftorc-import:";
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -49,13 +57,52 @@ pub struct Piece {
     /// The key's revision at its first piece. It tells the pieces of different exports apart.
     stamp: u64,
     /// When the key expires, by the calendar; 0 for never.
-    expires_ms: u64,
-    /// String: content type, value. List, set: elements. Hash: field, value, and so on. Sorted set: member, score.
-    /// Stream: its last id; then id, fields. Library: its text.
+    pub expires_ms: u64,
+    is_extended: bool,
+    /// The elements of a key, or the text of a library.
     words: Vec<Bytes>,
 }
 
 impl Piece {
+    /// The first piece of a key that does not expire.
+    pub(crate) fn of(kind: Kind, elements: &[Element], is_last: bool) -> Self {
+        let plain = Element::to_plain(kind, elements, is_last);
+        Self {
+            kind: Some(kind),
+            is_last,
+            is_extended: plain.is_none(),
+            words: plain.unwrap_or_else(|| elements.iter().map(Element::to_word).collect()),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn of_library(text: Bytes) -> Self {
+        Self {
+            is_last: true,
+            words: vec![text],
+            ..Self::default()
+        }
+    }
+
+    /// The same with another number, stamp and expiry.
+    pub(crate) fn placed(self, number: u64, stamp: u64, expires_ms: Option<u64>) -> Self {
+        let expires_ms = expires_ms.map_or(0, |ms| ms.clamp(1, i64::MAX as u64));
+        Self {
+            number,
+            stamp,
+            expires_ms,
+            ..self
+        }
+    }
+
+    fn elements(&self) -> Option<Vec<Element>> {
+        if self.is_extended {
+            self.words.iter().map(Element::from_word).collect()
+        } else {
+            Element::from_plain(self.kind?, &self.words, self.is_last)
+        }
+    }
+
     /// What TYPE answers for the key, or `library`.
     pub fn type_name(&self) -> &'static str {
         self.kind.map_or("library", type_name)
@@ -66,9 +113,11 @@ impl Piece {
         self.words.get(1).filter(|_| self.kind == Some(Kind::String))
     }
 
-    fn encode(&self) -> Bytes {
+    /// What `TORC.IMPORT` takes.
+    pub fn encode(&self) -> Bytes {
         let flags = u8::from(self.is_last) * IS_LAST + u8::from(self.has_changed) * HAS_CHANGED;
-        let mut out = vec![VERSION, self.kind.map_or(LIBRARY, |kind| kind as u8), flags];
+        let version = if self.is_extended { EXTENDED } else { PLAIN };
+        let mut out = vec![version, self.kind.map_or(LIBRARY, |kind| kind as u8), flags];
         for number in [self.number, self.stamp, self.expires_ms] {
             put_number(&mut out, number);
         }
@@ -79,7 +128,8 @@ impl Piece {
 
     /// `None` if the bytes are damaged, or of another version.
     pub fn decode(bytes: &Bytes) -> Option<Self> {
-        let (body @ [VERSION, kind, flags, rest @ ..], checksum) = bytes.split_last_chunk()? else {
+        let (body @ [version @ (PLAIN | EXTENDED), kind, flags, rest @ ..], checksum) = bytes.split_last_chunk()?
+        else {
             return None;
         };
         let rest = (XxHash3_64::oneshot(body).to_be_bytes() == *checksum).then(|| bytes.slice_ref(rest))?;
@@ -94,6 +144,7 @@ impl Piece {
             number: reader.counter()?,
             stamp: reader.number()?,
             expires_ms: reader.counter()?,
+            is_extended: *version == EXTENDED,
             words: Vec::new(),
         };
         while !reader.is_empty() && piece.words.len() < WORDS_MAX {

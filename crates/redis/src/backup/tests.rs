@@ -156,7 +156,7 @@ proptest! {
     ) {
         let (mut memory, words) = (Memory::new(None), words.into_iter().map(Bytes::from).collect());
         let piece = Piece { kind: Some(Kind::ALL[kind]), number: 0, is_last: true, has_changed: false, stamp: 0,
-            expires_ms, words };
+            expires_ms, is_extended: false, words };
         let is_used = import(&mut memory, &["@".into(), piece.encode()]) == Reply::Integer(1);
         assert_eq!(export(&mut memory, |_| ()).len(), usize::from(is_used));
         assert!(!format!("{:?}", run(&mut memory, READS[kind])).contains("NaN"));

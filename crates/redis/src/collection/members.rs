@@ -62,8 +62,16 @@ impl Collection<'_> {
         }
     }
 
-    /// Sets a field of a hash. Returns whether it is new.
+    /// Sets a field of a hash, which then does not expire. Returns whether it is new.
     pub(crate) async fn put(&mut self, field: &Bytes, value: &Bytes) -> Result<bool> {
+        if self.has_field_expiry() {
+            Box::pin(self.set_expiry(field, None)).await?;
+        }
+        self.update(field, value).await
+    }
+
+    /// Like [`Collection::put`], but the field keeps its expiry.
+    pub(crate) async fn update(&mut self, field: &Bytes, value: &Bytes) -> Result<bool> {
         if field.len() + value.len() > FIELD_BYTES_MAX {
             return Err(Error::new(format!(
                 "ERR a field and its value may have {FIELD_BYTES_MAX} bytes together; use shorter ones"
@@ -95,6 +103,8 @@ impl Collection<'_> {
         if self.kind == Kind::SortedSet {
             let rank = self.rank_of(member, &entry).await?;
             self.sequence.remove(rank).await?;
+        } else if self.has_field_expiry() {
+            Box::pin(self.set_expiry(member, None)).await?;
         }
         self.members.remove(found.rank).await?;
         self.release(&entry);

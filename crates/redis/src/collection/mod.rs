@@ -1,16 +1,19 @@
-//! A hash, list, set, sorted set or stream: two trees whose roots stand in the key's head. Most types use only one.
+//! A hash, list, set, sorted set or stream: two trees whose roots stand in the key's head.
 //!
 //! | type | entries of `sequence` | entries of `members` (order: a hash of the key) |
 //! |---|---|---|
 //! | list | value | |
-//! | stream | order and key: the id; value: the fields | |
-//! | hash, set | | key, value; note: counts insertions |
+//! | stream | order and key: the id; value: the fields | the rows of [`groups`], in their own order |
+//! | hash, set | the rows of [`field_expiry`] | key, value; note: counts insertions |
 //! | sorted set | order: the score; key | key; note: the score |
 
 mod entry;
+pub(crate) mod field_expiry;
+pub(crate) mod groups;
 mod members;
 mod node;
 mod parts;
+mod rows;
 mod scores;
 #[cfg(test)]
 mod tests;
@@ -45,18 +48,34 @@ pub(crate) struct Collection<'a> {
     pub members: Tree<'a>,
     /// The last id of a stream, or the number of insertions into a hash or set.
     pub serial: u128,
+    /// Only a stream has one.
+    pub history: History,
     key: &'a Bytes,
     head: Option<Head>,
     length_before: u64,
+    /// When the index of fields that expire names this key.
+    indexed_ms: Option<u64>,
 }
 
-/// The body of a head: the last part, both halves of the serial, both roots.
+/// What a stream remembers beside its entries. It is stored only if it does not follow from them.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) struct History {
+    /// How many entries it ever got.
+    pub added: u64,
+    /// The highest id that XDEL has removed.
+    pub deleted_max: u128,
+    /// The last number that a group or a consumer has drawn.
+    last_number: u64,
+}
+
+/// The body of a head: the last part, both halves of the serial, both roots, and perhaps a history.
 #[derive(Default)]
 struct Body {
     last_part: u64,
     serial: u128,
     sequence: Node,
     members: Node,
+    history: History,
 }
 
 impl<'a> Collection<'a> {
@@ -67,6 +86,15 @@ impl<'a> Collection<'a> {
 
     /// Like [`Collection::open`], for a command that takes several types.
     pub(crate) async fn open_any(tx: &'a Tx, key: &'a Bytes, kinds: &[Kind]) -> Result<Self> {
+        let collection = Self::open_as_stored(tx, key, kinds).await?;
+        if collection.indexed_ms.is_some_and(|at_ms| at_ms < tx.moment().time_ms) && !tx.keeps_expired() {
+            return Box::pin(collection.without_expired_fields()).await;
+        }
+        Ok(collection)
+    }
+
+    /// Like [`Collection::open_any`], but fields that have expired stay.
+    pub(crate) async fn open_as_stored(tx: &'a Tx, key: &'a Bytes, kinds: &[Kind]) -> Result<Self> {
         let Some(head) = tx.head(key).await? else {
             return Ok(Self::of(tx, key, kinds[0], None, Body::default()));
         };
@@ -75,7 +103,11 @@ impl<'a> Collection<'a> {
         }
         tx.work(NODE_WORK).await;
         let body = Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?;
-        Ok(Self::of(tx, key, head.kind, Some(head), body))
+        let mut collection = Self::of(tx, key, head.kind, Some(head), body);
+        if collection.has_field_expiry() {
+            collection.indexed_ms = Box::pin(collection.first_expiry_ms()).await?;
+        }
+        Ok(collection)
     }
 
     /// An empty collection that replaces whatever the key holds when it is saved.
@@ -92,11 +124,18 @@ impl<'a> Collection<'a> {
             id,
             last: Cell::new(body.last_part),
         });
+        let members_sorted = if kind == Kind::Stream {
+            Sorted::ByOrderAndKey
+        } else {
+            Sorted::ByOrder
+        };
         Collection {
             length_before: body.sequence.count(),
             sequence: Tree::new(parts.clone(), body.sequence, Sorted::ByOrderAndKey),
-            members: Tree::new(parts.clone(), body.members, Sorted::ByOrder),
+            members: Tree::new(parts.clone(), body.members, members_sorted),
             serial: body.serial,
+            history: body.history,
+            indexed_ms: None,
             tx,
             kind,
             parts,
@@ -111,7 +150,15 @@ impl<'a> Collection<'a> {
     }
 
     pub(crate) fn len(&self) -> u64 {
-        self.sequence.len().max(self.members.len())
+        match self.kind {
+            Kind::List | Kind::Stream => self.sequence.len(),
+            _ => self.members.len(),
+        }
+    }
+
+    /// True if a stream has lost entries, or has had groups.
+    pub(crate) fn has_history(&self) -> bool {
+        self.kind == Kind::Stream && self.history != History::of_length(self.len())
     }
 
     /// Writes what has changed, and returns the length. Only a stream can exist without elements.
@@ -119,6 +166,9 @@ impl<'a> Collection<'a> {
         let length = self.len();
         if !self.sequence.is_changed && !self.members.is_changed {
             return Ok(length);
+        }
+        if self.has_field_expiry() || self.indexed_ms.is_some() {
+            Box::pin(self.update_index()).await?;
         }
         if length == 0 && self.kind != Kind::Stream {
             match &self.head {
@@ -134,12 +184,22 @@ impl<'a> Collection<'a> {
         }
         self.sequence.store(&mut body);
         self.members.store(&mut body);
+        if self.has_history() {
+            let History {
+                added,
+                deleted_max,
+                last_number,
+            } = self.history;
+            for number in [added, (deleted_max >> 64) as u64, deleted_max as u64, last_number] {
+                put_number(&mut body, number);
+            }
+        }
         let head = self
             .head
             .get_or_insert_with(|| self.tx.new_head(self.kind, Bytes::new()));
         (head.id, head.body) = (self.parts.id.get(), body.into());
         self.tx.put_head(self.key, head).await?;
-        if self.sequence.len() > self.length_before {
+        if self.sequence.len() > self.length_before && self.kind != Kind::Hash {
             self.tx.signal(self.kind, self.key);
         }
         Ok(length)
@@ -205,7 +265,12 @@ impl<'a> Collection<'a> {
     /// If only a small share of the elements is kept, copies it to new trees. The old ones are swept away later.
     async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
         let count: u64 = kept.iter().map(|ranks| ranks.end - ranks.start).sum();
-        if count >= self.len() / 8 || !self.has_stored_parts() {
+        let rows = if self.kind == Kind::Stream {
+            self.members.len()
+        } else {
+            0
+        };
+        if count + rows >= self.len() / 8 || !self.has_stored_parts() {
             return Ok(false);
         }
         let mut bytes = 0;
@@ -216,6 +281,16 @@ impl<'a> Collection<'a> {
             }
         }
         let mut new = Self::replacing(self.tx, self.key, self.kind);
+        for rank in 0..rows {
+            bytes += size_of::<Entry>() + self.members.at(rank).await?.bytes();
+        }
+        if bytes > REBUILD_BYTES_MAX {
+            return Ok(false);
+        }
+        for rank in 0..rows {
+            let row = self.members.row(rank).await?;
+            new.members.set(row.order, &row.key, &row.value).await?;
+        }
         for rank in kept.into_iter().flatten() {
             let entry = self.sequence.at(rank).await?;
             if self.kind == Kind::SortedSet {
@@ -243,13 +318,35 @@ impl<'a> Collection<'a> {
     }
 }
 
+impl History {
+    fn of_length(added: u64) -> Self {
+        Self {
+            added,
+            ..Self::default()
+        }
+    }
+}
+
 impl Body {
     fn decode(reader: &mut Reader) -> Option<Body> {
+        let wide = |reader: &mut Reader| Some(u128::from(reader.number()?) << 64 | u128::from(reader.number()?));
+        let (last_part, serial) = (reader.number()?, wide(reader)?);
+        let (sequence, members) = (Node::decode(reader)?, Node::decode(reader)?);
+        let history = if reader.is_empty() {
+            History::of_length(sequence.count())
+        } else {
+            History {
+                added: reader.counter()?,
+                deleted_max: wide(reader)?,
+                last_number: reader.counter()?,
+            }
+        };
         Some(Body {
-            last_part: reader.number()?,
-            serial: u128::from(reader.number()?) << 64 | u128::from(reader.number()?),
-            sequence: Node::decode(reader)?,
-            members: Node::decode(reader)?,
+            last_part,
+            serial,
+            sequence,
+            members,
+            history,
         })
     }
 }

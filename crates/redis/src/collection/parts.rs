@@ -45,15 +45,20 @@ impl Parts<'_> {
 
     /// Makes a text for an entry. A long one is written as a part.
     pub(crate) fn keep(&self, bytes: &Bytes) -> Result<Text> {
+        self.tx.check_value(bytes.len())?;
+        Ok(self.keep_any(bytes))
+    }
+
+    /// The same for bytes that are no client's value, to which the bucket's limit does not apply.
+    pub(crate) fn keep_any(&self, bytes: &Bytes) -> Text {
         let length = bytes.len();
-        self.tx.check_value(length)?;
         if length <= SHORT_TEXT_BYTES_MAX {
-            return Ok(Text::Short(bytes.clone()));
+            return Text::Short(bytes.clone());
         }
         let part = self.draw();
         // A slice would keep the whole job in memory for as long as the record is cached.
         self.put(part, Bytes::copy_from_slice(bytes));
-        Ok(Text::Long { part, length })
+        Text::Long { part, length }
     }
 
     /// Deletes the part of a text, if it has one.

@@ -88,6 +88,10 @@ impl<'a> Tree<'a> {
         self.root.count()
     }
 
+    pub(super) fn parts(&self) -> &Parts<'a> {
+        &self.nodes.parts
+    }
+
     /// The number of entries before a place.
     pub(crate) async fn rank(&mut self, place: &Gap) -> Result<u64> {
         self.make_room().await;

@@ -5,9 +5,10 @@ use bytes::Bytes;
 use torc_txn::{Expiry, Head};
 
 use crate::error::{Error, Result};
-use crate::flags::{FAST, READ, WRITE};
+use crate::flags::{FAST, NO_SCRIPT, READ, WRITE};
+use crate::limits::EXPIRY_HELD_MS_MAX;
 use crate::reply::Reply;
-use crate::table::{ONE, Spec, spec};
+use crate::table::{NONE, Need, ONE, Spec, spec};
 use crate::tx::Tx;
 use crate::word::Word;
 
@@ -22,6 +23,8 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("pexpiretime", 2, READ | FAST, ONE, "generic", ttl, "When a key expires, in milliseconds since 1970"),
     spec!("pttl", 2, READ | FAST, ONE, "generic", ttl, "Milliseconds until a key expires"),
     spec!("ttl", 2, READ | FAST, ONE, "generic", ttl, "Seconds until a key expires"),
+    spec!("torc.holdexpiry", 2, WRITE | FAST | NO_SCRIPT, NONE, "torc", hold, "Lets nothing expire for some milliseconds")
+        .needing(Need::Manage),
 ];
 
 /// How a command counts time.
@@ -50,7 +53,7 @@ impl Unit {
     }
 
     /// The number at `words[at]` in milliseconds. Its date must fit 64 bits.
-    fn parse(self, tx: &Tx, words: &[Bytes], at: usize) -> Result<i64> {
+    pub(crate) fn parse(self, tx: &Tx, words: &[Bytes], at: usize) -> Result<i64> {
         let fits = |ms: &i64| self.is_date || ms.checked_add_unsigned(tx.moment().wall_ms).is_some();
         words[at]
             .integer()?
@@ -59,8 +62,13 @@ impl Unit {
             .ok_or_else(|| invalid_time(words))
     }
 
+    /// Milliseconds in this unit, rounded up.
+    pub(crate) fn count(self, ms: u64) -> u64 {
+        ms.div_ceil(self.ms as u64)
+    }
+
     /// The milliseconds of an expiry, counted from where this unit counts.
-    fn measure(self, tx: &Tx, expiry: Expiry) -> u64 {
+    pub(crate) fn measure(self, tx: &Tx, expiry: Expiry) -> u64 {
         if self.is_date {
             expiry.wall_ms
         } else {
@@ -70,6 +78,7 @@ impl Unit {
 }
 
 /// When a client wants a key to end.
+#[derive(Clone, Copy)]
 pub(crate) enum Deadline {
     Past,
     At(Expiry),
@@ -84,10 +93,10 @@ impl Deadline {
         }
     }
 
-    fn new(tx: &Tx, unit: Unit, ms: i64) -> Self {
+    pub(crate) fn new(tx: &Tx, unit: Unit, ms: i64) -> Self {
         match ms.saturating_sub_unsigned(if unit.is_date { tx.moment().wall_ms } else { 0 }) {
-            ..=0 => Self::Past,
-            ttl_ms => Self::At(tx.expiry_in(ttl_ms as u64)),
+            ..=0 if !tx.keeps_expired() => Self::Past,
+            ttl_ms => Self::At(tx.expiry_in(ttl_ms.max(0) as u64)),
         }
     }
 
@@ -108,7 +117,7 @@ pub(crate) fn invalid_time(words: &[Bytes]) -> Error {
 }
 
 /// Which of NX, XX, GT and LT are given.
-fn conditions(words: &[Bytes]) -> Result<[bool; 4]> {
+pub(crate) fn conditions(words: &[Bytes]) -> Result<[bool; 4]> {
     let mut given = [false; 4];
     for word in words {
         let place = ["nx", "xx", "gt", "lt"].iter().position(|option| word.is(option));
@@ -125,17 +134,37 @@ fn conditions(words: &[Bytes]) -> Result<[bool; 4]> {
     }
 }
 
+/// True if the conditions don't let `ms` replace an expiry.
+pub(crate) fn is_refused([nx, xx, gt, lt]: [bool; 4], ms: i64, old_ms: Option<u64>) -> bool {
+    match old_ms.map(|old_ms| i128::from(ms).cmp(&old_ms.into())) {
+        Some(order) => nx || (gt && order.is_le()) || (lt && order.is_ge()),
+        None => xx || gt,
+    }
+}
+
+/// `milliseconds`
+async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let too_long = || {
+        Error::new(format!(
+            "ERR expiry can be held for up to {EXPIRY_HELD_MS_MAX} ms at a time"
+        ))
+    };
+    let ms = u64::try_from(words[1].integer()?)
+        .ok()
+        .filter(|ms| *ms <= EXPIRY_HELD_MS_MAX);
+    tx.check_members("holding expiry")?;
+    tx.hold_expiry(ms.ok_or_else(too_long)?);
+    Ok(Reply::OK)
+}
+
 async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let [nx, xx, gt, lt] = conditions(&words[3..])?;
+    let conditions = conditions(&words[3..])?;
     let unit = Unit::of_command(&words[0]);
     let ms = unit.parse(tx, words, 2)?;
     let Some(head) = tx.head(&words[1]).await? else {
         return Ok(Reply::flag(false));
     };
-    let is_refused = match head.expiry.map(|old| i128::from(ms).cmp(&unit.measure(tx, old).into())) {
-        Some(order) => nx || (gt && order.is_le()) || (lt && order.is_ge()),
-        None => xx || gt,
-    };
+    let is_refused = is_refused(conditions, ms, head.expiry.map(|old| unit.measure(tx, old)));
     if !is_refused {
         Deadline::new(tx, unit, ms).apply(tx, &words[1], head).await?;
     }

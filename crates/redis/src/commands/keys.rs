@@ -5,10 +5,12 @@ use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::ELEMENT_PREFIX_BYTES;
 use torc_txn::{Head, Kind, Walk};
 
+use crate::collection::Collection;
+use crate::commands::subcommands::{help, subcommand};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
 use crate::reply::Reply;
-use crate::table::{ALL, ONE, Spec, TWO, spec};
+use crate::table::{ALL, ONE, SECOND, Spec, TWO, spec};
 use crate::tx::Tx;
 use crate::word::Word;
 
@@ -17,7 +19,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("copy", -3, WRITE | GROWS, TWO, "generic", copy, "Copies a key within its bucket: REPLACE"),
     spec!("del", -2, WRITE, ALL, "generic", del, "Deletes keys; answers how many were there"),
     spec!("exists", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
-    spec!("object", -2, READ, (2, 2, 1), "generic", object, "ENCODING: Redis's nearest word for how a key is stored"),
+    spec!("object", -2, READ, SECOND, "generic", object, "ENCODING: Redis's nearest word for how a key is stored"),
     spec!("rename", 3, WRITE, TWO, "generic", rename, "Gives a key another name"),
     spec!("renamenx", 3, WRITE | FAST, TWO, "generic", renamenx, "Gives a key a name that no key has"),
     spec!("touch", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
@@ -116,37 +118,36 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 /// Puts a whole value at a key, and wakes the clients that wait there.
-pub(crate) async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
+pub(crate) async fn arrive(tx: &Tx, key: &Bytes, head: &Head) -> Result<()> {
     if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
         tx.signal(head.kind, key);
     }
-    Ok(tx.put_head(key, head).await?)
+    tx.put_head(key, head).await?;
+    if head.kind == Kind::Hash {
+        Collection::open_as_stored(tx, key, &[Kind::Hash])
+            .await?
+            .enter_in_index();
+    }
+    Ok(())
 }
 
 async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let known = [
-        ("encoding", 3),
-        ("refcount", 3),
-        ("idletime", 3),
-        ("freq", 3),
-        ("help", 2),
-    ];
-    let Some((name, arity)) = known.into_iter().find(|(name, _)| words[1].is(name)) else {
-        return Err(Error::new(format!(
-            "ERR unknown subcommand '{}'. Try OBJECT HELP.",
-            words[1].shown()
-        )));
-    };
-    if words.len() != arity {
-        return Err(Error::arity(&format!("object|{name}")));
-    }
+    let name = subcommand(
+        words,
+        &[
+            ("encoding", 3),
+            ("refcount", 3),
+            ("idletime", 3),
+            ("freq", 3),
+            ("help", 2),
+        ],
+    )?;
     let Some(key) = words.get(2) else {
-        let lines = [
+        return Ok(help(&[
             "OBJECT <subcommand> <key>. Subcommands are:",
             "ENCODING <key>",
             "REFCOUNT <key>",
-        ];
-        return Ok(Reply::Array(lines.map(Reply::status).into()));
+        ]));
     };
     match (tx.head(key).await?, name) {
         (None, _) => Ok(Reply::Nil),

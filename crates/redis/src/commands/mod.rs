@@ -4,21 +4,28 @@
 mod bitfields;
 mod bits;
 pub(crate) mod collections;
+mod conditions;
+mod dumps;
 mod expiry;
+mod hyperloglog;
 pub(crate) mod keys;
 mod keyspace;
 mod lcs;
 mod locks;
+mod memory;
 mod scans;
 pub(crate) mod scripts;
 mod server;
 pub(crate) mod strings;
+mod subcommands;
 pub(crate) mod values;
 
 use crate::table::Spec;
 
 pub(crate) static FILES: &[&[Spec]] = &[
     collections::algebra::SPECS,
+    collections::fields::SPECS,
+    collections::geo::SPECS,
     collections::hashes::SPECS,
     collections::listings::SPECS,
     collections::lists::SPECS,
@@ -31,11 +38,15 @@ pub(crate) static FILES: &[&[Spec]] = &[
     crate::backup::SPECS,
     bitfields::SPECS,
     bits::SPECS,
+    conditions::SPECS,
+    dumps::SPECS,
     expiry::SPECS,
+    hyperloglog::SPECS,
     keys::SPECS,
     keyspace::SPECS,
     lcs::SPECS,
     locks::SPECS,
+    memory::SPECS,
     scans::SPECS,
     scripts::SPECS,
     server::SPECS,

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use torc_txn::{Head, Kind};
 
+use crate::commands::conditions::Condition;
 use crate::commands::expiry::{Deadline, Unit};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
@@ -29,7 +30,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("mset", -3, WRITE | GROWS, PAIRS, "string", mset, "Writes several strings at once"),
     spec!("msetnx", -3, WRITE | GROWS, PAIRS, "string", msetnx, "Writes several strings if none of the keys exists"),
     spec!("psetex", 4, WRITE | GROWS, ONE, "string", setex, "Writes a string that expires, in milliseconds"),
-    spec!("set", -3, WRITE | GROWS, ONE, "string", set, "Writes a string: NX XX GET EX PX EXAT PXAT KEEPTTL"),
+    spec!("set", -3, WRITE | GROWS, ONE, "string", set, "Writes a string: NX XX IFEQ GET EX PX EXAT PXAT KEEPTTL"),
     spec!("setex", 4, WRITE | GROWS, ONE, "string", setex, "Writes a string that expires, in seconds"),
     spec!("setnx", 3, WRITE | GROWS | FAST, ONE, "string", msetnx, "Writes a string if the key does not exist"),
     spec!("setrange", 4, WRITE | GROWS, ONE, "string", setrange, "Overwrites a part of a string"),
@@ -42,6 +43,8 @@ pub(crate) const SPECS: &[Spec] = &[
 struct Options {
     /// XX or NX.
     must_exist: Option<bool>,
+    /// IFEQ and its kin.
+    condition: Option<Box<Condition>>,
     answers_old: bool,
     /// KEEPTTL for SET, PERSIST for GETEX.
     has_ttl_word: bool,
@@ -56,7 +59,11 @@ impl Options {
         let mut options = Self::default();
         while let Some(word) = words.get(at) {
             at += 1;
-            if is_set && (word.is("nx") || word.is("xx")) && options.must_exist != Some(word.is("nx")) {
+            if is_set
+                && (word.is("nx") || word.is("xx"))
+                && options.must_exist != Some(word.is("nx"))
+                && options.condition.is_none()
+            {
                 options.must_exist = Some(word.is("xx"));
             } else if is_set && word.is("get") {
                 options.answers_old = true;
@@ -68,6 +75,10 @@ impl Options {
                 && options.time.is_none_or(|(earlier, _)| earlier == unit)
             {
                 options.time = Some((unit, at));
+                at += 1;
+            } else if is_set && options.must_exist.is_none() && options.condition.is_none() {
+                let condition = words.get(at).and_then(|operand| Condition::of(word, operand));
+                options.condition = Some(Box::new(condition.ok_or(Error::SYNTAX)?));
                 at += 1;
             } else {
                 return Err(Error::SYNTAX);
@@ -157,7 +168,10 @@ async fn getset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: Options) -> Result<Reply> {
     let (key, deadline) = (&words[1], options.deadline(tx, words)?);
     let old = tx.head(key).await?;
-    let is_allowed = options.must_exist.is_none_or(|must_exist| must_exist == old.is_some());
+    let is_allowed = match &options.condition {
+        Some(condition) => condition.holds(old.as_ref())?,
+        None => options.must_exist.is_none_or(|must_exist| must_exist == old.is_some()),
+    };
     let reply = match (options.answers_old, &old) {
         (true, Some(old)) if old.kind != Kind::String => return Err(Error::WRONG_TYPE),
         (true, Some(old)) => Reply::Bulk(old.body.clone()),

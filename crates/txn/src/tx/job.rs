@@ -86,8 +86,8 @@ impl Tx {
         self.state().draft.signal(kind.signal(key));
     }
 
-    /// Lets the job wait for elements at this key, and then run again from its start. So it must write nothing. Its
-    /// replies count only if it may wait no longer.
+    /// Lets the job wait for elements at this key, and then run again from its start. So it may write only what does
+    /// no harm twice. Its replies count only if it may wait no longer.
     pub fn wait_for(&self, kind: Kind, key: &[u8]) {
         self.state().draft.waits.push(kind.signal(key));
     }

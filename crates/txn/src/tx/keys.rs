@@ -30,12 +30,25 @@ impl Tx {
     /// `head` for a record that a scan has found.
     pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
         let head = Head::decode(record).ok_or(Error::Damaged)?;
-        let mut state = self.state();
-        if head.is_expired(state.moment.time_ms) && !state.moment.keeps_expired {
-            state.expire(Bytes::copy_from_slice(key), Traces::of(&head));
+        let time_ms = self.state().moment.time_ms;
+        if head.is_expired(time_ms) && !self.keeps_expired() {
+            self.state().expire(Bytes::copy_from_slice(key), Traces::of(&head));
             return Ok(None);
         }
         Ok(Some(head))
+    }
+
+    /// True if what has expired must stay for now.
+    pub fn keeps_expired(&self) -> bool {
+        let state = self.state();
+        state.moment.keeps_expired || state.moment.time_ms < state.root.expiry_held_until_ms
+    }
+
+    /// Nothing expires for so long; 0 ends that. While a bucket copies another server with some lag, only that server
+    /// knows whether a ttl was extended in time.
+    pub fn hold_expiry(&self, for_ms: u64) {
+        let until_ms = self.moment().time_ms.saturating_add(for_ms);
+        self.state().root.expiry_held_until_ms = if for_ms > 0 { until_ms } else { 0 };
     }
 
     /// A head for a new key, with the bucket's default ttl.

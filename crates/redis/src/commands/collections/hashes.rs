@@ -73,7 +73,7 @@ async fn hincrby(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .ok_or(Error::fixed("ERR hash value is not an integer"))?
         .checked_add(step);
     let sum = sum.ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
-    hash.put(&words[2], &sum.to_string().into()).await?;
+    hash.update(&words[2], &sum.to_string().into()).await?;
     hash.save().await?;
     Ok(Reply::Integer(sum))
 }
@@ -87,7 +87,7 @@ async fn hincrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     number::float(&old).ok_or(Error::fixed("ERR hash value is not a float"))?;
     let sum = number::float_sum(&old, &words[3]).map(Bytes::from);
     let sum = sum.ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
-    hash.put(&words[2], &sum).await?;
+    hash.update(&words[2], &sum).await?;
     hash.save().await?;
     Ok(Reply::Bulk(sum))
 }

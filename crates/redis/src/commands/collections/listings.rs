@@ -96,11 +96,16 @@ fn shuffled(tx: &Tx, length: u64) -> impl Iterator<Item = u64> {
 async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     let cursor = number::cursor(&words[2]).ok_or(Error::fixed("ERR invalid cursor"))?;
     let mut collection = Collection::open(tx, &words[1], kind).await?;
-    let (mut count, mut pattern) = (10, None);
-    for option in words[3..].chunks(2).filter(|_| collection.exists()) {
-        match option {
-            [name, word] if name.is("count") && word.integer()? > 0 => count = word.integer()? as u64,
-            [name, word] if name.is("match") => pattern = Some(word),
+    let (mut count, mut pattern, mut has_values) = (10, None, kind == Hash);
+    let mut options = words[3..].iter().filter(|_| collection.exists());
+    while let Some(name) = options.next() {
+        if kind == Hash && name.is("novalues") {
+            has_values = false;
+            continue;
+        }
+        match options.next() {
+            Some(word) if name.is("count") && word.integer()? > 0 => count = word.integer()? as u64,
+            Some(word) if name.is("match") => pattern = Some(word),
             _ => return Err(Error::SYNTAX),
         }
     }
@@ -115,7 +120,7 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
             continue;
         }
         items.push(Reply::Bulk(member));
-        if kind == Hash {
+        if has_values {
             items.push(Reply::Bulk(collection.parts.hold(&entry.value).await?));
         } else if kind == SortedSet {
             items.push(Reply::bulk(number::double_text(score_of(entry.note))));

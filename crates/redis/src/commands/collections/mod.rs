@@ -4,7 +4,9 @@
 
 pub(crate) mod additions;
 pub(crate) mod algebra;
-mod arguments;
+pub(crate) mod arguments;
+pub(crate) mod fields;
+pub(crate) mod geo;
 pub(crate) mod hashes;
 pub(crate) mod listings;
 pub(crate) mod lists;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use torc_txn::Kind::SortedSet;
 
-use crate::collection::Collection;
+use crate::collection::{Collection, score_of};
 use crate::commands::collections::arguments::End::{self, High, Low};
 use crate::commands::collections::counted;
 use crate::commands::collections::sets::{length, remove};
@@ -22,8 +22,8 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("zcard", 2, READ | FAST, ONE, "sorted-set", length, "Counts the members", SortedSet),
     spec!("zscore", 3, READ | FAST, ONE, "sorted-set", zscore, "Reads the score of a member"),
     spec!("zmscore", -3, READ | FAST, ONE, "sorted-set", zmscore, "Reads the scores of members"),
-    spec!("zrank", 3, READ | FAST, ONE, "sorted-set", zrank, "Counts the members below a member", Low),
-    spec!("zrevrank", 3, READ | FAST, ONE, "sorted-set", zrank, "Counts the members above a member", High),
+    spec!("zrank", -3, READ | FAST, ONE, "sorted-set", zrank, "Counts the members below a member", Low),
+    spec!("zrevrank", -3, READ | FAST, ONE, "sorted-set", zrank, "Counts the members above a member", High),
 ];
 
 const NX: u8 = 1;
@@ -41,7 +41,7 @@ const OPTIONS: [(&str, u8); 6] = [
     ("incr", INCR),
 ];
 
-async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
+pub(super) async fn zadd(tx: &Tx, words: &[Bytes], options: u8) -> Result<Reply> {
     let scored = scored_of(tx, words, options).await?;
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
     let reply = zadd_to(&mut set, scored).await?;
@@ -135,10 +135,21 @@ async fn zmscore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn zrank(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
+    let has_score = match &words[3..] {
+        [] => false,
+        [option] if option.is("withscore") => true,
+        [_] => return Err(Error::SYNTAX),
+        _ => return Err(Error::arity(&words[0].shown().to_lowercase())),
+    };
     let mut set = Collection::open(tx, &words[1], SortedSet).await?;
     let Some(entry) = set.find(&words[2]).await?.entry else {
-        return Ok(Reply::Nil);
+        return Ok(if has_score { Reply::NilArray } else { Reply::Nil });
     };
     let rank = set.rank_of(&words[2], &entry).await?;
-    Ok(counted(if end == Low { rank } else { set.len() - 1 - rank }))
+    let rank = counted(if end == Low { rank } else { set.len() - 1 - rank });
+    Ok(if has_score {
+        Reply::Array(vec![rank, Reply::Double(score_of(entry.note))])
+    } else {
+        rank
+    })
 }

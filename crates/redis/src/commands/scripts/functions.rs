@@ -1,7 +1,9 @@
 //! FCALL and FUNCTION.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use torc_txn::codec::{Reader, put_bytes};
+use torc_txn::codec::Reader;
 
 use super::libraries::Library;
 use super::run::Invocation;
@@ -9,6 +11,7 @@ use super::texts::{SHA_BYTES, sha_of};
 use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
 use crate::error::{Error, Result};
 use crate::interpreter::{Function, Goal};
+use crate::rdb;
 use crate::reply::Reply;
 use crate::tx::Tx;
 use crate::word::Word;
@@ -23,8 +26,8 @@ const HELP: &[&str] = &[
     "FUNCTION RESTORE dump [APPEND|REPLACE|FLUSH]: loads the libraries of such a string",
 ];
 
-/// A dump is this, each text after its length, and the SHA-1 of all that.
-const DUMP_START: &[u8] = b"torc functions 1";
+/// A dump of release 0.2 is this, each text after its length, and the SHA-1 of all that.
+const OLD_DUMP_START: &[u8] = b"torc functions 1";
 
 pub(crate) async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (flags, text) = Library::find_function(tx, &words[1])
@@ -103,16 +106,18 @@ async fn list(tx: &Tx, mut options: &[Bytes]) -> Result<Reply> {
                 ("engine", Reply::bulk("LUA")),
                 ("functions", Reply::Array(functions.into_iter().map(describe).collect())),
             ];
-            listed.push(map(fields
-                .into_iter()
-                .chain(is_with_code.then_some(("library_code", Reply::Bulk(text))))));
+            listed.push(Reply::fields(
+                fields
+                    .into_iter()
+                    .chain(is_with_code.then_some(("library_code", Reply::Bulk(text)))),
+            ));
         }
     }
     Ok(Reply::Array(listed))
 }
 
 fn describe(function: Function) -> Reply {
-    map([
+    Reply::fields([
         ("name", Reply::Bulk(function.name)),
         ("description", Reply::optional(function.description)),
         ("flags", Reply::Set(function.flags.names().map(Reply::status).collect())),
@@ -122,30 +127,45 @@ fn describe(function: Function) -> Reply {
 async fn stats(tx: &Tx) -> Result<Reply> {
     let libraries = Library::all(tx).await?;
     let functions = libraries.iter().map(|library| library.functions.len()).sum();
-    let counts = map([
+    let counts = Reply::fields([
         ("libraries_count", Reply::count(libraries.len())),
         ("functions_count", Reply::count(functions)),
     ]);
-    Ok(map([
+    Ok(Reply::fields([
         ("running_script", Reply::Nil),
-        ("engines", map([("LUA", counts)])),
+        ("engines", Reply::fields([("LUA", counts)])),
     ]))
 }
 
 async fn dump(tx: &Tx) -> Result<Reply> {
-    let mut dump = DUMP_START.to_vec();
-    for library in Library::all(tx).await? {
-        put_bytes(&mut dump, &library.text);
+    Ok(Reply::Bulk(rdb::dump_libraries(
+        Library::all(tx).await?.iter().map(|library| &library.text),
+    )))
+}
+
+/// The texts of a dump.
+async fn texts_in(tx: &Tx, dump: &Bytes) -> Result<Vec<Bytes>> {
+    const NO_DUMP: Error = Error::fixed("ERR DUMP payload version or checksum are wrong");
+    let mut texts = Vec::new();
+    let mut take = |text: Bytes| Ok(tx.hold(text.len()).map(|()| texts.push(text))?);
+    match dump
+        .strip_prefix(OLD_DUMP_START)
+        .and_then(<[u8]>::split_last_chunk::<SHA_BYTES>)
+    {
+        None => rdb::restore_libraries(dump, &mut take)?,
+        Some((body, sha)) if sha_of(tx, &dump[..dump.len() - SHA_BYTES]).await == sha[..] => {
+            let body = dump.slice_ref(body);
+            let mut reader = Reader::new(&body);
+            while !reader.is_empty() {
+                take(reader.bytes().ok_or(NO_DUMP)?)?;
+            }
+        }
+        Some(_) => return Err(NO_DUMP),
     }
-    dump.extend(sha_of(tx, &dump).await);
-    Ok(Reply::bulk(dump))
+    Ok(texts)
 }
 
 async fn restore(tx: &Tx, dump: &Bytes, policy: &[u8]) -> Result<Reply> {
-    const NO_DUMP: Error = Error::fixed(
-        "ERR DUMP payload version or checksum are wrong; only dumps of Torc fit, so bring libraries from Redis with \
-         FUNCTION LIST WITHCODE and FUNCTION LOAD",
-    );
     if policy.is("flush") {
         Library::delete_all(tx).await;
     } else if !policy.is("append") && !policy.is("replace") {
@@ -153,18 +173,12 @@ async fn restore(tx: &Tx, dump: &Bytes, policy: &[u8]) -> Result<Reply> {
             "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
         ));
     }
-    let (body, sha) = dump.split_last_chunk::<SHA_BYTES>().ok_or(NO_DUMP)?;
-    let texts = dump.slice_ref(body.strip_prefix(DUMP_START).ok_or(NO_DUMP)?);
-    if sha_of(tx, body).await != sha[..] {
-        return Err(NO_DUMP);
-    }
     // The old libraries go first, because a function may have moved from one to another.
-    let (mut reader, mut libraries) = (Reader::new(&texts), Vec::<Library>::new());
-    while !reader.is_empty() {
-        let library = Library::of(tx, &reader.bytes().ok_or(NO_DUMP)?).await?;
-        if libraries.last().is_some_and(|last| last.name >= library.name) {
-            return Err(NO_DUMP);
-        } else if Library::delete(tx, &library.name).await? && !policy.is("replace") {
+    let (mut names, mut libraries) = (BTreeSet::new(), Vec::new());
+    for text in texts_in(tx, dump).await? {
+        let library = Library::of(tx, &text).await?;
+        let is_repeated = !names.insert(library.name.clone());
+        if is_repeated || (Library::delete(tx, &library.name).await? && !policy.is("replace")) {
             return Err(Error::new(format!(
                 "ERR Library {} already exists",
                 library.name.shown()
@@ -177,13 +191,4 @@ async fn restore(tx: &Tx, dump: &Bytes, policy: &[u8]) -> Result<Reply> {
     }
     Library::check_total(tx).await?;
     Ok(Reply::OK)
-}
-
-fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    Reply::Map(
-        fields
-            .into_iter()
-            .map(|(name, value)| (Reply::bulk(name), value))
-            .collect(),
-    )
 }

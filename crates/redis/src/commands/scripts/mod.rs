@@ -9,10 +9,10 @@ mod texts;
 
 use bytes::Bytes;
 
+use crate::commands::subcommands::help;
 use crate::error::{Error, Result};
 use crate::flags::{MAY_WRITE, NO_SCRIPT, READ, SCRIPT};
 use crate::limits::{SCRIPT_BYTES_MAX, SHEBANG_BYTES_MAX};
-use crate::reply::Reply;
 use crate::table::{NONE, Need, Spec, spec};
 use crate::word::Word;
 
@@ -80,10 +80,6 @@ fn value_of<'a>(option: &'a [u8], name: &str) -> Option<&'a [u8]> {
 
 fn is_flush_mode(words: &[Bytes]) -> bool {
     words.len() < 2 && words.iter().all(|mode| mode.is("sync") || mode.is("async"))
-}
-
-fn help(lines: &[&'static str]) -> Reply {
-    Reply::Array(lines.iter().copied().map(Reply::status).collect())
 }
 
 fn unknown_subcommand(words: &[Bytes]) -> Error {

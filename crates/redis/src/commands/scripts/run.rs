@@ -7,7 +7,7 @@ use crate::flags::NO_SCRIPT;
 use crate::interpreter::{End, Flags, Function, Goal, Stop, Task};
 use crate::limits::REGISTER_WORK_MAX;
 use crate::reply::Reply;
-use crate::table::{find, wait_of};
+use crate::table::find;
 use crate::tx::Tx;
 use crate::word::Word;
 
@@ -139,11 +139,7 @@ fn admit(words: &[Bytes], is_read_only: bool) -> Result<()> {
         Some(spec) if !spec.takes(words.len()) => {
             Error::fixed("ERR Wrong number of args calling Redis command from script")
         }
-        Some(spec) if spec.has(NO_SCRIPT) || (spec.is_blocking() && spec.group != "stream") => NOT_ALLOWED,
-        Some(spec) if spec.is_blocking() && wait_of(words).is_some() => Error::new(format!(
-            "ERR {} command is not allowed with BLOCK option from scripts",
-            spec.name
-        )),
+        Some(spec) if spec.has(NO_SCRIPT) => NOT_ALLOWED,
         Some(spec) if is_read_only && spec.may_write() => {
             Error::fixed("ERR Write commands are not allowed from read-only scripts.")
         }

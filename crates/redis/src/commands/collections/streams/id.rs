@@ -38,8 +38,25 @@ impl Id {
         Ok(Id::new(entry.order, u64::from_be_bytes(sequence)))
     }
 
+    /// Sixteen bytes that sort like it.
+    pub(crate) fn to_bytes(self) -> Bytes {
+        Bytes::copy_from_slice(&self.0.to_be_bytes())
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Id> {
+        bytes.try_into().ok().map(u128::from_be_bytes).map(Id)
+    }
+
+    pub(crate) fn next(self) -> Option<Id> {
+        self.0.checked_add(1).map(Id)
+    }
+
     pub(crate) fn ms(self) -> u64 {
         (self.0 >> 64) as u64
+    }
+
+    pub(crate) fn sequence(self) -> u64 {
+        self.0 as u64
     }
 
     pub(crate) fn entry(self, value: Text) -> Entry {

@@ -21,12 +21,19 @@ const UNBALANCED: Error =
     Error::fixed("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
 const BAD_TIMEOUT: Error = Error::fixed("ERR timeout is not an integer or out of range");
 
-/// The words of an XREAD.
-struct Request<'a> {
-    keys: &'a [Bytes],
-    ids: &'a [Bytes],
-    count: u64,
-    wait_ms: Option<u64>,
+const UNBALANCED_IN_GROUP: Error =
+    Error::fixed("ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.");
+
+/// The words of an XREAD or XREADGROUP.
+#[derive(Default)]
+pub(super) struct Request<'a> {
+    pub keys: &'a [Bytes],
+    pub ids: &'a [Bytes],
+    pub count: u64,
+    pub wait_ms: Option<u64>,
+    /// The names of the group and of the consumer.
+    pub group: Option<(&'a Bytes, &'a Bytes)>,
+    pub is_unacknowledged: bool,
 }
 
 pub(crate) async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
@@ -49,25 +56,28 @@ pub(crate) async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> 
 
 pub(crate) async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let request = Request::parse(words)?;
-    if request.wait_ms.is_some() {
-        check_waited(request.keys)?;
-    }
+    request.check_keys()?;
     let mut found = Vec::new();
     for (key, id) in request.keys.iter().zip(request.ids) {
         let mut stream = Collection::open(tx, key, Stream).await?;
-        let id = if id.is("$") { Id::MAX } else { Id::parse(id, 0)? };
-        let newer = stream.sequence.rank(&id.after()).await?..stream.len();
+        let first = match &id[..] {
+            b"$" => stream.len(),
+            b"+" => stream.len().saturating_sub(1),
+            b">" => {
+                return Err(Error::fixed(
+                    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+                ));
+            }
+            id => stream.sequence.rank(&Id::parse(id, 0)?.after()).await?,
+        };
+        let newer = first..stream.len();
         if !newer.is_empty() {
             tx.hold(key.len())?;
             let ranks = End::Low.walk(End::Low.part(newer, 0, request.count));
             found.push((Reply::Bulk(key.clone()), entries(&mut stream, ranks).await?));
         }
     }
-    match (found.is_empty(), request.wait_ms) {
-        (false, _) => Ok(Reply::Keyed(found)),
-        (true, Some(_)) => wait(tx, Stream, request.keys).await,
-        (true, None) => Ok(Reply::NilArray),
-    }
+    request.answer(tx, found).await
 }
 
 pub(crate) async fn last_id(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -112,33 +122,59 @@ pub fn pinned(words: &[Bytes], reply: &Reply) -> Vec<Bytes> {
 }
 
 impl<'a> Request<'a> {
-    fn parse(words: &'a [Bytes]) -> Result<Self> {
-        let (mut count, mut timeout, mut rest) = (u64::MAX, None, words.get(1..).unwrap_or_default());
-        while let [name, word, more @ ..] = rest {
-            if name.is("streams") {
-                let (keys, ids) = rest[1..].split_at(rest.len() / 2);
-                let request = Request {
-                    keys,
-                    ids,
-                    count,
-                    wait_ms: timeout,
-                };
-                return (keys.len() == ids.len()).then_some(request).ok_or(UNBALANCED);
-            } else if name.is("count") {
-                count = unless_zero(word.integer()?.max(0) as u64);
-            } else if name.is("block") {
-                timeout = Some(wait_ms(number::integer(word).ok_or(BAD_TIMEOUT)?)?);
-            } else {
-                break;
+    pub(super) fn parse(words: &'a [Bytes]) -> Result<Self> {
+        let (name, mut rest) = words.split_first().ok_or(Error::SYNTAX)?;
+        let (mut request, is_in_group) = (
+            Self {
+                count: u64::MAX,
+                ..Self::default()
+            },
+            name.is("xreadgroup"),
+        );
+        loop {
+            match (rest.split_off_first().ok_or(Error::SYNTAX)?, rest) {
+                (name, [_, ..]) if name.is("streams") => {
+                    (request.keys, request.ids) = rest.split_at(rest.len() / 2);
+                    let unbalanced = if is_in_group { UNBALANCED_IN_GROUP } else { UNBALANCED };
+                    return rest.len().is_multiple_of(2).then_some(request).ok_or(unbalanced);
+                }
+                (name, [word, more @ ..]) if name.is("count") => {
+                    (request.count, rest) = (unless_zero(word.integer()?.max(0) as u64), more);
+                }
+                (name, [word, more @ ..]) if name.is("block") => {
+                    (request.wait_ms, rest) = (Some(wait_ms(number::integer(word).ok_or(BAD_TIMEOUT)?)?), more);
+                }
+                (name, _) if !is_in_group && (name.is("group") || name.is("noack")) => {
+                    return Err(Error::new(format!(
+                        "ERR The {} option is only supported by XREADGROUP. You called XREAD instead.",
+                        name.shown().to_uppercase()
+                    )));
+                }
+                (name, [group, consumer, more @ ..]) if name.is("group") => {
+                    (request.group, rest) = (Some((group, consumer)), more);
+                }
+                (name, _) if name.is("noack") => request.is_unacknowledged = true,
+                _ => return Err(Error::SYNTAX),
             }
-            rest = more;
         }
-        Err(Error::SYNTAX)
+    }
+
+    pub(super) fn check_keys(&self) -> Result<()> {
+        self.wait_ms.map_or(Ok(()), |_| check_waited(self.keys))
+    }
+
+    /// Answers what was found in each stream, or waits.
+    pub(super) async fn answer(&self, tx: &Tx, found: Vec<(Reply, Reply)>) -> Result<Reply> {
+        match (found.is_empty(), self.wait_ms) {
+            (false, _) => Ok(Reply::Keyed(found)),
+            (true, Some(_)) => wait(tx, Stream, self.keys).await,
+            (true, None) => Ok(Reply::NilArray),
+        }
     }
 }
 
 /// The id at one end of a range.
-fn bound(word: &[u8], end: End) -> Result<Id> {
+pub(super) fn bound(word: &[u8], end: End) -> Result<Id> {
     let (sequence, inward, error) = match end {
         End::Low => (0, 1, "ERR invalid start ID for the interval"),
         End::High => (u64::MAX, -1, "ERR invalid end ID for the interval"),
@@ -155,19 +191,38 @@ fn bound(word: &[u8], end: End) -> Result<Id> {
     }
 }
 
-async fn entries(stream: &mut Collection<'_>, ranks: impl Iterator<Item = u64>) -> Result<Reply> {
+/// The rank of the entry with this id.
+pub(super) async fn rank_of(stream: &mut Collection<'_>, id: Id) -> Result<Option<u64>> {
+    Ok(stream.between(&id.before(), &id.after()).await?.next())
+}
+
+/// The id of the oldest entry, or 0.
+pub(super) async fn first_id(stream: &mut Collection<'_>) -> Result<Id> {
+    if stream.len() == 0 {
+        Ok(Id(0))
+    } else {
+        Id::of(&stream.sequence.at(0).await?)
+    }
+}
+
+pub(super) async fn entries(stream: &mut Collection<'_>, ranks: impl Iterator<Item = u64>) -> Result<Reply> {
     let mut entries = Vec::new();
     for rank in ranks {
-        let entry = stream.sequence.at(rank).await?;
-        let packed = stream.parts.hold(&entry.value).await?;
-        let (mut reader, mut fields) = (Reader::new(&packed), Vec::new());
-        stream.tx.hold(2 * ITEM_BYTES)?;
-        while !reader.is_empty() {
-            stream.tx.hold(0)?;
-            fields.push(Reply::Bulk(reader.bytes().ok_or(Error::DAMAGED)?));
-        }
-        stream.tx.work(fields.len() / 16).await;
-        entries.push(Reply::Array(vec![Id::of(&entry)?.reply(), Reply::Array(fields)]));
+        entries.push(entry(stream, rank).await?.1);
     }
     Ok(Reply::Array(entries))
+}
+
+/// The entry at a rank, for a reply.
+pub(super) async fn entry(stream: &mut Collection<'_>, rank: u64) -> Result<(Id, Reply)> {
+    let entry = stream.sequence.at(rank).await?;
+    let (id, packed) = (Id::of(&entry)?, stream.parts.hold(&entry.value).await?);
+    let (mut reader, mut fields) = (Reader::new(&packed), Vec::new());
+    stream.tx.hold(2 * ITEM_BYTES)?;
+    while !reader.is_empty() {
+        stream.tx.hold(0)?;
+        fields.push(Reply::Bulk(reader.bytes().ok_or(Error::DAMAGED)?));
+    }
+    stream.tx.work(fields.len() / 16).await;
+    Ok((id, Reply::Array(vec![id.reply(), Reply::Array(fields)])))
 }

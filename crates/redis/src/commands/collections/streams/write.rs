@@ -10,13 +10,14 @@ use crate::collection::Collection;
 use crate::commands::collections::arguments::unless_zero;
 use crate::commands::collections::counted;
 use crate::commands::collections::streams::id::Id;
+use crate::commands::collections::streams::read::rank_of;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 use crate::tx::Tx;
 use crate::word::Word;
 
 /// With `~`, entries go in blocks of this many, and at most 100 blocks at a time. These are Redis's defaults.
-const BLOCK_ENTRIES: u64 = 100;
+pub(super) const BLOCK_ENTRIES: u64 = 100;
 
 const ID_TOO_LOW: Error =
     Error::fixed("ERR The ID specified in XADD is equal or smaller than the target stream top item");
@@ -63,6 +64,7 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let entry = id.entry(stream.parts.keep(&fields.into())?);
     stream.sequence.insert(stream.len(), entry).await?;
     stream.serial = id.0;
+    stream.history.added = (stream.history.added + 1).min(i64::MAX as u64);
     options.trim(&mut stream).await?;
     stream.save().await?;
     // Readers wake even if the stream is no longer than before.
@@ -94,11 +96,46 @@ pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let before = stream.len();
     for word in &words[2..] {
         let id = Id::parse(word, 0)?;
-        if let Some(rank) = stream.between(&id.before(), &id.after()).await?.next() {
+        if let Some(rank) = rank_of(&mut stream, id).await? {
             stream.remove_at(rank).await?;
+            stream.history.deleted_max = stream.history.deleted_max.max(id.0);
         }
     }
     Ok(counted(before - stream.save().await?))
+}
+
+pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let refuse = |why: &str| Err(Error::new(format!("ERR The {why}")));
+    let (id, mut added, mut deleted_max) = (Id::parse(&words[2], 0)?, None, Id(0));
+    for option in words[3..].chunks(2) {
+        match option {
+            [name, count] if name.is("entriesadded") => {
+                let negative = |_| Error::fixed("ERR entries_added must be positive");
+                added = Some(u64::try_from(count.integer()?).map_err(negative)?);
+            }
+            [name, id] if name.is("maxdeletedid") => deleted_max = Id::parse(id, 0)?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    if id < deleted_max {
+        return refuse("ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+    }
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    if !stream.exists() {
+        return Err(Error::NO_SUCH_KEY);
+    } else if id.0 < stream.history.deleted_max {
+        return refuse("ID specified in XSETID is smaller than current max_deleted_entry_id");
+    } else if stream.sequence.rank(&id.after()).await? < stream.len() {
+        return refuse("ID specified in XSETID is smaller than the target stream top item");
+    } else if added.is_some_and(|added| added < stream.len()) {
+        return refuse("entries_added specified in XSETID is smaller than the target stream length");
+    }
+    stream.history.added = added.unwrap_or(stream.history.added);
+    if deleted_max > Id(0) {
+        stream.history.deleted_max = deleted_max.0;
+    }
+    (stream.serial, stream.sequence.is_changed) = (id.0, true);
+    stream.save().await.map(|_| Reply::OK)
 }
 
 /// The ids that `*`, `ms-*` or a whole id leaves to choose from.

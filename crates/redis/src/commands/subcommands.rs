@@ -1,0 +1,27 @@
+//! What the commands that have subcommands share.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::reply::Reply;
+use crate::word::Word;
+
+/// Which of these subcommands word 1 names. Each has an arity, which counts as that of a command does.
+pub(crate) fn subcommand(words: &[Bytes], known: &[(&'static str, i8)]) -> Result<&'static str> {
+    let command = words[0].shown();
+    let Some(&(name, arity)) = known.iter().find(|(name, _)| words[1].is(name)) else {
+        let (word, command) = (words[1].shown(), command.to_uppercase());
+        return Err(Error::new(format!(
+            "ERR unknown subcommand '{word}'. Try {command} HELP."
+        )));
+    };
+    let least = usize::from(arity.unsigned_abs());
+    if words.len() < least || (arity > 0 && words.len() > least) {
+        return Err(Error::arity(&format!("{}|{name}", command.to_lowercase())));
+    }
+    Ok(name)
+}
+
+pub(crate) fn help(lines: &[&'static str]) -> Reply {
+    Reply::Array(lines.iter().copied().map(Reply::status).collect())
+}

@@ -1,0 +1,163 @@
+//! Reads a snapshot file, and cuts its keys into the pieces that an import takes.
+
+use std::io::Read;
+
+use bytes::Bytes;
+
+use crate::backup::Piece;
+use crate::number;
+use crate::rdb::input::Input;
+use crate::rdb::{Damage, LIBRARY, VALKEY_VERSION_MIN, values};
+
+/// In Redis, what modules have attached to the next key. In Valkey, slots that are being moved.
+const KEY_METADATA: u8 = 243;
+const SLOT_SIZES: u8 = 244;
+const MODULE_DATA: u8 = 247;
+const IDLE_TIME: u8 = 248;
+const FREQUENCY: u8 = 249;
+const NOTE: u8 = 250;
+const SIZES: u8 = 251;
+const EXPIRES_MS: u8 = 252;
+const EXPIRES_SECONDS: u8 = 253;
+const DATABASE: u8 = 254;
+const END: u8 = 255;
+/// Older files have no checksum.
+const CHECKSUM_VERSION_MIN: u32 = 5;
+/// Redis's own default limit.
+const STRING_BYTES_MAX: u64 = 512 << 20;
+/// A piece ends after so much. Its elements come in any order, so each may rewrite a few records.
+const PIECE_ELEMENTS: usize = 1_000;
+const PIECE_BYTES: usize = 1 << 20;
+
+/// What a file holds, in its order.
+#[derive(Debug)]
+pub enum Found {
+    /// A key, or a part of a large one.
+    Key { database: u64, key: Bytes, piece: Piece },
+    /// Libraries of functions belong to no database.
+    Library(Piece),
+    /// A key of a module's type, which Torc can't hold.
+    Foreign {
+        database: u64,
+        key: Bytes,
+        type_name: String,
+    },
+    /// What a module keeps beside its keys.
+    ModuleData { type_name: String },
+    /// The database in which the commands begin that a server sends to a replica after this file.
+    FirstDatabase(u64),
+}
+
+/// True if a file that begins so is meant to be RDB.
+pub fn is_file(start: &[u8]) -> bool {
+    start.first_chunk().and_then(version_in).is_some()
+}
+
+fn version_in(magic: &[u8; 9]) -> Option<u32> {
+    let digits = magic.strip_prefix(b"REDIS").or(magic.strip_prefix(b"VALKEY"))?;
+    u32::try_from(number::cursor(digits)?).ok()
+}
+
+/// Reads a file up to its checksum, and no further. `stamp` tells its pieces from those of any other import.
+///
+/// # Errors
+/// The first one of `visit`, or [`Damage`]. Only the checksum at the end shows most damage.
+pub fn read_file<E: From<Damage>>(
+    source: impl Read,
+    stamp: u64,
+    visit: &mut dyn FnMut(Found) -> Result<(), E>,
+) -> Result<(), E> {
+    let input = &mut Input::new(source, STRING_BYTES_MAX);
+    input.version = version_in(&input.array()?).ok_or_else(|| input.damage("this is no RDB file"))?;
+    let (mut database, mut expires_ms) = (0, None);
+    loop {
+        match input.byte()? {
+            END => break,
+            DATABASE => database = input.length()?,
+            EXPIRES_MS => expires_ms = Some(input.time()?.unwrap_or(0)),
+            EXPIRES_SECONDS => expires_ms = Some(u64::from(u32::from_le_bytes(input.array()?)) * 1_000),
+            LIBRARY => visit(Found::Library(Piece::of_library(input.string()?)))?,
+            MODULE_DATA => visit(Found::ModuleData {
+                type_name: values::skip_module(input)?,
+            })?,
+            NOTE => {
+                let (name, value) = (input.string()?, input.string()?);
+                if let Some(first) = number::cursor(&value).filter(|_| name == "repl-stream-db") {
+                    visit(Found::FirstDatabase(first))?;
+                }
+            }
+            opcode @ (KEY_METADATA | SLOT_SIZES | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
+            values::MODULE => {
+                let (key, type_name) = (input.string()?, values::skip_module(input)?);
+                visit(Found::Foreign {
+                    database,
+                    key,
+                    type_name,
+                })?;
+                expires_ms = None;
+            }
+            encoding => {
+                let (key, expires_ms) = (input.string()?, expires_ms.take());
+                input.key = Some(key.clone());
+                read_key(encoding, input, &mut |number, piece| {
+                    let (key, piece) = (key.clone(), piece.placed(number, stamp, expires_ms));
+                    visit(Found::Key { database, key, piece })
+                })?;
+                input.key = None;
+            }
+        }
+    }
+    if input.version >= CHECKSUM_VERSION_MIN {
+        // A server with `rdbchecksum no` writes 0.
+        let (right, said) = (input.checksum(), u64::from_le_bytes(input.array()?));
+        if said != right && said != 0 {
+            return Err(input
+                .damage("the checksum does not match, so some byte before it is damaged")
+                .into());
+        }
+    }
+    Ok(())
+}
+
+/// Passes over what only matters to Redis's own memory.
+fn skip(opcode: u8, input: &mut Input<impl Read>) -> Result<(), Damage> {
+    match opcode {
+        KEY_METADATA if input.version >= VALKEY_VERSION_MIN => {
+            input.string()?;
+            (0..input.length()?).try_for_each(|_| input.skip_lengths(2))
+        }
+        KEY_METADATA => (0..input.length()?).try_for_each(|_| {
+            input.array::<4>()?;
+            values::skip_module_values(input)
+        }),
+        SLOT_SIZES => input.skip_lengths(3),
+        SIZES => input.skip_lengths(2),
+        IDLE_TIME => input.skip_lengths(1),
+        _ => input.byte().map(drop),
+    }
+}
+
+/// Gives each piece to `give`, after its number.
+fn read_key<E: From<Damage>>(
+    encoding: u8,
+    input: &mut Input<impl Read>,
+    give: &mut dyn FnMut(u64, Piece) -> Result<(), E>,
+) -> Result<(), E> {
+    let kind = values::kind_of(encoding, input)?;
+    let (mut elements, mut bytes, mut number) = (Vec::new(), 0, 0);
+    values::read(encoding, input, &mut |element| {
+        if elements.len() >= PIECE_ELEMENTS || (bytes + element.bytes() > PIECE_BYTES && !elements.is_empty()) {
+            give(number, Piece::of(kind, &std::mem::take(&mut elements), false))?;
+            (bytes, number) = (0, number + 1);
+        }
+        bytes += element.bytes();
+        elements.push(element);
+        Ok::<_, E>(())
+    })?;
+    // Some releases of Redis save empty keys, and none loads them.
+    if elements.is_empty() {
+        Ok(())
+    } else {
+        give(number, Piece::of(kind, &elements, true))
+    }
+}

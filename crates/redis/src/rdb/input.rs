@@ -1,0 +1,157 @@
+//! The lengths and strings of RDB, read from any source. No length is believed before its bytes have come.
+//!
+//! ```text
+//! length:  00llllll  |  01llllll llllllll  |  80, u32 BE  |  81, u64 BE
+//! string:  a length and its bytes  |  c0, c1, c2 and an integer of 1, 2, 4 bytes  |  c3, two lengths, LZF
+//! ```
+
+use std::io::{ErrorKind, Read};
+
+use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
+
+use crate::commands::collections::streams::id::Id;
+use crate::rdb::Damage;
+
+/// Memory for a longer string is taken as it arrives.
+const TRUSTED_BYTES_MAX: u64 = 64 << 10;
+
+pub(super) struct Input<R> {
+    pub version: u32,
+    /// The key that is being read, for errors.
+    pub key: Option<Bytes>,
+    source: R,
+    offset: u64,
+    digest: Digest,
+    string_bytes_max: u64,
+}
+
+impl Input<&[u8]> {
+    pub(super) fn is_at_end(&self) -> bool {
+        self.source.is_empty()
+    }
+}
+
+impl<R: Read> Input<R> {
+    pub(super) fn new(source: R, string_bytes_max: u64) -> Self {
+        Self {
+            version: 0,
+            key: None,
+            source,
+            offset: 0,
+            digest: Digest::new(CrcAlgorithm::Crc64Redis),
+            string_bytes_max,
+        }
+    }
+
+    pub(super) fn damage(&self, what: impl Into<String>) -> Damage {
+        Damage {
+            offset: self.offset,
+            key: self.key.clone(),
+            what: what.into(),
+        }
+    }
+
+    /// Of all that was read.
+    pub(super) fn checksum(&self) -> u64 {
+        self.digest.finalize()
+    }
+
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], Damage> {
+        let mut bytes = [0; N];
+        self.fill(&mut bytes).map(|()| bytes)
+    }
+
+    pub(super) fn byte(&mut self) -> Result<u8, Damage> {
+        self.array().map(u8::from_be_bytes)
+    }
+
+    /// Milliseconds since 1970; `None` for a negative number.
+    pub(super) fn time(&mut self) -> Result<Option<u64>, Damage> {
+        Ok(i64::from_le_bytes(self.array()?).try_into().ok())
+    }
+
+    pub(super) fn length(&mut self) -> Result<u64, Damage> {
+        let first = self.byte()?;
+        self.length_after(first)
+    }
+
+    /// An id as two lengths.
+    pub(super) fn id(&mut self) -> Result<Id, Damage> {
+        Ok(Id::new(self.length()?, self.length()?))
+    }
+
+    pub(super) fn skip_lengths(&mut self, count: usize) -> Result<(), Damage> {
+        (0..count).try_for_each(|_| self.length().map(drop))
+    }
+
+    pub(super) fn string(&mut self) -> Result<Bytes, Damage> {
+        let number = match self.byte()? {
+            0xc0 => i8::from_le_bytes(self.array()?).into(),
+            0xc1 => i16::from_le_bytes(self.array()?).into(),
+            0xc2 => i32::from_le_bytes(self.array()?),
+            0xc3 => {
+                let (packed_bytes, bytes) = (self.length()?, self.length()?);
+                let (bytes, packed) = (self.checked(bytes)?, self.bytes(packed_bytes)?);
+                return unpack_lzf(&packed, bytes).ok_or_else(|| self.damage("a compressed string is damaged"));
+            }
+            first => return self.length_after(first).and_then(|length| self.bytes(length)),
+        };
+        Ok(number.to_string().into())
+    }
+
+    pub(super) fn bytes(&mut self, length: u64) -> Result<Bytes, Damage> {
+        let (length, mut bytes) = (self.checked(length)?, Vec::new());
+        while bytes.len() < length {
+            let start = bytes.len();
+            bytes.resize(length.min(start + start.max(TRUSTED_BYTES_MAX as usize)), 0);
+            self.fill(&mut bytes[start..])?;
+        }
+        Ok(bytes.into())
+    }
+
+    fn checked(&self, length: u64) -> Result<usize, Damage> {
+        let limit = self.string_bytes_max;
+        if length > limit {
+            return Err(self.damage(format!("a string has {length} bytes, and the limit is {limit}")));
+        }
+        Ok(length as usize)
+    }
+
+    fn length_after(&mut self, first: u8) -> Result<u64, Damage> {
+        match first {
+            ..0x40 => Ok(first.into()),
+            0x40..0x80 => Ok(u16::from_be_bytes([first & 0x3f, self.byte()?]).into()),
+            0x80 => Ok(u32::from_be_bytes(self.array()?).into()),
+            0x81 => Ok(u64::from_be_bytes(self.array()?)),
+            _ => Err(self.damage(format!("no length begins with the byte {first}"))),
+        }
+    }
+
+    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), Damage> {
+        self.source.read_exact(bytes).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => self.damage("it ends too early"),
+            _ => self.damage(error.to_string()),
+        })?;
+        self.digest.update(bytes);
+        self.offset += bytes.len() as u64;
+        Ok(())
+    }
+}
+
+/// LZF: a byte below 32 counts literal bytes; any other begins a copy of earlier ones.
+fn unpack_lzf(mut packed: &[u8], length: usize) -> Option<Bytes> {
+    let mut out = Vec::with_capacity(length.min(4 * packed.len()));
+    let next = |packed: &mut &[u8]| packed.split_off_first().copied().map(usize::from);
+    while let Some(code) = next(&mut packed).filter(|_| out.len() <= length) {
+        if code < 32 {
+            out.extend_from_slice(packed.split_off(..=code)?);
+            continue;
+        }
+        let count = 2 + (code >> 5) + if code >> 5 == 7 { next(&mut packed)? } else { 0 };
+        let start = out.len().checked_sub(1 + ((code & 31) << 8 | next(&mut packed)?))?;
+        // The copy may overlap what it writes.
+        (start..start + count).for_each(|at| out.push(out[at]));
+    }
+    (out.len() == length).then(|| out.into())
+}

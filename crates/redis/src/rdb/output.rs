@@ -1,0 +1,222 @@
+//! Writes the payloads of DUMP and FUNCTION DUMP.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use crc_fast::CrcAlgorithm::Crc64Redis;
+use torc_txn::Kind;
+use torc_txn::codec::Reader;
+
+use crate::backup::Element;
+use crate::commands::collections::streams::id::Id;
+use crate::rdb::LIBRARY;
+use crate::rdb::lists::Listpack;
+use crate::rdb::streams::SAME_NAMES;
+use crate::rdb::values::{EXPIRING_HASH, HASH, LIST, SET, SORTED_SET, STREAMS, STRING};
+
+/// The versions of RDB that Redis 5, 7.0 and 7.4 write. A server refuses a payload of a later one than its own.
+const REDIS_5: u16 = 9;
+const REDIS_7_0: u16 = 10;
+const REDIS_7_4: u16 = 12;
+/// As many as Redis puts into a node of a stream by default.
+const NODE_ENTRIES: usize = 100;
+
+struct Output(Vec<u8>);
+
+/// The rows of one consumer group.
+#[derive(Default)]
+struct Members<'a> {
+    /// When each was delivered, and how often.
+    pending: BTreeMap<Id, (u64, u64)>,
+    /// When each was seen, and its pending entries.
+    consumers: BTreeMap<&'a Bytes, (u64, Vec<Id>)>,
+}
+
+/// The payload of a key with these elements.
+pub(crate) fn dump(kind: Kind, elements: &[Element]) -> Bytes {
+    let expiries = elements.iter().filter_map(|element| match element {
+        Element::Field { expires_ms, .. } => *expires_ms,
+        _ => None,
+    });
+    let first_ms = expiries.min();
+    let (encoding, version) = match kind {
+        Kind::String => (STRING, REDIS_5),
+        Kind::List => (LIST, REDIS_5),
+        Kind::Set => (SET, REDIS_5),
+        Kind::SortedSet => (SORTED_SET, REDIS_5),
+        Kind::Hash if first_ms.is_none() => (HASH, REDIS_5),
+        Kind::Hash => (EXPIRING_HASH, REDIS_7_4),
+        Kind::Stream => (STREAMS[1], REDIS_7_0),
+    };
+    let mut out = Output(vec![encoding]);
+    if kind == Kind::Stream {
+        out.stream(elements);
+        return out.finish(version);
+    }
+    first_ms.into_iter().for_each(|ms| out.time(ms));
+    if kind != Kind::String {
+        out.length(elements.len() as u64);
+    }
+    for element in elements {
+        match element {
+            Element::String { value, .. } | Element::Item(value) => out.string(value),
+            Element::Scored(member, score) => {
+                out.string(member);
+                out.0.extend(score.to_le_bytes());
+            }
+            Element::Field {
+                name,
+                value,
+                expires_ms,
+            } => {
+                if let Some(first_ms) = first_ms {
+                    out.length(expires_ms.map_or(0, |ms| (ms - first_ms).saturating_add(1)));
+                }
+                out.string(name);
+                out.string(value);
+            }
+            _ => unreachable!("only a stream has other elements"),
+        }
+    }
+    out.finish(version)
+}
+
+pub(crate) fn dump_libraries<'a>(texts: impl Iterator<Item = &'a Bytes>) -> Bytes {
+    let mut out = Output(Vec::new());
+    for text in texts {
+        out.0.push(LIBRARY);
+        out.string(text);
+    }
+    out.finish(REDIS_7_0)
+}
+
+impl Output {
+    fn stream(&mut self, elements: &[Element]) {
+        let (mut entries, mut groups, mut members) = (Vec::new(), Vec::new(), BTreeMap::<&Bytes, Members>::new());
+        let (mut last_id, mut history) = (Id(0), None);
+        for element in elements {
+            match element {
+                Element::Entry(id, fields) => entries.push((*id, fields)),
+                Element::LastId(id) => last_id = *id,
+                Element::History { added, deleted_max } => history = Some((*added, *deleted_max)),
+                Element::Group {
+                    name,
+                    last,
+                    entries_read,
+                } => groups.push((name, *last, *entries_read)),
+                Element::Consumer {
+                    group, name, seen_ms, ..
+                } => {
+                    members.entry(group).or_default().consumers.entry(name).or_default().0 = *seen_ms;
+                }
+                Element::Pending {
+                    group,
+                    consumer,
+                    id,
+                    delivered_ms,
+                    deliveries,
+                } => {
+                    let members = members.entry(group).or_default();
+                    members.pending.insert(*id, (*delivered_ms, *deliveries));
+                    members.consumers.entry(consumer).or_default().1.push(*id);
+                }
+                _ => unreachable!("a stream has no other elements"),
+            }
+        }
+        self.length(entries.len().div_ceil(NODE_ENTRIES) as u64);
+        for entries in entries.chunks(NODE_ENTRIES) {
+            self.string(&entries[0].0.to_bytes());
+            self.string(&node(entries));
+        }
+        let (added, deleted_max) = history.unwrap_or((entries.len() as u64, Id(0)));
+        self.length(entries.len() as u64);
+        for id in [last_id, entries.first().map_or(Id(0), |first| first.0), deleted_max] {
+            self.id(id);
+        }
+        self.length(added);
+        self.length(groups.len() as u64);
+        for (name, last, entries_read) in groups {
+            self.string(name);
+            self.id(last);
+            self.length(entries_read.map_or(u64::MAX, |count| count.min(added)));
+            self.members(&members.remove(name).unwrap_or_default());
+        }
+    }
+
+    fn members(&mut self, members: &Members) {
+        self.length(members.pending.len() as u64);
+        for (id, (delivered_ms, deliveries)) in &members.pending {
+            self.0.extend(id.0.to_be_bytes());
+            self.time(*delivered_ms);
+            self.length(*deliveries);
+        }
+        self.length(members.consumers.len() as u64);
+        for (name, (seen_ms, ids)) in &members.consumers {
+            self.string(name);
+            self.time(*seen_ms);
+            self.length(ids.len() as u64);
+            self.0.extend(ids.iter().flat_map(|id| id.0.to_be_bytes()));
+        }
+    }
+
+    fn length(&mut self, length: u64) {
+        match length {
+            ..0x40 => self.0.push(length as u8),
+            0x40..0x4000 => self.0.extend((0x4000 | length as u16).to_be_bytes()),
+            0x4000..=0xffff_ffff => self.0.extend([0x80].into_iter().chain((length as u32).to_be_bytes())),
+            _ => self.0.extend([0x81].into_iter().chain(length.to_be_bytes())),
+        }
+    }
+
+    fn string(&mut self, bytes: &[u8]) {
+        self.length(bytes.len() as u64);
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn id(&mut self, id: Id) {
+        self.length(id.ms());
+        self.length(id.sequence());
+    }
+
+    fn time(&mut self, ms: u64) {
+        self.0.extend(ms.to_le_bytes());
+    }
+
+    fn finish(mut self, version: u16) -> Bytes {
+        self.0.extend(version.to_le_bytes());
+        self.0.extend(crc_fast::checksum(Crc64Redis, &self.0).to_le_bytes());
+        self.0.into()
+    }
+}
+
+/// The listpack of some entries of a stream, as [`super::streams`] draws it.
+fn node(entries: &[(Id, &Bytes)]) -> Vec<u8> {
+    fn words(fields: &Bytes) -> Vec<&[u8]> {
+        let mut reader = Reader::new(fields);
+        std::iter::from_fn(|| reader.slice()).collect()
+    }
+    let (mut list, (first, fields)) = (Listpack::default(), entries[0]);
+    let names = Vec::from_iter(words(fields).into_iter().step_by(2));
+    [entries.len(), 0, names.len()]
+        .into_iter()
+        .for_each(|count| list.integer(count as i64));
+    names.iter().for_each(|name| list.text(name));
+    list.integer(0);
+    for (id, fields) in entries {
+        let words = words(fields);
+        let has_same_names = words.iter().step_by(2).eq(&names);
+        list.integer(if has_same_names { SAME_NAMES } else { 0 });
+        list.integer(id.ms().wrapping_sub(first.ms()) as i64);
+        list.integer(id.sequence().wrapping_sub(first.sequence()) as i64);
+        let items = if has_same_names {
+            words.iter().skip(1).step_by(2).for_each(|value| list.text(value));
+            names.len()
+        } else {
+            list.integer(words.len() as i64 / 2);
+            words.iter().for_each(|word| list.text(word));
+            1 + words.len()
+        };
+        list.integer(3 + items as i64);
+    }
+    list.finish()
+}

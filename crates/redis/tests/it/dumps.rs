@@ -1,0 +1,170 @@
+//! DUMP, RESTORE and RDB files, and exports of what only newer releases store.
+
+use bytes::Bytes;
+use crc_fast::CrcAlgorithm::Crc64Redis;
+use proptest::prelude::{any, proptest};
+use torc_redis::rdb::{self, Damage, Found};
+use torc_redis::{Memory, Reply};
+
+use crate::lines::{ask, shown, tell};
+
+const KEYS: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
+const READS: &str = "GET string; LRANGE list 0 -1; SORT set ALPHA; ZRANGE zset 0 -1 WITHSCORES; HLEN hash; \
+                     HPEXPIRETIME hash FIELDS 2 1 2; XINFO STREAM stream FULL COUNT 0";
+
+fn filled(count: u64) -> Memory {
+    let mut memory = Memory::new(None);
+    for n in 1..=count {
+        let text = format!("{n}{}", "x".repeat(n as usize % 3 * 100));
+        let adds = format!(
+            "SET string {text}; RPUSH list {text}; SADD set {text}; ZADD zset {n}.5 {text}; HSET hash {n} {text}"
+        );
+        ask(
+            &mut memory,
+            &format!("{adds}; XADD stream {n}-{} f{} {text}", n % 7, n % 2),
+        );
+    }
+    ask(
+        &mut memory,
+        "HPEXPIRE hash 5000 FIELDS 1 1; XGROUP CREATE stream b 0; XGROUP CREATE stream a 1-1",
+    );
+    ask(
+        &mut memory,
+        "XREADGROUP GROUP a ann STREAMS stream >; XREADGROUP GROUP b bob COUNT 2 STREAMS stream >; XDEL stream 2-2",
+    );
+    memory
+}
+
+fn dump(memory: &mut Memory, key: &str) -> Bytes {
+    let Reply::Bulk(payload) = memory.run(&["DUMP", key]) else {
+        panic!("no dump of {key}")
+    };
+    payload
+}
+
+fn restore(memory: &mut Memory, key: &str, payload: &[u8]) -> String {
+    shown(&[memory.run(&[b"RESTORE", key.as_bytes(), b"0", payload])])
+}
+
+fn sealed(bytes: &[u8]) -> Vec<u8> {
+    [bytes, &crc_fast::checksum(Crc64Redis, bytes).to_le_bytes()].concat()
+}
+
+/// All keys in database 3, and then a key of a module.
+fn file(memory: &mut Memory) -> Vec<u8> {
+    let mut file = b"REDIS0012\xfe\x03".to_vec();
+    for key in KEYS {
+        let payload = dump(memory, key);
+        file.extend(
+            [payload[0], key.len() as u8]
+                .iter()
+                .chain(key.as_bytes())
+                .chain(&payload[1..payload.len() - 10]),
+        );
+    }
+    file.extend(b"\x07\x03doc\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\x00\xff");
+    sealed(&file)
+}
+
+fn import(memory: &mut Memory, file: &[u8]) -> Result<Vec<String>, Damage> {
+    let mut foreign = Vec::new();
+    rdb::read_file(file, 1, &mut |found| {
+        match found {
+            Found::Key { key, piece, .. } => drop(memory.run(&[&b"TORC.IMPORT"[..], &key, &piece.encode()])),
+            Found::Foreign {
+                database,
+                key,
+                type_name,
+            } => foreign.push(format!("{database} {key:?} {type_name}")),
+            _ => {}
+        }
+        Ok::<_, Damage>(())
+    })?;
+    Ok(foreign)
+}
+
+#[test]
+fn every_type_comes_back_from_a_dump_from_a_file_and_from_an_export() {
+    for count in [3, 2_500] {
+        let (mut old, [mut restored, mut loaded, mut imported]) = (filled(count), [(); 3].map(|()| Memory::new(None)));
+        for key in KEYS {
+            assert_eq!(restore(&mut restored, key, &dump(&mut old, key)), "OK");
+        }
+        assert_eq!(import(&mut loaded, &file(&mut old)).unwrap(), [r#"3 b"doc" ReJSON-RL"#]);
+        let mut words = vec![Bytes::from("TORC.EXPORT"), "9".into()];
+        while let Reply::Array(page) = old.run(&words)
+            && let [next, Reply::Array(items)] = &page[..]
+        {
+            for item in items {
+                let Reply::Array(pair) = item else { panic!("no pair") };
+                let [Reply::Bulk(key), Reply::Bulk(piece)] = &pair[..] else {
+                    panic!("no piece")
+                };
+                assert_eq!(imported.run(&[&b"TORC.IMPORT"[..], key, piece]), Reply::Integer(1));
+            }
+            let Reply::Bulk(next) = next else { break };
+            words.splice(2.., [next.clone()]);
+        }
+        let all = |memory: &mut Memory| Vec::from_iter(READS.split("; ").map(|read| ask(memory, read)));
+        for mut new in [restored, loaded, imported] {
+            assert!(all(&mut new) == all(&mut old), "{count} elements");
+            new.pass(5_001);
+            new.sweep();
+            assert!(!new.records.keys().any(|name| name[2] == b'L'), "the field has expired");
+            tell(&mut new, &format!("HLEN hash -> {}", count - 1));
+        }
+    }
+}
+
+#[test]
+fn restore_takes_the_payloads_of_redis() {
+    let mut memory = Memory::new(None);
+    for line in include_str!("payloads.txt").lines() {
+        let (hex, story) = line.split_once(' ').unwrap();
+        let bytes = Vec::from_iter(
+            (0..hex.len())
+                .step_by(2)
+                .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()),
+        );
+        assert_eq!(restore(&mut memory, "k", &bytes), "OK", "{story}");
+        tell(&mut memory, story);
+        assert_eq!(
+            restore(&mut memory, "k", &bytes),
+            "BUSYKEY Target key name already exists."
+        );
+        tell(&mut memory, "DEL k -> 1");
+    }
+}
+
+#[test]
+fn damage_is_refused_with_its_place() {
+    let mut memory = Memory::new(None);
+    assert_eq!(
+        restore(&mut memory, "k", b"\x00\x01a\x09\x00checksum"),
+        "ERR DUMP payload version or checksum are wrong"
+    );
+    assert_eq!(
+        restore(&mut memory, "k", &sealed(b"\x01\x02\x01a\x09\x00")),
+        "ERR Bad data format at byte 4: it ends too early"
+    );
+    tell(&mut memory, "EXISTS k -> 0");
+    let whole = file(&mut filled(3));
+    for length in 0..whole.len() {
+        assert!(import(&mut memory, &whole[..length]).is_err_and(|damage| damage.offset <= length as u64));
+    }
+    let cut = import(&mut memory, &whole[..20]).unwrap_err();
+    assert_eq!(cut.to_string(), "at byte 20, in the key \"string\": it ends too early");
+}
+
+proptest! {
+    #[test]
+    fn a_forged_payload_is_refused_or_makes_a_key_that_can_be_dumped(key in 0..6_usize, at in any::<usize>(), byte in any::<u8>()) {
+        let (payload, mut memory) = (dump(&mut filled(4), KEYS[key]), Memory::new(None));
+        let mut forged = payload[..payload.len() - 8].to_vec();
+        forged[at % (payload.len() - 8)] = byte;
+        if restore(&mut memory, "k", &sealed(&forged)) == "OK" {
+            let again = dump(&mut memory, "k");
+            assert_eq!(restore(&mut memory, "again", &again), "OK");
+        }
+    }
+}
