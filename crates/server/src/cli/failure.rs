@@ -10,6 +10,8 @@ use super::terminal::note;
 
 /// Refused or failed: nothing was done.
 pub const FAILED: u8 = 1;
+/// The command line makes no sense.
+pub const USAGE: u8 = 2;
 /// The write may or may not have been done.
 pub const UNKNOWN: u8 = 3;
 

@@ -1,16 +1,19 @@
 //! `torc load`: a user's own CSV, TSV or JSON into a bucket. The file is read twice: first all of it is checked, then
-//! it is written.
+//! it is written. Data from Redis goes to [`redis`].
 
 mod duplicates;
 mod hashes;
+mod redis;
 mod rows;
 #[cfg(test)]
 mod tests;
 mod values;
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom};
-use std::path::PathBuf;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use encoding_rs::Encoding;
@@ -19,7 +22,7 @@ use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE
 use torc_frontends::http::api::{BucketMode, ConflictRule};
 
 use super::address::is_served;
-use super::failure::{Failure, UNKNOWN};
+use super::failure::{Failure, UNKNOWN, USAGE};
 use super::pool::Pool;
 use super::progress::Progress;
 use super::sources::{self, unreadable};
@@ -40,11 +43,14 @@ const WORD_BYTES: usize = 32;
 /// `torc load`.
 #[derive(Debug, Args)]
 pub struct LoadArgs {
-    /// The bucket
-    bucket: String,
-    /// CSV or TSV with a header, JSON lines, or a JSON array of objects; `-` is standard input
-    #[arg(value_parser = home::parser())]
-    file: PathBuf,
+    /// The bucket. Without one, each database of a Redis goes into the database of its number
+    #[arg(required_unless_present = "from")]
+    bucket: Option<OsString>,
+    /// CSV or TSV with a header, JSON lines, a JSON array of objects, or Redis's RDB; `-` is standard input
+    #[arg(value_parser = home::parser(), conflicts_with = "from")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    redis: redis::RedisArgs,
     /// The column of the keys; the rest of the row becomes a JSON object [default: the columns `key`, `value` and, if
     /// there is one, `ttl`]
     #[arg(long, value_name = "COLUMN")]
@@ -104,6 +110,24 @@ fn encoding(text: &str) -> Result<&'static Encoding, &'static str> {
 }
 
 impl LoadArgs {
+    /// True if some option is given that only rows have a use for.
+    fn shapes_rows(&self) -> bool {
+        let texts = [&self.key, &self.value, &self.ttl_column, &self.spaces, &self.w];
+        let others = [
+            self.ttl.is_some(),
+            self.duplicates.is_some(),
+            self.delimiter.is_some(),
+            self.encoding.is_some(),
+        ];
+        let flags = [
+            self.hash,
+            self.no_quotes,
+            !self.prefix.is_empty(),
+            !self.columns.is_empty(),
+        ];
+        texts.into_iter().any(Option::is_some) || others.contains(&true) || flags.contains(&true)
+    }
+
     fn layout(&self) -> Layout {
         let is_json = |ending: &std::ffi::OsStr| {
             ["json", "jsonl", "ndjson"]
@@ -120,7 +144,11 @@ impl LoadArgs {
             },
             ttl: self.ttl_column.clone(),
             finds_ttl: self.key.is_none() && self.value.is_none() && !self.hash,
-            is_json: self.file.extension().is_some_and(is_json),
+            is_json: self
+                .file
+                .as_ref()
+                .and_then(|file| file.extension())
+                .is_some_and(is_json),
             delimiter: self.delimiter,
             columns: self.columns.clone(),
             has_no_quotes: self.no_quotes,
@@ -147,12 +175,45 @@ struct Input<'a> {
     start: u64,
 }
 
-/// Checks the file, and then writes its rows over several connections.
+/// Finds out what is to be loaded. A file may stand alone if it is one of Redis.
 pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
-    let bucket = Bucket::find(args, session)?;
-    let checked = Input::open(args).and_then(|input| Ok((input.check(&bucket)?, input)));
-    let ((count, found, notes), input) =
-        checked.map_err(|failure| failure.reworded(|why| format!("nothing was loaded: {why}")))?;
+    let (bucket, path) = match (&args.bucket, &args.file) {
+        (Some(file), None) if args.redis.from.is_none() => (None, Some(home::expand(&*file.to_string_lossy()))),
+        (bucket, file) => (
+            bucket.as_ref().map(|name| name.to_string_lossy().into_owned()),
+            file.clone(),
+        ),
+    };
+    let misused = |why: &str| Failure {
+        code: USAGE,
+        ..Failure::local("usage", why)
+    };
+    let needs_bucket = || misused("name a bucket and a file: torc load BUCKET FILE. Only an RDB file needs no bucket");
+    let input = match path.map(|path| Input::open(args, &path)).transpose() {
+        Err(failure) if bucket.is_none() => return Err(needs_bucket().with_advice(failure.message())),
+        input => input.map_err(before_anything)?,
+    };
+    match input {
+        Some(input) if !input.is_rdb() && args.redis.is_given() => Err(misused(
+            "--database and --redis-addr are for data from Redis, and the file is no RDB file",
+        )),
+        Some(input) if !input.is_rdb() => load_rows(&bucket.ok_or_else(needs_bucket)?, &input, session),
+        _ if args.shapes_rows() => Err(misused(
+            "data from Redis is loaded as it is; leave out the options for rows",
+        )),
+        Some(input) => redis::load_file(&input, bucket, session),
+        None => redis::load_from_server(args, bucket, session),
+    }
+}
+
+fn before_anything(failure: Failure) -> Failure {
+    failure.reworded(|why| format!("nothing was loaded: {why}"))
+}
+
+/// Checks the file, and then writes its rows over several connections.
+fn load_rows(bucket: &str, input: &Input, session: &mut Session) -> Result<(), Failure> {
+    let (args, bucket) = (input.args, Bucket::find(bucket, input.args, session)?);
+    let (count, found, notes) = input.check(&bucket).map_err(before_anything)?;
     let repeats =
         (found.count > 0).then(|| format!("rows left out, because another row has their key: {}", found.count));
     let notes = Vec::from_iter(
@@ -188,30 +249,24 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
 }
 
 impl Bucket {
-    fn find(args: &LoadArgs, session: &mut Session) -> Result<Self, Failure> {
-        let settings = bucket::read(&args.bucket, session).map_err(|failure| {
+    fn find(name: &str, args: &LoadArgs, session: &mut Session) -> Result<Self, Failure> {
+        let settings = bucket::read(name, session).map_err(|failure| {
             if failure.error["error"] != "no_such_bucket" {
                 return failure;
             }
-            failure.reworded(|_| {
-                format!(
-                    "there is no bucket {}; `torc bucket create` makes it",
-                    quoted(&args.bucket)
-                )
-            })
+            failure.reworded(|_| format!("there is no bucket {}; `torc bucket create` makes it", quoted(name)))
         })?;
         let is_consistent = settings.mode == BucketMode::Consistent;
         let has_siblings = !is_consistent && settings.conflict == ConflictRule::Siblings;
         if has_siblings && args.hash {
             let text = format!(
-                "bucket '{}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket \
-                 such as `redis`",
-                args.bucket
+                "bucket '{name}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket \
+                 such as `redis`"
             );
             return Err(Failure::local("wrong_mode", text));
         }
         Ok(Self {
-            name: args.bucket.clone(),
+            name: name.to_owned(),
             has_siblings,
             is_consistent,
             value_bytes_max: settings.value_bytes_max as usize,
@@ -246,8 +301,8 @@ impl Bucket {
 
 impl<'a> Input<'a> {
     /// A pipe is copied into a temporary file.
-    fn open(args: &'a LoadArgs) -> Result<Self, Failure> {
-        let (name, mut file) = sources::open(Some(&args.file))?;
+    fn open(args: &'a LoadArgs, path: &Path) -> Result<Self, Failure> {
+        let (name, mut file) = sources::open(Some(path))?;
         let failed = |error| unreadable(&name, &error);
         let about = file.metadata().map_err(failed)?;
         let mut start = 0;
@@ -268,10 +323,20 @@ impl<'a> Input<'a> {
         })
     }
 
+    fn is_rdb(&self) -> bool {
+        let mut start = [0; 16];
+        let length = self.file.read_at(&mut start, self.start).unwrap_or(0);
+        torc_redis::rdb::is_file(&start[..length])
+    }
+
+    fn rewind(&self) -> Result<(), Failure> {
+        let rewound = (&self.file).seek(SeekFrom::Start(self.start));
+        rewound.map(drop).map_err(|error| unreadable(&self.name, &error))
+    }
+
     /// Gives each row to `take`, with its number from 0.
     fn read(&self, mut take: impl FnMut(u64, Row) -> Result<(), Failure>) -> Result<(u64, Notes), Failure> {
-        let rewound = (&self.file).seek(SeekFrom::Start(self.start));
-        rewound.map_err(|error| unreadable(&self.name, &error))?;
+        self.rewind()?;
         let text = Text::new(&self.file, self.args.encoding);
         let mut rows = Rows::new(text, &self.args.layout()).map_err(|flaw| self.refuse(flaw))?;
         let mut count = 0;

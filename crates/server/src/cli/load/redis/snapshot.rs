@@ -1,0 +1,180 @@
+//! Loads the keys of an RDB snapshot, in pipelines of `TORC.IMPORT`. Such a pipeline may be sent twice.
+
+use std::io::Read;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use torc_redis::rdb::{self, Damage, Found};
+use torc_redis::{Piece, Reply};
+
+use super::connection::{Command, error_in};
+use super::report::Report;
+use super::target::{Target, is_temporary};
+use crate::cli::failure::Failure;
+use crate::cli::progress::Progress;
+
+const BATCH_PIECES: usize = 1_000;
+const BATCH_BYTES: usize = 1 << 20;
+
+struct Loading<'a> {
+    target: &'a mut Target,
+    report: &'a mut Report,
+    progress: Progress,
+    /// Of the batch.
+    database: u64,
+    batch: Vec<Command>,
+    /// For each of its commands, whether that completes a key.
+    are_last: Vec<bool>,
+    bytes: usize,
+    /// A key of which a piece was refused. Its further pieces are not sent.
+    refused: Option<(u64, Bytes)>,
+}
+
+enum Stop {
+    Damaged(Damage),
+    Failed(Failure),
+}
+
+impl From<Damage> for Stop {
+    fn from(damage: Damage) -> Self {
+        Self::Damaged(damage)
+    }
+}
+
+pub fn damaged(name: &str, damage: &Damage) -> Failure {
+    Failure::local("damaged", format!("{name} can't be read {damage}"))
+}
+
+/// Returns the database in which the writes begin that follow the snapshot.
+pub fn load(
+    source: impl Read,
+    name: &str,
+    target: &mut Target,
+    progress: Progress,
+    report: &mut Report,
+) -> Result<u64, Failure> {
+    let (batch, are_last) = (Vec::new(), Vec::new());
+    let mut loading = Loading {
+        target,
+        report,
+        progress,
+        database: 0,
+        batch,
+        are_last,
+        bytes: 0,
+        refused: None,
+    };
+    let mut first_database = 0;
+    let read = rdb::read_file(source, now_ms(), &mut |found| {
+        match found {
+            Found::Key { database, key, piece } => loading.add(database, key, &piece).map_err(Stop::Failed)?,
+            Found::Library(piece) => loading.target.add_library(piece.encode()),
+            Found::Foreign {
+                database,
+                key,
+                type_name,
+            } if loading.target.wants(database) => {
+                loading
+                    .report
+                    .leave_out(&key, &format!("it has the type {type_name} of a module"));
+            }
+            Found::Foreign { .. } => {}
+            Found::ModuleData { type_name } => {
+                loading.report.say(&format!(
+                    "note: the module of the type {type_name} has settings, which stay behind"
+                ));
+            }
+            Found::FirstDatabase(database) => first_database = database,
+        }
+        Ok(())
+    });
+    let ended = match read {
+        Ok(()) => loading
+            .flush()
+            .and_then(|()| loading.target.settle_libraries(loading.report)),
+        Err(Stop::Damaged(damage)) => Err(damaged(name, &damage)),
+        Err(Stop::Failed(failure)) => Err(failure),
+    };
+    loading.progress.finish(true);
+    ended.map(|()| first_database)
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis() as u64
+}
+
+impl Loading<'_> {
+    fn add(&mut self, database: u64, key: Bytes, piece: &Piece) -> Result<(), Failure> {
+        if !self.target.wants(database)
+            || self
+                .refused
+                .as_ref()
+                .is_some_and(|last| *last == (database, key.clone()))
+        {
+            return Ok(());
+        }
+        // A server that is followed may yet extend the ttl.
+        if !self.target.follows && piece.expires_ms > 0 && piece.expires_ms <= now_ms() {
+            self.report.expired += u64::from(piece.is_last);
+            self.progress.add(0, piece.is_last.into());
+            return Ok(());
+        }
+        if database != self.database {
+            self.flush()?;
+            self.database = database;
+        }
+        let encoded = piece.encode();
+        self.bytes += key.len() + encoded.len();
+        self.batch.push(vec!["TORC.IMPORT".into(), key, encoded]);
+        self.are_last.push(piece.is_last);
+        // A piece can be repeated only until the next one of its key has come.
+        if !piece.is_last || self.batch.len() >= BATCH_PIECES || self.bytes >= BATCH_BYTES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        if self.batch.is_empty() {
+            return Ok(());
+        }
+        let (batch, mut attempts) = (std::mem::take(&mut self.batch), 0);
+        let replies = self.target.patiently(self.database, self.report, |connection| {
+            attempts += 1;
+            let replies = connection.ask_all(&batch)?;
+            match replies.iter().filter_map(error_in).find(|error| is_temporary(error)) {
+                Some(error) => Err(std::io::Error::other(error)),
+                None => Ok(replies),
+            }
+        })?;
+        self.bytes = 0;
+        for ((command, is_last), reply) in batch.iter().zip(std::mem::take(&mut self.are_last)).zip(replies) {
+            self.count(&command[1], is_last, reply, attempts > 1)?;
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, key: &Bytes, is_last: bool, reply: Reply, is_repeated: bool) -> Result<(), Failure> {
+        match error_in(&reply) {
+            Some(error) if error.starts_with("DISKFULL") || error.starts_with("NOPERM") => {
+                return Err(Failure::local("refused", error));
+            }
+            Some(error) => {
+                self.report.leave_out(key, &error);
+                self.refused = Some((self.database, key.clone()));
+            }
+            None if !is_last => return Ok(()),
+            None if reply == Reply::flag(true) || is_repeated => self.report.keys += 1,
+            None if self.target.follows => {
+                let why = format!("the bucket has the key \"{}\" already", key.escape_ascii());
+                return Err(Failure::local("not_empty", why));
+            }
+            None => self.report.kept += 1,
+        }
+        self.progress.add(1, 1);
+        Ok(())
+    }
+}
