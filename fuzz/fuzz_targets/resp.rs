@@ -12,11 +12,11 @@ use torc_core::access::{Identity, Rights};
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog};
-use torc_core::model::command::{Command, Options};
+use torc_core::model::command::{Batch, Command, Options};
 use torc_core::model::keyspace::{KeyView, UpdateReply};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seals;
-use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
+use torc_frontends::resp::{Connection, Errand, Host, ServerFacts, Ticket};
 use torc_redis::{RedisReplies, Replies, Reply};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(Bucket::initial())));
@@ -35,6 +35,11 @@ impl Host for Node {
         assert!(self.identity.rights == Rights::Open || !writes(&command));
         self.waiting.push_back((ticket, command));
     }
+
+fn send(&mut self, ticket: Ticket, _: Errand) {
+    assert_eq!(self.identity.rights, Rights::Open);
+    self.waiting.push_back((ticket, Command::Batch(Batch { commands: Vec::new() })));
+}
 
     fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
         let is_read = matches!(command, Command::Get(_) | Command::View(_));

@@ -32,6 +32,14 @@ impl Caller {
         [&[MARK], name, b" ", &self.0].concat()
     }
 
+    /// The name of a command in a job, signed or not.
+    pub(crate) fn name_in(word: &[u8]) -> &[u8] {
+        match word {
+            [MARK, signed @ ..] => signed.split(|byte| *byte == b' ').next().unwrap_or(signed),
+            name => name,
+        }
+    }
+
     /// The caller of a command in a job, if it has one. The command gets its name back.
     pub(crate) fn take_from(words: &mut [Bytes]) -> Option<Self> {
         let first = words.first_mut().filter(|first| first.first() == Some(&MARK))?;

@@ -3,8 +3,10 @@
 /// SPUBLISH puts this before its channel, because shard channels are separate from the others.
 pub const SHARD_CHANNEL_PREFIX: &[u8] = b"\xffshard\xff";
 
-/// What a client hears that publishes to one of Sentinel's channels.
-pub const SENTINEL_CHANNEL_REFUSAL: &str =
+/// On this channel a node asks the others to close or unblock some of their clients.
+pub const CLIENTS_CHANNEL: &[u8] = b"\xffclients\xff";
+
+const SENTINEL_CHANNEL_REFUSAL: &str =
     "ERR this channel is Sentinel's: a message on it could send other clients to any address; publish to another one";
 
 /// Sentinel's events, without the `+` or `-` before them. Some clients take any of them for a reason to connect anew.
@@ -31,4 +33,12 @@ pub fn is_sentinel_channel(channel: &[u8]) -> bool {
         }
         _ => channel == b"__sentinel__:hello",
     }
+}
+
+/// Why no client may publish to this channel, if that is so.
+pub fn refusal_of_channel(channel: &[u8]) -> Option<&'static str> {
+    if channel == CLIENTS_CHANNEL {
+        return Some("ERR this channel is for messages between nodes; publish to another one");
+    }
+    is_sentinel_channel(channel).then_some(SENTINEL_CHANNEL_REFUSAL)
 }

@@ -21,6 +21,10 @@ impl Error {
     pub(crate) const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
     pub(crate) const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
+    pub(crate) const OUT_OF_ROOM: Self = Self::fixed(
+        "OOM command not allowed when used memory > 'maxmemory'. The bucket has reached its bytes_max, and its eviction \
+         policy finds no key to delete",
+    );
     pub(crate) const DAMAGED: Self = Self::fixed(
         "IOERR a record has a form that this version of Torc does not know, so nothing was written; check that all \
          nodes run the same version",

@@ -27,6 +27,8 @@ pub trait RedisJob {
     fn watched(&self) -> Vec<(Bytes, u64)>;
     /// The words of each command.
     fn commands(&self) -> impl Iterator<Item = Vec<Bytes>>;
+    /// The name of each command.
+    fn names(&self) -> impl Iterator<Item = &[u8]>;
     /// What is left of a pipeline after so many commands.
     fn after(&self, commands: usize) -> Self;
     /// How many commands it has.
@@ -53,6 +55,16 @@ impl RedisJob for Job {
         std::iter::from_fn(move || {
             let reader = reader.as_mut()?;
             (0..reader.number()?).map(|_| reader.bytes()).collect()
+        })
+    }
+
+    fn names(&self) -> impl Iterator<Item = &[u8]> {
+        let mut reader = open(self, |_, _| {});
+        std::iter::from_fn(move || {
+            let reader = reader.as_mut()?;
+            let (words, name) = (reader.number()?, reader.slice()?);
+            (1..words).try_for_each(|_| reader.slice().map(drop))?;
+            Some(Caller::name_in(name))
         })
     }
 

@@ -6,9 +6,9 @@ use torc_txn::{Job, Language, LanguageId, Languages};
 
 use crate::collection::field_expiry;
 use crate::commands::collections::additions::Additions;
-use crate::error::Error;
 use crate::interpreter::Interpreter;
 use crate::job::{self, RedisJob};
+use crate::notifications::notify;
 use crate::reply::{Encoder, Reply};
 use crate::tx::Tx;
 
@@ -37,6 +37,7 @@ impl Language for Redis {
 
     async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {
         let tx = Tx::new(tx, self);
+        notify_of_deletions(&tx);
         if job.is_transaction() {
             transaction(&tx, job).await
         } else {
@@ -45,11 +46,23 @@ impl Language for Redis {
     }
 
     async fn sweep(self: Rc<Self>, tx: Rc<torc_txn::Tx>) -> bool {
-        field_expiry::sweep(&Tx::new(tx, self)).await
+        let tx = Tx::new(tx, self);
+        notify_of_deletions(&tx);
+        let is_more = field_expiry::sweep(&tx).await;
+        notify_of_deletions(&tx);
+        is_more
     }
 
     fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
         Encoder::push_error(replies, error.into());
+    }
+}
+
+/// For the keys that have expired or were evicted outside a command.
+fn notify_of_deletions(tx: &Tx) {
+    if tx.has_events() {
+        notify(tx, "", &[]);
+        tx.settle();
     }
 }
 
@@ -63,7 +76,10 @@ async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         let Some(mut words) = singles.next().or_else(|| commands.next()) else {
             return Ok(());
         };
-        if may_gather && let Some(additions) = Additions::gather(&mut words, &mut commands) {
+        if may_gather
+            && !tx.has_events()
+            && let Some(additions) = Additions::gather(&mut words, &mut commands)
+        {
             let Some(replies) = additions.run(tx).await else {
                 singles = additions.commands.into_iter();
                 continue;
@@ -86,15 +102,16 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
     let mut encoder = Encoder::default();
     for (key, revision) in job.watched() {
         if !tx.is_unchanged(&key, revision).await? {
+            notify_of_deletions(tx);
             return answer(tx, &mut encoder, &Reply::NilArray, 0);
         }
     }
-    // A full disk refuses the whole. Otherwise a transaction that moves something would only take it away.
-    if tx.moment().is_full {
+    // A full disk or bucket refuses the whole. Otherwise a transaction that moves something would only take it away.
+    if let Err(full) = tx.check_room() {
         for words in job.commands() {
             tx.work(1 + words.len() / 16).await;
-            if tx.admit(&words).is_err_and(|error| error == Error::FULL) {
-                return Err(torc_txn::Error::DiskFull);
+            if tx.admit(&words).is_err_and(|error| error == full) {
+                return answer(tx, &mut encoder, &full.into(), 0);
             }
         }
     }

@@ -16,7 +16,9 @@ pub mod interpreter;
 mod job;
 mod language;
 pub mod limits;
+pub mod memcached;
 mod memory;
+pub mod notifications;
 pub mod number;
 pub mod operations;
 pub mod rdb;
@@ -29,7 +31,7 @@ mod word;
 
 pub use backup::Piece;
 pub use caller::Caller;
-pub use channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
+pub use channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, refusal_of_channel};
 pub use commands::collections::streams::{pin_job, pinned};
 pub use job::{JobBuilder, RedisJob};
 pub use language::Redis;

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use torc_txn::kv::{Found, Listing, Value, Write, Written};
-use torc_txn::{Job, Replies};
+use torc_txn::{ChangeCursor, Job, Replies};
 
 use crate::job::RedisJob;
 use crate::reply::{RedisReplies, Reply};
@@ -35,6 +35,16 @@ pub enum Operation<'a> {
     Export(u32, Option<&'a [u8]>),
     /// A key and one of its pieces. False if the key exists and was left alone: `bool`.
     Import(&'a [u8], &'a [u8]),
+    /// The keys that have changed after a cursor: [`Changes`]. Its call may wait for some.
+    Changed(ChangeCursor),
+}
+
+/// What [`Operation::Changed`] finds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Changes {
+    /// `None` if any key may have changed.
+    pub keys: Option<Vec<Bytes>>,
+    pub next: ChangeCursor,
 }
 
 /// Why the leader has refused an operation. Nothing was written.
@@ -89,6 +99,7 @@ impl Operation<'_> {
             Self::Renew { name, token, ttl_ms } => Job::of(&[b"TORC.RENEW", name, &digits(token), &digits(ttl_ms)]),
             Self::Unlock { name, token } => Job::of(&[b"TORC.UNLOCK", name, &digits(token)]),
             Self::Export(count, from) => page(b"TORC.EXPORT", count, from),
+            Self::Changed(cursor) => Job::of(&[b"TORC.CHANGED", &digits(cursor.list), &digits(cursor.number)]),
             Self::Import(key, piece) => Job::of(&[b"TORC.IMPORT", key, piece]),
         }
     }
@@ -106,7 +117,7 @@ fn refusal(error: &str) -> Refusal {
     match error.split_once(' ').unwrap_or(("", error)) {
         ("WRONGTYPE", _) => Refusal::WrongKind,
         ("REUSED", _) => Refusal::RequestIdReused,
-        ("DISKFULL", text) => Refusal::DiskFull(text.to_owned()),
+        ("DISKFULL" | "OOM", text) => Refusal::DiskFull(text.to_owned()),
         // A slow leader is no mistake of the client.
         ("ERR", text) if !text.starts_with("the command was stopped") => Refusal::Invalid(text.to_owned()),
         (_, text) => Refusal::Unavailable(text.to_owned()),
@@ -186,6 +197,21 @@ impl<T: Output> Output for Listing<T> {
         Some(Self {
             items: items.into_iter().map(T::of_reply).collect::<Option<_>>()?,
             next: Output::of_reply(next)?,
+        })
+    }
+}
+
+impl Output for Changes {
+    fn of_reply(reply: Reply) -> Option<Self> {
+        let [list, number, keys] = parts(reply)?;
+        let keys = match keys {
+            Reply::Array(keys) => Some(keys.into_iter().map(Bytes::of_reply).collect::<Option<_>>()?),
+            _ => None,
+        };
+        let (list, number) = (u64::of_reply(list)?, u64::of_reply(number)?);
+        Some(Self {
+            keys,
+            next: ChangeCursor { list, number },
         })
     }
 }

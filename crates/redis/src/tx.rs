@@ -13,6 +13,7 @@ use crate::flags::GROWS;
 use crate::glob::Matching;
 use crate::interpreter::Interpreter;
 use crate::language::Redis;
+use crate::notifications;
 use crate::reply::Reply;
 use crate::table::{Spec, find};
 use crate::word::Word;
@@ -64,9 +65,15 @@ impl Tx {
             Ok(spec) => spec,
             Err(error) => return error.into(),
         };
-        self.operation((spec.handler)(self, words))
-            .await
-            .unwrap_or_else(Reply::from)
+        let notifies = self.has_events();
+        if notifies {
+            Box::pin(notifications::on_read(self, spec, words)).await;
+        }
+        let reply = self.operation((spec.handler)(self, words)).await;
+        if notifies {
+            notifications::notify(self, spec.name, words);
+        }
+        reply.unwrap_or_else(Reply::from)
     }
 
     /// The command, if it may run.
@@ -79,10 +86,21 @@ impl Tx {
             Err(Error::fixed(
                 "ERR Write commands are not allowed from read-only scripts.",
             ))
-        } else if spec.has(GROWS) && self.moment().is_full {
-            Err(Error::FULL)
+        } else if spec.has(GROWS) {
+            self.check_room().map(|()| spec)
         } else {
             Ok(spec)
+        }
+    }
+
+    /// Refuses to add data to a full disk or a full bucket.
+    pub(crate) fn check_room(&self) -> Result<()> {
+        if self.moment().is_full {
+            Err(Error::FULL)
+        } else if self.is_out_of_room() {
+            Err(Error::OUT_OF_ROOM)
+        } else {
+            Ok(())
         }
     }
 

@@ -17,8 +17,8 @@ use crate::mutants::{Mutant, active};
 use crate::names;
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
-use crate::sweep;
 use crate::tx::Tx;
+use crate::{changed, eviction, size, sweep};
 
 /// A lane that is forgotten costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
@@ -132,9 +132,13 @@ impl Database {
 
     fn finish(&mut self, ending: Option<Ending>) -> Done {
         let mut state = self.tx.state();
-        let signals = state.take_signals();
+        let mut signals = state.take_signals();
+        state.update_size();
         let draft = std::mem::take(&mut state.draft);
         let mut writes = draft.writes.finish();
+        if state.list_changes(&writes) {
+            signals.push(changed::SIGNAL);
+        }
         if state.stored_root.is_some_and(|stored| stored != state.root) {
             state.stored_root = Some(state.root);
             writes.push((names::ROOT, Some(state.root.encode())));
@@ -167,6 +171,7 @@ impl Database {
             writes,
             signals,
             published: draft.published,
+            deleted: draft.deleted,
         }
     }
 }
@@ -182,7 +187,9 @@ impl fmt::Debug for Database {
 
 async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
-    let is_more = sweep::sweep(&tx).await | languages.sweep(&tx).await;
+    let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
+    is_more |= !eviction::make_room(&tx).await;
+    is_more |= languages.sweep(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }
 
@@ -199,6 +206,15 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         tx.state().draft.is_new = true;
     }
     open(&tx).await?;
+    if job.may_write() && tx.state().has_size() {
+        let has_room = Box::pin(eviction::make_room(&tx)).await;
+        let mut state = tx.state();
+        state.settle();
+        // Otherwise a pipeline ends after its first command, so that writers don't outrun eviction.
+        if has_room {
+            (state.draft.work, state.draft.work_at_pause) = (0, 0);
+        }
+    }
     if !job.body().is_empty() {
         language.run(tx, &job).await?;
     }

@@ -132,9 +132,9 @@ impl Kind {
     ];
 
     /// True if a job that finds nothing after this signal shows that there is nothing for others either. The readers
-    /// of a stream each wait for other entries.
+    /// of a stream or of the changed keys each wait for other entries.
     pub fn is_taken_once(signal: &[u8]) -> bool {
-        signal.first() != Some(&(Self::Stream as u8))
+        signal.first() < Some(&(Self::Stream as u8))
     }
 
     /// The signal that a key of this kind has got elements.

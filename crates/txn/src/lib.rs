@@ -11,9 +11,12 @@
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
 mod answers;
+mod changed;
 pub mod codec;
 mod database;
 mod error;
+mod events;
+mod eviction;
 mod head;
 mod job;
 pub mod kv;
@@ -24,6 +27,7 @@ pub mod mutants;
 pub mod names;
 mod page;
 mod root;
+mod size;
 mod statistics;
 mod step;
 mod sweep;
@@ -31,8 +35,11 @@ mod tx;
 mod watch;
 
 pub use answers::CallId;
+pub use changed::ChangeCursor;
 pub use database::Database;
 pub use error::{Error, Result};
+pub use events::{Deleted, KeyChange, KeyEvent};
+pub use eviction::{Eviction, Size};
 pub use head::{Expiry, Head, Kind};
 pub use job::{Job, JobWriter, Replies};
 pub use language::{Language, LanguageId, Languages};

@@ -11,14 +11,17 @@ pub enum Mutant {
     SameTokenAgain,
     /// The check of a watched key misses that it was deleted.
     WatchMissesDeletion,
+    /// A new leader goes on from a cursor in the changes of an earlier one.
+    CursorOfOtherLeader,
 }
 
 impl Mutant {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::ForgottenRunsAgain,
         Self::OldTokenUnlocks,
         Self::SameTokenAgain,
         Self::WatchMissesDeletion,
+        Self::CursorOfOtherLeader,
     ];
 }
 

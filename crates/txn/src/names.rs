@@ -30,6 +30,11 @@ pub(crate) fn heads_from(generation: u16, place: u64) -> (Name, Name) {
     (joined(&start, &[]), end_of(&start[..3]))
 }
 
+/// The start and the end of a generation's elements and heads.
+pub(crate) fn of_keys(generation: u16) -> (Name, Name) {
+    (joined(&front(generation, b'E', 0), &[]), heads_from(generation, 0).1)
+}
+
 /// The place and the key in the name of a head.
 pub fn split_head(name: &Name) -> Option<(u64, Bytes)> {
     Some((u64::from_be_bytes(*name.first_chunk()?) % PLACES, name.slice(8..)))

@@ -26,8 +26,10 @@ pub(crate) struct Root {
     /// The notes from `notes_swept` up to this number wait for the expiry sweep.
     pub notes: u64,
     pub notes_swept: u64,
-    /// No key expires before this time of the group. It is stored only if it is not 0.
+    /// No key expires before this time of the group. It is stored only if it is not 0, or something follows.
     pub expiry_held_until_ms: u64,
+    /// The size of a bucket that has a limit, once it is counted.
+    pub bytes: Option<u64>,
 }
 
 impl Root {
@@ -58,8 +60,11 @@ impl Root {
         ] {
             put_number(&mut out, number);
         }
-        if self.expiry_held_until_ms > 0 {
+        if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
             put_number(&mut out, self.expiry_held_until_ms);
+        }
+        if let Some(bytes) = self.bytes {
+            put_number(&mut out, bytes);
         }
         out.into()
     }
@@ -77,6 +82,11 @@ impl Root {
             notes: reader.counter()?,
             notes_swept: reader.counter()?,
             expiry_held_until_ms: if reader.is_empty() { 0 } else { reader.number()? },
+            bytes: if reader.is_empty() {
+                None
+            } else {
+                Some(reader.counter()?)
+            },
         })
     }
 }

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::events::Deleted;
+use crate::eviction::Size;
 use crate::job::Replies;
 use crate::limits::JobLimits;
 use crate::names::Name;
@@ -26,6 +28,12 @@ pub struct Moment {
     pub limits: JobLimits,
     /// For new keys that get no ttl from their operation.
     pub default_ttl_ms: Option<u64>,
+    /// The bucket's limit.
+    pub size: Size,
+    /// What clients are notified of, in the language's own bits; 0 for nothing.
+    pub events: u16,
+    /// Only with `events`: a bit for each Redis database whose bucket this is.
+    pub databases: u16,
     /// Operations that add data are refused.
     pub is_full: bool,
     /// Some member could not read a stream's consumer groups, or the expiry of a hash's fields.
@@ -72,6 +80,8 @@ pub struct Done {
     pub signals: Vec<Bytes>,
     /// Channels and messages, to be sent once the writes are committed.
     pub published: Vec<(Bytes, Bytes)>,
+    /// For the statistics.
+    pub deleted: Deleted,
 }
 
 /// How a job has ended.

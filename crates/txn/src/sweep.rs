@@ -22,7 +22,7 @@ const LOOK_AHEAD_MS: u64 = 10_000;
 #[derive(Clone, Default)]
 pub(crate) struct Progress {
     /// The index of expiries has nothing below this time and key.
-    expiries_from: (u64, Bytes),
+    pub expiries_from: (u64, Bytes),
     /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
     expiries_added: u32,
     answers_due_ms: u64,
@@ -130,7 +130,7 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
     }
 }
 
-async fn follow_notes(tx: &Tx) {
+pub(crate) async fn follow_notes(tx: &Tx) {
     let mut records_left = PAGE_RECORDS_MAX;
     for _ in 0..NOTES_PER_PIECE {
         let root = tx.state().root;

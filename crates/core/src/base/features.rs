@@ -18,5 +18,8 @@ pub const JOINED_HSETS: u64 = 1 << 5;
 /// In consistent buckets, streams may have consumer groups and the fields of hashes may expire.
 pub const STREAM_GROUPS: u64 = 1 << 6;
 
+/// Buckets may have a size, keyspace notifications can be set, and nodes serve CLIENT TRACKING, KILL and memcached.
+pub const KEYSPACE: u64 = 1 << 7;
+
 /// The features of this release.
-pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS;
+pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE;

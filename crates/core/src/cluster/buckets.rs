@@ -9,7 +9,7 @@ use crate::base::limits::{
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, pool};
-use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, POOL, POOL_ID, StorageClass};
+use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, POOL, POOL_ID, Size, StorageClass};
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
@@ -54,6 +54,15 @@ pub enum Flaw {
          or use an available bucket"
     )]
     OnlyAvailable(&'static str),
+    /// An available bucket was to get a size.
+    #[error(
+        "only a consistent bucket can have 'bytes_max' and 'eviction', since replicas must agree on what they evict; \
+         use one, or give this bucket a 'ttl'"
+    )]
+    OnlyConsistent,
+    /// A member of an older release could not read the setting.
+    #[error("sizes of buckets and keyspace notifications can be set once all nodes are upgraded")]
+    KeyspaceNotUpgraded,
     /// A setting under which the bucket's records were written.
     #[error(
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
@@ -95,6 +104,8 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
     }
     if bucket.mode == Mode::Consistent {
         check_consistent(bucket)?;
+    } else if bucket.size != Size::default() {
+        return Err(Flaw::OnlyConsistent);
     }
     if bucket.storage == StorageClass::Memory && bucket.durability == Durability::Synced {
         return Err(Flaw::SyncedMemory);
@@ -153,7 +164,7 @@ impl Cluster {
     #[must_use]
     pub fn catalog(&self) -> Catalog {
         let catalog = Catalog::new(self.buckets().map(|(bucket, _)| bucket.clone())).with_databases(&self.databases);
-        let catalog = catalog.with_unused(self.unused_buckets());
+        let catalog = catalog.with_unused(self.unused_buckets()).with_events(self.events);
         if self.has_feature(features::DATABASES) {
             catalog.with_own_buckets()
         } else {
@@ -217,6 +228,19 @@ impl Cluster {
         matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
     }
 
+    fn check_size(&self, bucket: &Bucket) -> Result<(), Flaw> {
+        let is_known = bucket.size == Size::default() || self.has_feature(features::KEYSPACE);
+        is_known.then_some(()).ok_or(Flaw::KeyspaceNotUpgraded)
+    }
+
+    pub(super) fn set_events(&mut self, events: u16) -> Result<Answer, Refusal> {
+        if !self.has_feature(features::KEYSPACE) {
+            return Err(Flaw::KeyspaceNotUpgraded.into());
+        }
+        self.events = events;
+        Ok(Answer::Done)
+    }
+
     fn check_counts(&self) -> Result<(), Flaw> {
         let counted = self
             .buckets()
@@ -238,6 +262,7 @@ impl Cluster {
         replicas: Vec<Copies>,
     ) -> Result<Answer, Refusal> {
         check(&bucket, &wanted)?;
+        self.check_size(&bucket)?;
         if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
             return Err(Flaw::NotUpgraded.into());
         }
@@ -303,6 +328,7 @@ impl Cluster {
         let placement = self.placements.get(id).ok_or(Refusal::Unknown)?;
         check_fixed(old, &bucket)?;
         check(&bucket, &wanted)?;
+        self.check_size(&bucket)?;
         if (old.r, old.w) != (bucket.r, bucket.w) {
             // Replicas that are yet to be made answer no request.
             let copies = placement.parts.iter().map(|part| part.replicas.len()).min();

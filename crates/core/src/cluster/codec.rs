@@ -12,15 +12,16 @@ use crate::cluster::{
     Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
     PlacementId, Stage, Step,
 };
-use crate::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use crate::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
 const COMMAND_VERSION: u8 = 1;
-const CLUSTER_VERSION: u8 = 3;
-/// The fields that each version has added at the end of a cluster, all empty.
-const ADDED_IN_VERSION_2: &[u8] = &[0, 0];
-const ADDED_IN_VERSION_3: &[u8] = &[0];
+const CLUSTER_VERSION: u8 = 4;
+/// The bytes of the fields that versions 2, 3 and 4 have added at the end of a cluster. An empty field is one zero.
+const ADDED_BYTES: [usize; 3] = [2, 1, 1];
+/// Added to the id of a bucket whose size follows its other settings.
+const WITH_SIZE: u64 = 1 << 32;
 
 impl Command {
     #[must_use]
@@ -36,26 +37,75 @@ impl Command {
 }
 
 impl Cluster {
-    /// Until it is secured it is written in version 2, which nodes of the last release can read.
+    /// It is written in the oldest version that holds it. Nodes of the last release can read version 2.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        let bytes = to_bytes(CLUSTER_VERSION, self);
-        if self.is_secured() {
-            return bytes;
-        }
-        [&[2], &bytes[1..bytes.len() - ADDED_IN_VERSION_3.len()]]
-            .concat()
-            .into()
+        let version = match (self.events, self.is_secured()) {
+            (0, false) => 2,
+            (0, true) => 3,
+            _ => CLUSTER_VERSION,
+        };
+        let bytes = to_bytes(version, self);
+        bytes.slice(..bytes.len() - added_after(version))
     }
 
     /// Reads what [`Cluster::to_bytes`] gave; `None` if it is malformed, or of a later release.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        match bytes {
-            [1, ..] => from_bytes(1, &[bytes, ADDED_IN_VERSION_2, ADDED_IN_VERSION_3].concat()),
-            [2, ..] => from_bytes(2, &[bytes, ADDED_IN_VERSION_3].concat()),
-            _ => from_bytes(CLUSTER_VERSION, bytes),
+        let version = *bytes
+            .first()
+            .filter(|version| (1..=CLUSTER_VERSION).contains(version))?;
+        from_bytes(version, &[bytes, &vec![0; added_after(version)]].concat())
+    }
+}
+
+fn added_after(version: u8) -> usize {
+    ADDED_BYTES[usize::from(version) - 1..].iter().sum()
+}
+
+/// One without a size is written as every release writes it.
+impl Packed for Bucket {
+    fn pack(&self, out: &mut Vec<u8>) {
+        let has_size = self.size != Size::default();
+        (u64::from(self.id.0) + if has_size { WITH_SIZE } else { 0 }).pack(out);
+        (self.name.clone(), self.mode, self.n).pack(out);
+        (self.r, self.w, self.conflict).pack(out);
+        (self.durability, self.storage, self.ttl_seconds).pack(out);
+        (self.value_bytes_max, self.siblings_max).pack(out);
+        if has_size {
+            (self.size.bytes_max, self.size.eviction as u8).pack(out);
         }
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let first = u64::unpack(from)?;
+        let id = BucketId((first & !WITH_SIZE).try_into().map_err(|_| Malformed)?);
+        let (name, mode, n) = Packed::unpack(from)?;
+        let (r, w, conflict) = Packed::unpack(from)?;
+        let (durability, storage, ttl_seconds) = Packed::unpack(from)?;
+        let (value_bytes_max, siblings_max) = Packed::unpack(from)?;
+        let (bytes_max, policy): (u64, u8) = if first & WITH_SIZE == 0 {
+            (0, 0)
+        } else {
+            Packed::unpack(from)?
+        };
+        let eviction = *Eviction::ALL.get(usize::from(policy)).ok_or(Malformed)?;
+        let size = Size { bytes_max, eviction };
+        Ok(Self {
+            id,
+            name,
+            mode,
+            n,
+            r,
+            w,
+            conflict,
+            durability,
+            storage,
+            ttl_seconds,
+            value_bytes_max,
+            siblings_max,
+            size,
+        })
     }
 }
 
@@ -71,13 +121,12 @@ structs! {
     Change { source target stage }
     Part { replicas fallbacks epoch first_since goal change ready former }
     Placement { wanted parts }
-    Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
     MemberId { node number }
     GroupDescriptor { era rescues voters }
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases descriptors access
+        databases descriptors access events
     }
 }
 
@@ -99,6 +148,7 @@ enums! {
         13 Found { group group after after voters voters }
         15 Secure { expected expected authority authority }
         16 Access { expected expected change change }
+        17 SetEvents { expected expected events events }
     }
     Step {
         1 Join { source source target target }
@@ -150,6 +200,33 @@ mod tests {
         let bytes = command.to_bytes();
         assert_eq!(bytes[..], [1, 9, 1, 1, 0xac, 2, 7, 1, 0, 1, 5]);
         assert_eq!(Command::from_bytes(&bytes), Some(command));
+    }
+
+    #[test]
+    fn a_size_and_keyspace_events_have_these_bytes_for_ever() {
+        let size = Size {
+            bytes_max: 300,
+            eviction: Eviction::VolatileTtl,
+        };
+        let bucket = Bucket {
+            size,
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes =
+            b"\x01\x85\x80\x80\x80\x10\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64\xac\x02\x07";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+        let cluster = Cluster {
+            events: 9,
+            ..Cluster::new(16)
+        };
+        let bytes = [4, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 9];
+        assert_eq!(
+            (&cluster.to_bytes()[..], Cluster::from_bytes(&bytes)),
+            (&bytes[..], Some(cluster))
+        );
     }
 
     #[test]

@@ -53,6 +53,13 @@ pub enum Command {
         /// The databases that change.
         databases: Databases,
     },
+    /// Consistent buckets publish other keyspace notifications.
+    SetEvents {
+        /// The epoch on which this was decided.
+        expected: u64,
+        /// Redis's `notify-keyspace-events`, as bits.
+        events: u16,
+    },
     /// These partitions are to have these replicas. One that has taken a step since is left out if its goal no longer
     /// fits.
     Plan {

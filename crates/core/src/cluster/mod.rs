@@ -89,6 +89,8 @@ pub struct Cluster {
     descriptors: BTreeMap<GroupId, GroupDescriptor>,
     /// `None` until it is secured.
     access: Option<Arc<Access>>,
+    /// Redis's `notify-keyspace-events`, as bits.
+    events: u16,
 }
 
 impl Cluster {
@@ -194,6 +196,10 @@ impl Cluster {
             Command::SetDatabases { expected, databases } => {
                 self.expect(expected)?;
                 self.set_databases(index, databases)
+            }
+            Command::SetEvents { expected, events } => {
+                self.expect(expected)?;
+                self.set_events(events)
             }
             Command::Plan { expected, goals } => self.plan(index, expected, goals),
             Command::CallOff { expected } => {

@@ -241,6 +241,8 @@ impl Service {
                 State::Ready(Given::Nothing)
             }
             Step::Done(done) => {
+                site.stats.expired_keys += u64::from(done.deleted.expired);
+                site.stats.evicted_keys += u64::from(done.deleted.evicted);
                 let task = self.running.take().and_then(|running| running.task);
                 self.end(task, done, share, site.now.time);
                 return true;
@@ -485,7 +487,15 @@ pub(crate) fn database_of(journal: &Journal, languages: &Languages) -> Database 
 pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
     let bucket = site.catalog.bucket(journal.bucket())?;
     let descriptor = site.routing.ring().cluster().descriptor(journal.group)?;
+    let databases = if site.catalog.events() == 0 {
+        0
+    } else {
+        site.catalog.databases_of(bucket)
+    };
     Some(Moment {
+        size: bucket.size,
+        events: if databases == 0 { 0 } else { site.catalog.events() },
+        databases,
         time_ms: if active(Mutant::ByCalendar) {
             site.now.wall.0
         } else {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use torc_txn::LanguageId;
+pub use torc_txn::{Eviction, Size};
 
 use crate::base::id::BucketId;
 use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
@@ -87,6 +88,8 @@ pub struct Bucket {
     pub value_bytes_max: u32,
     /// Most siblings that a client put may leave.
     pub siblings_max: u32,
+    /// Only a consistent bucket has a limit.
+    pub size: Size,
 }
 
 impl Bucket {
@@ -112,6 +115,7 @@ impl Bucket {
             ttl_seconds: None,
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
+            size: Size::default(),
         }
     }
 
@@ -166,6 +170,7 @@ pub struct Catalog {
     /// Buckets that their first use will create (`cluster/databases.rs`). Lookups find them, but listings don't.
     unused: BTreeMap<BucketId, Arc<Bucket>>,
     databases: Databases,
+    events: u16,
 }
 
 impl Catalog {
@@ -206,6 +211,27 @@ impl Catalog {
             self.unused.insert(bucket.id, Arc::new(bucket));
         }
         self
+    }
+
+    /// The same catalog with these keyspace notifications.
+    #[must_use]
+    pub(crate) fn with_events(self, events: u16) -> Self {
+        Self { events, ..self }
+    }
+
+    /// Redis's `notify-keyspace-events`, as bits.
+    #[must_use]
+    pub fn events(&self) -> u16 {
+        self.events
+    }
+
+    /// A bit for each database that has this bucket.
+    #[must_use]
+    pub(crate) fn databases_of(&self, bucket: &Bucket) -> u16 {
+        let own = self.databases.iter().filter(|(_, name)| **name == bucket.name);
+        own.fold(0, |bits, (number, _)| {
+            bits | 1_u16.checked_shl((*number).into()).unwrap_or(0)
+        })
     }
 
     /// The buckets that their first use will create.

@@ -9,6 +9,10 @@ pub struct Stats {
     pub busy: u64,
     /// Jobs that this node has answered from its own records as a follower.
     pub stale_reads: u64,
+    /// Keys that this node has deleted as a leader, because their ttl had ended.
+    pub expired_keys: u64,
+    /// The same because their bucket was above its size.
+    pub evicted_keys: u64,
     /// Reads given up because their long answers did not fit the memory budget.
     pub over_budget: u64,
     /// Writes of other replicas and repairs that were refused, because too much waited for the store.

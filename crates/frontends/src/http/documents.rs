@@ -58,6 +58,8 @@ impl BucketView {
             ttl: bucket.ttl_seconds,
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
+            bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
+            eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
             items: None,
             bytes: None,

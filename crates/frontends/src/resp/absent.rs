@@ -18,25 +18,6 @@ pub(crate) struct Absent {
 #[rustfmt::skip]
 pub(crate) static ABSENT: &[Absent] = &[
     Absent {
-        what: "HyperLogLog or places",
-        names: &[
-            "geoadd", "geodist", "geohash", "geopos", "georadius", "georadius_ro", "georadiusbymember",
-            "georadiusbymember_ro", "geosearch", "geosearchstore", "pfadd", "pfcount", "pfmerge",
-        ],
-        instead: "sets and sorted sets",
-    },
-    Absent {
-        what: "dumps or moves between databases",
-        names: &["dump", "migrate", "move", "restore", "swapdb"],
-        instead: "COPY within a consistent bucket, and torc export and import for whole buckets",
-    },
-    Absent {
-        what: "expiry of single fields",
-        names: &["hexpire", "hexpireat", "hexpiretime", "hpersist", "hpexpire", "hpexpireat", "hpexpiretime", "hpttl",
-            "httl"],
-        instead: "expiry of whole keys",
-    },
-    Absent {
         what: "users",
         names: &["acl"],
         instead: "AUTH as a Redis without a password",
@@ -52,9 +33,9 @@ pub(crate) static ABSENT: &[Absent] = &[
         instead: "the ring, on which any node takes any command",
     },
     Absent {
-        what: "commands that look into the server",
-        names: &["latency", "memory", "module", "monitor", "slowlog"],
-        instead: "INFO, and over HTTP /v1/status and /metrics",
+        what: "modules or a trace of all commands",
+        names: &["module", "monitor"],
+        instead: "scripts, INFO and SLOWLOG",
     },
 ];
 

@@ -42,6 +42,7 @@ pub(crate) enum Needs {
     Subscribe,
     /// Each of its patterns.
     Patterns,
+    Monitor,
     Admin,
 }
 
@@ -93,6 +94,7 @@ pub(crate) fn check(
         Needs::Publish => allows(rights, Need::Publish(args.at(1))),
         Needs::Subscribe => each(&|channel| allows(rights, need_of_channel(channel))),
         Needs::Patterns => each(&|pattern| allows(rights, need_of_pattern(pattern, roster))),
+        Needs::Monitor => allows(rights, Need::Monitor),
         Needs::Admin => allows(rights, Need::Admin),
     }
 }

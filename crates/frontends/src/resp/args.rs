@@ -40,6 +40,14 @@ impl<'a> Args<'a> {
         self.frame.slice(start..end)
     }
 
+    /// The words from this one on, as a command of their own.
+    pub(crate) fn from(self, index: usize) -> Self {
+        Self {
+            spans: &self.spans[index..],
+            ..self
+        }
+    }
+
     /// All words.
     pub(crate) fn words(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
         (0..self.len()).map(move |index| self.at(index))
@@ -113,10 +121,10 @@ pub(crate) struct OwnedArgs {
 
 impl OwnedArgs {
     /// Words that are not next to one another.
-    pub(crate) fn of_words(words: &[Vec<u8>]) -> Self {
-        let mut frame = Vec::with_capacity(words.iter().map(Vec::len).sum());
+    pub(crate) fn of_words(words: &[impl AsRef<[u8]>]) -> Self {
+        let mut frame = Vec::with_capacity(words.iter().map(|word| word.as_ref().len()).sum());
         let mut spans = Vec::with_capacity(words.len());
-        for word in words {
+        for word in words.iter().map(AsRef::as_ref) {
             spans.push(Span {
                 start: frame.len() as u32,
                 length: word.len() as u32,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::access::{Need, allows};
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Conflict};
@@ -10,6 +11,7 @@ use torc_core::model::command::{Command, Target};
 use torc_core::model::keyspace::{ExpiryChange, Update, Want};
 use torc_core::model::seal::Seal;
 
+use crate::resp::access;
 use crate::resp::answer::{Answer, Gather, Gathering, Run, StringPart};
 use crate::resp::args::Args;
 use crate::resp::host::{Host, ServerFacts};
@@ -85,6 +87,24 @@ impl Call<'_> {
     /// The refusal of what only a consistent bucket can do.
     pub(crate) fn needs_agreement(&mut self, what: &str) -> Refused {
         self.session.needs_agreement(what, self.host)
+    }
+
+    /// For a form of a command that needs more than its row says.
+    ///
+    /// # Errors
+    /// NOPERM.
+    pub(crate) fn need(&mut self, need: Need<'_>) -> Result<(), Refused> {
+        let decided = allows(&self.host.identity().rights, need);
+        decided
+            .map(drop)
+            .map_err(|denied| access::refusal(self.spec, &denied, self.host))
+    }
+
+    /// # Errors
+    /// Some member lacks the feature.
+    pub(crate) fn need_feature(&self, feature: u64, what: &str) -> Result<(), Refused> {
+        let refused = || Refused::of(format!("ERR {what} works once all nodes are upgraded"));
+        self.host.has_feature(feature).then_some(()).ok_or_else(refused)
     }
 
     /// The key in word `index` of the connection's bucket.

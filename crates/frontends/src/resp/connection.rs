@@ -4,51 +4,49 @@
 
 mod admission;
 mod backlog;
+mod counting;
 mod dispatch;
 mod held;
 mod jobs;
 mod listening;
+mod memcached;
 mod overflow;
+mod reading;
+mod tracking;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use torc_core::base::features;
-use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
 
 use crate::resp::answer::{Answer, Joined, Next, Run, Turn};
-use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::call::Plan;
 use crate::resp::channels::Channels;
 use crate::resp::host::{Host, Ticket};
-use crate::resp::inline;
-use crate::resp::parser::{Parsed, Parser};
+use crate::resp::mailbox::ClientOrder;
+use crate::resp::memcached::{Framer, write_error};
+use crate::resp::parser::Parser;
 use crate::resp::refused::Refused;
 use crate::resp::reply_size::ReplySize;
 use crate::resp::session::Session;
+use crate::resp::shared::Shared;
 use crate::resp::slots::{Order, ReplyLength, Slot, Slots, State};
 use crate::resp::writer::{Protocol, Writer};
 use backlog::{Backlog, Step};
 use jobs::Gathered;
 use overflow::Overflow;
 
-/// Most commands taken from the input at once.
-const TURN_COMMANDS_MAX: usize = 64;
-/// For fewer commands it does not pay to look ahead.
-const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
-/// What follows a command of this length is taken out of its buffer: a slice of it would keep all of it in memory.
-const LARGE_BYTES: usize = 256 << 10;
-/// A bulk string may be this much longer than the longest value: it need not be a value. A longer one is not kept.
-const BULK_SLACK_BYTES: usize = 1 << 20;
-
 /// One client connection's protocol state.
 #[derive(Debug)]
 pub struct Connection {
     session: Session,
     parser: Parser,
+    /// Only for a client of memcached, which needs no parser.
+    framer: Option<Box<Framer>>,
     slots: Slots,
     reply_size: ReplySize,
     gathered: Option<Gathered>,
@@ -57,6 +55,8 @@ pub struct Connection {
     /// Reserved for the replies of the current job.
     reserved_bytes: usize,
     has_given_up: bool,
+    /// How CLIENT UNBLOCK wants the blocking command to end.
+    unblocked: Option<ClientOrder>,
     /// The last job got no answer from its bucket.
     has_timed_out: bool,
     overflow: Option<Overflow>,
@@ -82,14 +82,16 @@ impl Connection {
     /// A client that has just connected, and shares no channels with others.
     #[must_use]
     pub fn new(id: u64, address: String) -> Self {
-        Self::among(Arc::new(Channels::new(usize::MAX)), id, address)
+        Self::among(Arc::new(Shared::new(Arc::new(Channels::new(usize::MAX)))), id, address)
     }
 
-    /// A client that has just connected to a node with these channels.
+    /// A client that has just connected to a node, and shares this with its other clients.
     #[must_use]
-    pub fn among(channels: Arc<Channels>, id: u64, address: String) -> Self {
+    pub fn among(shared: Arc<Shared>, id: u64, address: String) -> Self {
         Self {
-            session: Session::new(id, address, channels),
+            session: Session::new(id, address, shared),
+            framer: None,
+            unblocked: None,
             parser: Parser::default(),
             slots: Slots::default(),
             reply_size: ReplySize::default(),
@@ -122,48 +124,6 @@ impl Connection {
         self.read_commands(input, host);
         self.end_turn(host);
         self.write_refusals();
-    }
-
-    fn read_commands(&mut self, input: &mut BytesMut, host: &mut dyn Host) {
-        let bulk_bytes_max = self.bulk_bytes_max(host.catalog());
-        if self.is_refusing() {
-            return self.drop_commands(input, bulk_bytes_max);
-        }
-        while self.backlog.is_empty() && self.wants_input() {
-            let room = self.room().min(TURN_COMMANDS_MAX);
-            let mut read = 0;
-            self.turn.clear();
-            let end = loop {
-                let parsed = self.parser.next(&input[read..], bulk_bytes_max);
-                match parsed {
-                    Parsed::Command { bytes, arguments } => {
-                        self.turn.push((bytes, arguments));
-                        read += bytes;
-                        if self.turn.len() >= room {
-                            break None;
-                        }
-                    }
-                    Parsed::Nothing { bytes } if self.turn.is_empty() => {
-                        drop(input.split_to(bytes));
-                        self.count_skipped(bytes, host);
-                    }
-                    Parsed::Incomplete if self.turn.is_empty() => {
-                        self.turn_away_stranger(input.len(), host);
-                        return;
-                    }
-                    end => break Some(end),
-                }
-            };
-            if self.turn.is_empty() {
-                self.inline(end, input, host);
-            } else {
-                let frame = input.split_to(read).freeze();
-                if read >= LARGE_BYTES {
-                    *input = BytesMut::from(&input[..]);
-                }
-                self.run_turn(&frame, host);
-            }
-        }
     }
 
     /// Takes a command's outcome.
@@ -210,67 +170,6 @@ impl Connection {
         self.slots.len()
     }
 
-    /// The longest bulk string that is read at all.
-    fn bulk_bytes_max(&mut self, catalog: &Arc<Catalog>) -> usize {
-        if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
-            let longest = catalog
-                .iter()
-                .chain(catalog.unused())
-                .map(|bucket| bucket.value_bytes_max)
-                .max();
-            self.bulk_bytes_max = longest.unwrap_or(VALUE_BYTES_MAX) as usize + BULK_SLACK_BYTES;
-            self.catalog = Some(Arc::clone(catalog));
-        }
-        self.bulk_bytes_max
-    }
-
-    /// Runs the commands found in `frame`.
-    fn run_turn(&mut self, frame: &Bytes, host: &mut dyn Host) {
-        let spans = self.parser.lend();
-        let turn = std::mem::take(&mut self.turn);
-        let commands = turn.iter().scan((0, 0), |(base, used), &(bytes, arguments)| {
-            let args = Args::new(frame, *base, &spans[*used..][..arguments]);
-            (*base, *used) = (*base + bytes, *used + arguments);
-            Some((args, bytes))
-        });
-        if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {
-            self.look_ahead(commands.clone().map(|(args, _)| args), host);
-        }
-        for (args, bytes) in commands {
-            if !self.backlog.is_empty() {
-                self.backlog.push(args.to_owned());
-            } else if !self.is_closing {
-                self.dispatch(args, bytes, host);
-            }
-        }
-        let used = turn.iter().map(|(_, arguments)| arguments).sum();
-        self.turn = turn;
-        self.parser.give_back(spans, used);
-        self.run_backlog(host);
-    }
-
-    /// What is at the front of the input and no array of bulk strings.
-    fn inline(&mut self, found: Option<Parsed>, input: &mut BytesMut, host: &mut dyn Host) {
-        match found {
-            Some(Parsed::Inline { arguments, .. }) if inline::is_http(&arguments) => {
-                // Whatever follows is the page's text, and would be run as commands.
-                self.speaks_http = true;
-                self.close("ERR this is HTTP, and this port speaks the Redis protocol");
-            }
-            Some(Parsed::Inline { bytes, arguments }) => {
-                drop(input.split_to(bytes));
-                let owned = OwnedArgs::of_words(&arguments);
-                self.dispatch(owned.args(), bytes, host);
-                self.run_backlog(host);
-            }
-            Some(Parsed::TooLong(too_long)) => self.refuse_too_long(too_long, host),
-            Some(Parsed::Broken(words)) => {
-                self.close(format!("ERR Protocol error: {words}"));
-            }
-            Some(Parsed::Command { .. } | Parsed::Nothing { .. } | Parsed::Incomplete) | None => {}
-        }
-    }
-
     /// Continues with the backlog while the connection's bounds allow.
     fn run_backlog(&mut self, host: &mut dyn Host) {
         while !self.backlog.is_empty()
@@ -299,6 +198,12 @@ impl Connection {
             self.seal();
         }
         self.start_job(host);
+        self.track_answered();
+        self.session
+            .mailbox
+            .is_blocked
+            .store(self.is_blocked() && self.unblocked.is_none(), Ordering::Relaxed);
+        self.session.tally.flush(&self.session.shared.statistics);
     }
 
     /// Does what a handler decided.
@@ -336,6 +241,10 @@ impl Connection {
                 self.release(false, host);
             }
             Plan::Pause(answer) => {
+                if matches!(answer, Answer::Errand(_)) {
+                    // It may change what the next commands mean.
+                    self.backlog.push_front(Step::Wait);
+                }
                 let length = ReplyLength::Short;
                 self.push(Order::BARRIER, State::Waiting(None), answer, bytes, length);
                 self.release(false, host);
@@ -346,6 +255,7 @@ impl Connection {
             }
             Plan::Job(run) => self.push_job(Run {
                 came_at: Some(host.now()),
+                since_us: host.time_us(),
                 ..run
             }),
         }
@@ -374,6 +284,10 @@ impl Connection {
                 host.submit(Ticket(self.slots.next_ticket()), command);
                 self.push(order, State::Running, answer, bytes, length);
             }
+            Next::Send(errand, answer) => {
+                host.send(Ticket(self.slots.next_ticket()), errand);
+                self.push(order, State::Running, answer, bytes, ReplyLength::Short);
+            }
         }
     }
 
@@ -389,6 +303,7 @@ impl Connection {
                 bytes,
                 length,
                 is_in_parts: false,
+                begun: None,
             },
         );
     }
@@ -424,14 +339,12 @@ impl Connection {
             room,
             over_budget: &mut self.over_budget,
         };
-        if let Next::Ask(command, answer) = answer.on(outcome, &mut turn) {
+        let next = answer.on(outcome, &mut turn);
+        if let Next::Ask(_, answer) | Next::Send(_, answer) = &next {
             let before_part = std::mem::replace(&mut held, answer.held_bytes());
             self.slots.hold(index, before_part, held);
             if self.has_room_for(held) {
-                let slot = self.slots.slot(index);
-                (slot.answer, slot.is_in_parts) = (answer, true);
-                host.submit(ticket, command);
-                return;
+                return self.go_on_with(index, next, host);
             }
             self.refuse_reply(index == 0, before, false);
         }
@@ -447,6 +360,9 @@ impl Connection {
         if is_one_reply {
             self.reserve_reply(index == 0, before, has_changed);
         }
+        let out = if index == 0 { &self.output } else { &self.scratch };
+        self.session
+            .count_begun(self.slots.slot(index).begun.take(), &out[before..], host);
         let order = self.slots.complete(index);
         if index > 0 {
             self.slots.keep(index, self.scratch.split().freeze());
@@ -460,6 +376,24 @@ impl Connection {
         if index == 0 {
             self.slots.pop();
             self.release(order == Order::BARRIER, host);
+        }
+    }
+
+    /// Starts the next part of a slot's command.
+    fn go_on_with(&mut self, index: usize, next: Next, host: &mut dyn Host) {
+        let ticket = Ticket(self.slots.ticket_of(index));
+        let slot = self.slots.slot(index);
+        slot.is_in_parts = true;
+        match next {
+            Next::Ask(command, answer) => {
+                slot.answer = answer;
+                host.submit(ticket, command);
+            }
+            Next::Send(errand, answer) => {
+                slot.answer = answer;
+                host.send(ticket, errand);
+            }
+            Next::Done => {}
         }
     }
 
@@ -482,10 +416,14 @@ impl Connection {
                 host.submit(Ticket(self.slots.ticket_of(0)), *command);
                 return;
             }
-            let answer = std::mem::replace(&mut slot.answer, Answer::Silent);
+            let answer = std::mem::replace(&mut slot.answer, Answer::Told);
+            if let Answer::Errand(errand) = answer {
+                return host.send(Ticket(self.slots.ticket_of(0)), *errand);
+            }
             let protocol = slot.protocol;
             let out = &mut self.output;
             answer.without_outcome(&mut Writer { out, protocol }, &self.session);
+            self.session.count_begun(slot.begun.take(), b"", host);
             self.slots.complete(0);
             self.slots.pop();
             barrier_is_done = true;
@@ -508,7 +446,11 @@ impl Connection {
     }
 
     fn refuse(&mut self, refused: &Refused) {
-        self.answer(|writer| writer.error(&refused.0));
+        self.session.shared.statistics.note_error(refused.0.as_bytes());
+        match self.framer {
+            Some(_) => self.answer(|writer| write_error(writer.out, &refused.0)),
+            None => self.answer(|writer| writer.error(&refused.0)),
+        }
     }
 
     fn answer(&mut self, write: impl FnOnce(&mut Writer<'_>)) {
@@ -537,6 +479,12 @@ impl Connection {
             bytes,
             ReplyLength::Short,
         );
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.session.shared.mailboxes.close(self.session.id);
     }
 }
 

@@ -14,6 +14,7 @@ use torc_redis::JobLimits;
 
 use crate::resp::answer::KeyCounts;
 use crate::resp::discovery::Discovery;
+use crate::resp::errand::Errand;
 use crate::resp::hash_cursors::HashCursors;
 use crate::resp::scope::Scope;
 
@@ -25,6 +26,8 @@ pub trait Host {
     /// Hands a command to the core. Its outcome comes later by [`super::Connection::on_outcome`], never from inside
     /// this call.
     fn submit(&mut self, ticket: Ticket, command: Command);
+    /// The same for an errand.
+    fn send(&mut self, ticket: Ticket, errand: Errand);
     /// The outcome of a command that can be answered inside this call; `None`: submit it.
     fn answer_now(&mut self, command: &Command) -> Option<Outcome>;
     /// Shows a string of a bucket, or that there is none, if that can be known inside this call; false: submit a get.
@@ -66,6 +69,10 @@ pub trait Host {
     fn seals(&self) -> &Seals;
     /// The wall clock.
     fn now(&self) -> Wall;
+    /// Microseconds of a clock that never steps back.
+    fn time_us(&self) -> u64 {
+        self.now().0 * 1_000
+    }
     /// About the node; asked for only where a client wants to know.
     fn facts(&self) -> ServerFacts;
     /// 64 random bits.
@@ -129,8 +136,10 @@ pub struct ServerFacts {
     pub connections_max: usize,
     /// The memory budget, in bytes.
     pub memory_bytes_max: u64,
-    /// Commands since the start.
-    pub requests: u64,
+    /// Keys that it has deleted as a leader, because their ttl had ended.
+    pub expired_keys: u64,
+    /// The same because their bucket was above its size.
+    pub evicted_keys: u64,
     /// Connections accepted since the start.
     pub connections: u64,
     /// Open connections of Redis clients: number, address and name.

@@ -5,11 +5,12 @@
 //! ```text
 //! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE
 //! 3 | id, u64 BE → "address name"      4 → nothing: Sentinel has clients      5 | id, u64 BE → user
+//! 6 | id, u64 BE → nothing: it has subscriptions
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
@@ -20,11 +21,13 @@ use torc_redis::glob;
 
 use crate::resp::channels::{Kind, NAME_BYTES_MAX, pattern_steps};
 use crate::resp::matcher::MATCH_STEPS_MAX;
+use crate::resp::shared::lock;
 
 const PATTERN: u8 = Kind::Pattern as u8;
 const CLIENT: u8 = 3;
 const SENTINEL: u8 = 4;
 const USER: u8 = 5;
+const SUBSCRIBER: u8 = 6;
 /// A peer's entry's memory beyond its key and value: a slot in two maps.
 const ENTRY_BYTES: usize = 256;
 /// An address and a client's name.
@@ -44,6 +47,8 @@ pub struct Roster {
 struct Unsent {
     changes: BTreeMap<Bytes, Option<Bytes>>,
     waker: Option<Waker>,
+    /// The clients of this node that have subscriptions.
+    subscribers: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -102,6 +107,26 @@ impl Roster {
         if self.has_users.load(Ordering::Relaxed) {
             self.change(key(USER, &id.to_be_bytes()), user.map(|user| user.to_owned().into()));
         }
+    }
+
+    /// A client of this node begins or ceases to have subscriptions.
+    pub(super) fn note_subscriber(&self, id: u64, is_subscriber: bool) {
+        self.change(key(SUBSCRIBER, &id.to_be_bytes()), is_subscriber.then(Bytes::new));
+        let own = &mut lock(&self.own).subscribers;
+        if is_subscriber {
+            own.insert(id)
+        } else {
+            own.remove(&id)
+        };
+    }
+
+    /// Those of all nodes.
+    pub(super) fn subscriber_ids(&self) -> BTreeSet<u64> {
+        let mut ids = lock(&self.own).subscribers.clone();
+        let others = lock(&self.others);
+        let entries = others.tables.values().flat_map(|table| tagged(table, SUBSCRIBER));
+        ids.extend(entries.filter_map(|(key, _)| subscriber(key)));
+        ids
     }
 
     /// Sets the number of a name's subscribers at this node.
@@ -259,7 +284,10 @@ fn weight(key: &[u8], value: &[u8]) -> usize {
 }
 
 fn is_known(key: &[u8], value: &[u8]) -> bool {
-    count(key, value).is_some() || client(key, value).is_some() || user(key, value).is_some()
+    count(key, value).is_some()
+        || client(key, value).is_some()
+        || user(key, value).is_some()
+        || subscriber(key).is_some()
 }
 
 fn count(key: &[u8], value: &[u8]) -> Option<u64> {
@@ -282,8 +310,8 @@ fn user(key: &[u8], value: &[u8]) -> Option<(u64, Arc<str>)> {
     Some((id, name.into()))
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+fn subscriber(key: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(key.strip_prefix(&[SUBSCRIBER])?.try_into().ok()?))
 }
 
 #[cfg(test)]

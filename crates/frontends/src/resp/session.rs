@@ -15,7 +15,11 @@ use crate::resp::access;
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::channels::{Channels, Subscriber};
 use crate::resp::host::Host;
+use crate::resp::mailbox::Mailbox;
 use crate::resp::refused::Refused;
+use crate::resp::shared::Shared;
+use crate::resp::statistics::Tally;
+use crate::resp::tracking::Tracking;
 use crate::resp::watches::Watches;
 use crate::resp::writer::Protocol;
 
@@ -49,6 +53,12 @@ pub(crate) struct Session {
     pub watches: Watches,
     /// The node's channels.
     pub channels: Arc<Channels>,
+    /// All else that the node's connections share.
+    pub shared: Arc<Shared>,
+    pub mailbox: Arc<Mailbox>,
+    pub tally: Tally,
+    /// CLIENT TRACKING.
+    pub tracking: Option<Box<Tracking>>,
     /// Its subscriptions, if it has any.
     pub subscriber: Option<Subscriber>,
     /// The work of this turn. A step takes some nanoseconds, like matching one byte of a pattern.
@@ -190,7 +200,7 @@ impl Transaction {
 
 impl Session {
     /// A fresh connection's session, in database 0.
-    pub(crate) fn new(id: u64, address: String, channels: Arc<Channels>) -> Self {
+    pub(crate) fn new(id: u64, address: String, shared: Arc<Shared>) -> Self {
         Self {
             id,
             address,
@@ -206,7 +216,11 @@ impl Session {
             last_written_at: 0,
             transaction: None,
             watches: Watches::default(),
-            channels,
+            channels: Arc::clone(&shared.channels),
+            mailbox: shared.mailboxes.open(id),
+            shared,
+            tally: Tally::default(),
+            tracking: None,
             subscriber: None,
             steps: 0,
             lead_bytes: 0,
@@ -219,7 +233,8 @@ impl Session {
 
     /// As if just connected (RESET).
     pub(crate) fn reset(&mut self) {
-        let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.channels));
+        self.tally.flush(&self.shared.statistics);
+        let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.shared));
         *self = Self {
             steps: self.steps,
             ..fresh
@@ -232,8 +247,13 @@ impl Session {
     /// There is no such bucket.
     pub(crate) fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
         choice.check(catalog)?;
-        (self.choice, self.bucket) = (choice, None);
+        self.keep_to(choice);
         Ok(())
+    }
+
+    /// Chooses a bucket that need not exist yet.
+    pub(crate) fn keep_to(&mut self, choice: Choice) {
+        (self.choice, self.bucket) = (choice, None);
     }
 
     /// The number of its database; 0 for a bucket that was chosen by name.

@@ -9,6 +9,7 @@ use torc_core::base::id::BucketId;
 use torc_core::model::command::Command;
 
 use crate::resp::answer::Answer;
+use crate::resp::table::CommandSpec;
 use crate::resp::writer::Protocol;
 
 /// A command without a reply, or with one that is not yet sent.
@@ -26,6 +27,18 @@ pub(crate) struct Slot {
     pub length: ReplyLength,
     /// More than one thing was asked of the core.
     pub is_in_parts: bool,
+    /// `None` for one that is counted already, or with its job.
+    pub begun: Option<Begun>,
+}
+
+/// What the statistics need of a command that has no reply yet.
+#[derive(Debug)]
+pub(crate) struct Begun {
+    pub spec: &'static CommandSpec,
+    pub since_us: u64,
+    /// Its first argument.
+    pub key: Bytes,
+    pub words: usize,
 }
 
 /// How long a reply may be.
@@ -164,6 +177,11 @@ impl Slots {
     /// The ticket of a slot.
     pub(crate) fn ticket_of(&self, index: usize) -> u64 {
         self.first + index as u64
+    }
+
+    /// The newest slot.
+    pub(crate) fn last(&mut self) -> Option<&mut Slot> {
+        self.slots.back_mut()
     }
 
     /// The oldest slot.

@@ -5,10 +5,13 @@ use std::sync::LazyLock;
 
 use torc_redis::{Spec, flags};
 
-use crate::resp::access::Needs::{self, Admin, Key, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write};
+use crate::resp::access::Needs::{
+    self, Admin, Key, Monitor, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write,
+};
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::{
-    about, auth, client, cluster, config, hashes, keys, messages, scans, sentinel, server, strings, torc, transactions,
+    about, auth, client, cluster, config, databases, hashes, info, keys, messages, scans, sentinel, server, statistics,
+    strings, torc, transactions,
 };
 use crate::resp::refused::Refused;
 
@@ -20,37 +23,41 @@ const NAME_BYTES_MAX: usize = 32;
 const SLOTS: usize = 1_024;
 
 /// Changes data.
-pub(crate) const WRITE: u16 = flags::WRITE as u16;
+pub(crate) const WRITE: u32 = flags::WRITE as u32;
 /// Reads data.
-pub(crate) const READ: u16 = flags::READ as u16;
+pub(crate) const READ: u32 = flags::READ as u32;
 /// Constant time.
-pub(crate) const FAST: u16 = flags::FAST as u16;
+pub(crate) const FAST: u32 = flags::FAST as u32;
 /// It runs a script.
-pub(crate) const SCRIPT: u16 = flags::SCRIPT as u16;
+pub(crate) const SCRIPT: u32 = flags::SCRIPT as u32;
 /// In a consistent bucket it goes into a job.
-pub(crate) const DATA: u16 = 1 << 8;
+pub(crate) const DATA: u32 = 1 << 8;
 /// It goes into the job of a transaction, although the connection runs it otherwise.
-pub(crate) const IN_JOB: u16 = 1 << 9;
+pub(crate) const IN_JOB: u32 = 1 << 9;
 /// It may wait for other clients.
-pub(crate) const BLOCKING: u16 = 1 << 10;
+pub(crate) const BLOCKING: u32 = 1 << 10;
 /// MULTI does not queue it.
-pub(crate) const AT_ONCE: u16 = 1 << 11;
+pub(crate) const AT_ONCE: u32 = 1 << 11;
 /// MULTI refuses it.
-pub(crate) const NO_MULTI: u16 = 1 << 12;
+pub(crate) const NO_MULTI: u32 = 1 << 12;
 /// It begins only when all commands before it are answered.
-pub(crate) const IN_TURN: u16 = 1 << 13;
+pub(crate) const IN_TURN: u32 = 1 << 13;
 /// A subscriber may send it in RESP2.
-pub(crate) const SUBSCRIBED: u16 = 1 << 14;
+pub(crate) const SUBSCRIBED: u32 = 1 << 14;
 /// Only a secured node has it.
-pub(crate) const SECURED: u16 = 1 << 15;
-const LISTENS: u16 = NO_MULTI | IN_TURN | SUBSCRIBED;
+pub(crate) const SECURED: u32 = 1 << 15;
+/// COPY: with some arguments it reaches beyond its bucket, and its handler runs it.
+pub(crate) const ACROSS: u32 = 1 << 16;
+const LISTENS: u32 = NO_MULTI | IN_TURN | SUBSCRIBED;
 
 /// The commands of which the audit log has some form.
 const AUDITED: &[&str] = &[
     "flushall",
     "flushdb",
     "function",
+    "migrate",
     "script",
+    "swapdb",
     "torc.export",
     "torc.import",
 ];
@@ -60,10 +67,12 @@ const AUDITED: &[&str] = &[
 pub(crate) struct CommandSpec {
     /// In lower case.
     pub name: &'static str,
+    /// Its place in [`COMMANDS`].
+    pub number: u16,
     /// Arguments including the name; negative: at least that many.
     pub arity: i8,
     /// Those above, and those of `torc_redis`.
-    pub flags: u16,
+    pub flags: u32,
     /// What a client of a secured node must have.
     pub needs: Needs,
     pub is_audited: bool,
@@ -81,8 +90,12 @@ impl CommandSpec {
     fn on_data(spec: &Spec) -> Self {
         Self {
             name: spec.name,
+            number: 0,
             arity: spec.arity,
-            flags: u16::from(spec.flags) | DATA | if spec.is_blocking() { BLOCKING } else { 0 },
+            flags: u32::from(spec.flags)
+                | DATA
+                | if spec.name == "copy" { ACROSS } else { 0 }
+                | if spec.is_blocking() { BLOCKING } else { 0 },
             needs: Needs::of(spec.need),
             is_audited: false,
             keys: spec.keys,
@@ -109,7 +122,7 @@ impl CommandSpec {
     }
 
     /// True if all the flags are set.
-    pub(crate) fn has(&self, flags: u16) -> bool {
+    pub(crate) fn has(&self, flags: u32) -> bool {
         self.flags & flags == flags
     }
 }
@@ -121,7 +134,7 @@ const ALL: (i8, i8, i8) = (1, -1, 1);
 const fn spec(
     (name, needs): (&'static str, Needs),
     arity: i8,
-    flags: u16,
+    flags: u32,
     keys: (i8, i8, i8),
     group: &'static str,
     handler: Handler,
@@ -129,6 +142,7 @@ const fn spec(
 ) -> CommandSpec {
     CommandSpec {
         name,
+        number: 0,
         arity,
         flags,
         needs,
@@ -161,18 +175,24 @@ static AVAILABLE: &[(&str, Handler)] = &[
     ("keys", scans::keys), ("randomkey", scans::randomkey), ("scan", scans::scan),
     ("dbsize", scans::dbsize), ("flushall", scans::flush), ("flushdb", scans::flush),
     ("function", server::function),
+    ("copy", databases::copy), ("memory", keys::memory),
 ];
 
 /// The commands that a connection runs itself, in any bucket.
 #[rustfmt::skip]
 static OWN: &[CommandSpec] = &[
+    spec(("move", Write), 3, WRITE | NO_MULTI, ONE, "generic", databases::move_key, "Copies a key to another database, and then deletes it"),
+    spec(("migrate", Admin), -6, WRITE | NO_MULTI, (3, 3, 1), "generic", databases::migrate, "Copies keys to another server, and then deletes them"),
+    spec(("swapdb", Admin), 3, WRITE | NO_MULTI | IN_TURN, NONE, "server", databases::swapdb, "Swaps the buckets of two databases"),
+    spec(("slowlog", Monitor), -2, IN_TURN, NONE, "server", statistics::slowlog, "This node's last slow commands: GET LEN RESET"),
+    spec(("latency", Monitor), -2, IN_TURN, NONE, "server", statistics::latency, "How long commands take here: LATEST HISTORY HISTOGRAM RESET DOCTOR"),
     spec(("wait", Key), 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
     spec(("command", Key), -1, 0, NONE, "server", about::command,
         "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
     spec(("config", Key), -2, 0, NONE, "server", config::config,
         "GET of what clients ask for; torc.toml is the configuration"),
     spec(("debug", Admin), -2, 0, NONE, "server", server::debug, "Not in Torc"),
-    spec(("info", Key), -1, 0, NONE, "server", about::info, "About this node"),
+    spec(("info", Key), -1, 0, NONE, "server", info::info, "About this node"),
     spec(("time", Key), 1, FAST, NONE, "server", server::time, "Seconds since 1970 and microseconds"),
     spec(("role", Key), 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
     spec(("sentinel", Key), -2, 0, NONE, "sentinel", sentinel::sentinel,
@@ -186,7 +206,7 @@ static OWN: &[CommandSpec] = &[
     spec(("auth", Nothing), -2, FAST, NONE, "connection", auth::auth,
         "Shows a key, which an unsecured node does not need"),
     spec(("client", Key), -2, 0, NONE, "connection", client::client,
-        "About connections: ID INFO LIST GETNAME SETNAME SETINFO"),
+        "About connections: ID INFO LIST KILL UNBLOCK TRACKING SETNAME SETINFO"),
     spec(("echo", Key), 2, FAST, NONE, "connection", server::echo, "Its argument"),
     spec(("hello", Nothing), -1, FAST, NONE, "connection", client::hello,
         "Chooses the protocol: 2 or 3, AUTH, SETNAME"),
@@ -227,11 +247,13 @@ static OWN: &[CommandSpec] = &[
 pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
     let on_data = torc_redis::commands().filter(|spec| OWN.iter().all(|own| own.name != spec.name));
     let all = on_data.map(CommandSpec::on_data).chain(OWN.iter().copied());
-    all.map(|spec| CommandSpec {
-        is_audited: AUDITED.contains(&spec.name),
-        ..spec
-    })
-    .collect()
+    all.zip(0..)
+        .map(|(spec, number)| CommandSpec {
+            number,
+            is_audited: AUDITED.contains(&spec.name),
+            ..spec
+        })
+        .collect()
 });
 
 type Index = [Option<&'static CommandSpec>; SLOTS];

@@ -18,6 +18,7 @@ use crate::collection::Collection;
 use crate::collection::rows::packed;
 use crate::error::{Error, Result};
 use crate::limits::EXPIRED_FIELDS_MAX;
+use crate::notifications::notify;
 use crate::tx::Tx;
 
 const BY_FIELD: u64 = 0;
@@ -76,6 +77,7 @@ impl Collection<'_> {
             self.remove(&field).await?.then_some(()).ok_or(Error::DAMAGED)?;
         }
         self.save().await?;
+        notify(self.tx, "hexpired", &[]);
         Self::open_as_stored(self.tx, self.key, &[Kind::Hash]).await
     }
 
@@ -124,7 +126,10 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         tx.delete(name);
         if !key.starts_with(UNFINISHED) {
             // A key of another type, or a damaged one, must not hold up the others.
-            let _ = tx.operation(Collection::open(tx, &key, Kind::Hash)).await;
+            if let Ok(hash) = tx.operation(Collection::open(tx, &key, Kind::Hash)).await {
+                // More of its fields may be due at the same time.
+                hash.enter_in_index();
+            }
         }
     }
     from < now

@@ -63,8 +63,8 @@ impl Parts<'_> {
 
     /// Deletes the part of a text, if it has one.
     pub(crate) fn release(&self, text: &Text) {
-        if let Text::Long { part, .. } = text {
-            self.delete(*part);
+        if let (Text::Long { part, length }, Some(id)) = (text, self.id.get()) {
+            self.tx.delete_unread(self.name(id, *part), *length);
         }
     }
 

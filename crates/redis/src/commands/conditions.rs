@@ -69,9 +69,17 @@ async fn delex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let unknown = Error::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     let is_allowed = match &words[2..] {
         [] => true,
-        [option, operand] => Condition::of(option, operand)
-            .ok_or(unknown)?
-            .holds(tx.head(&words[1]).await?.as_ref())?,
+        [option, operand] => Condition::of(option, operand).ok_or(unknown)?.holds(
+            tx.head_of(&words[1], Kind::String)
+                .await
+                .map_err(|error| match error {
+                    torc_txn::Error::WrongKind => {
+                        Error::fixed("ERR Key should be of string type if conditions are specified")
+                    }
+                    error => error.into(),
+                })?
+                .as_ref(),
+        )?,
         _ => return Err(Error::arity("delex")),
     };
     Ok(Reply::flag(is_allowed && tx.remove(&words[1]).await?))

@@ -16,7 +16,7 @@ use crate::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
-    spec!("copy", -3, WRITE | GROWS, TWO, "generic", copy, "Copies a key within its bucket: REPLACE"),
+    spec!("copy", -3, WRITE | GROWS, TWO, "generic", copy, "Copies a key: DB REPLACE"),
     spec!("del", -2, WRITE, ALL, "generic", del, "Deletes keys; answers how many were there"),
     spec!("exists", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
     spec!("object", -2, READ, SECOND, "generic", object, "ENCODING: Redis's nearest word for how a key is stored"),
@@ -93,7 +93,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         Some(word) if word.is("db") => {
             options.next().ok_or(Error::SYNTAX)?.integer()?;
             return Err(Error::fixed(
-                "ERR Copying to another database is not allowed in cluster mode",
+                "ERR a transaction or script can't copy to another database; send COPY by itself",
             ));
         }
         Some(_) => return Err(Error::SYNTAX),
@@ -153,9 +153,7 @@ async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         (None, _) => Ok(Reply::Nil),
         (Some(head), "encoding") => Ok(Reply::bulk(encoding(&head))),
         (Some(_), "refcount") => Ok(Reply::Integer(1)),
-        (Some(_), _) => Err(Error::fixed(
-            "ERR Torc evicts no keys, so it does not track when or how often a key is used",
-        )),
+        (Some(_), _) => Err(Error::fixed("ERR Torc does not store when or how often a key is used")),
     }
 }
 

@@ -1,21 +1,44 @@
-//! A bucket's keyspace statistics for INFO.
+//! What nodes ask about a bucket's keys: statistics for INFO, and changes for clients that cache.
 
 use bytes::Bytes;
+use torc_txn::ChangeCursor;
 
 use crate::error::Result;
-use crate::flags::READ;
+use crate::flags::{NO_SCRIPT, READ};
 use crate::reply::Reply;
 use crate::table::{NONE, Spec, spec};
 use crate::tx::Tx;
+use crate::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.keyspace", 1, READ, NONE, "torc", keyspace,
-        "Keys, how many of them expire, and their mean ttl in milliseconds"),
+        "Keys, how many of them expire, their mean ttl in milliseconds, and the size of a bucket with a limit"),
+    spec!("torc.changed", 3, READ | NO_SCRIPT, NONE, "torc", changed, "Serves CLIENT TRACKING"),
 ];
 
 async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
     let counted = tx.statistics().await;
     let numbers = [counted.keys, counted.expiring_keys, counted.mean_ttl_ms];
-    Ok(Reply::Array(numbers.map(Reply::unsigned).into()))
+    Ok(Reply::Array(
+        numbers
+            .into_iter()
+            .chain(tx.size_bytes())
+            .map(Reply::unsigned)
+            .collect(),
+    ))
+}
+
+/// `list number`: answers the next cursor, and the keys that have changed after this one, or nil for any key.
+async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (list, number) = (words[1].integer()? as u64, words[2].integer()? as u64);
+    let (keys, next) = tx.changed_after(ChangeCursor { list, number });
+    let keys = keys.map_or(Reply::Nil, |keys| {
+        Reply::Array(keys.into_iter().map(Reply::Bulk).collect())
+    });
+    Ok(Reply::Array(vec![
+        Reply::unsigned(next.list),
+        Reply::unsigned(next.number),
+        keys,
+    ]))
 }

@@ -36,6 +36,7 @@ pub(crate) static FILES: &[&[Spec]] = &[
     collections::sorted_sets::SPECS,
     collections::streams::SPECS,
     crate::backup::SPECS,
+    crate::memcached::SPECS,
     bitfields::SPECS,
     bits::SPECS,
     conditions::SPECS,

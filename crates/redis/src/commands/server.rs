@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
+use crate::channels::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, MAY_WRITE, NO_DATA, READ, WRITE};
 use crate::reply::Reply;
@@ -63,8 +63,8 @@ async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if let Some(caller) = tx.caller() {
         caller.check_channel(&words[1])?;
     }
-    if is_sentinel_channel(&words[1]) {
-        return Err(Error::fixed(SENTINEL_CHANNEL_REFUSAL));
+    if let Some(refusal) = refusal_of_channel(&words[1]) {
+        return Err(Error::fixed(refusal));
     }
     // A copy, because a slice would keep the whole record or job that it came from.
     tx.publish([prefix, &words[1]].concat().into(), Bytes::copy_from_slice(&words[2]));

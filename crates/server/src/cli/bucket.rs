@@ -5,13 +5,14 @@ use comfy_table::{Table, TableStyle};
 use http::Method;
 use serde_json::{Value, json};
 use torc_core::base::limits::REPLICAS_MAX;
-use torc_core::model::bucket::POOL;
+use torc_core::model::bucket::{Eviction, POOL};
 use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};
 use super::terminal::{note, one_line};
 use super::{Session, cluster, percent, print_line, tables, typed, values};
+use crate::config::ByteSize;
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
@@ -63,6 +64,12 @@ pub struct Settings {
     /// Most siblings that a put may leave [new buckets: 100]
     #[arg(long, value_name = "COUNT")]
     siblings_max: Option<u32>,
+    /// Size of a consistent bucket, such as 10GiB; 0 for no limit [new buckets: 0]
+    #[arg(long, value_name = "SIZE", value_parser = ByteSize::parse)]
+    bytes_max: Option<ByteSize>,
+    /// Which keys are evicted at that size, as Redis's maxmemory-policy [new buckets: noeviction]
+    #[arg(long, value_name = "POLICY", value_parser = Eviction::NAMES)]
+    eviction: Option<String>,
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
@@ -94,6 +101,8 @@ impl Settings {
             ttl: self.ttl,
             value_bytes_max: self.value_bytes_max,
             siblings_max: self.siblings_max,
+            bytes_max: self.bytes_max.map(|size| size.0),
+            eviction: self.eviction.clone(),
             placement: self.placement.clone(),
         }
     }

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::BUCKETS_MAX;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
 use super::problem::Problem;
-use super::{Config, Storage};
+use super::{ByteSize, Config, Storage};
 
 /// The id of the first entry, if it names none.
 const FIRST_ID: u32 = 16;
@@ -31,6 +31,8 @@ pub struct BucketConfig {
     pub ttl_seconds: Option<u64>,
     pub value_bytes_max: Option<u32>,
     pub siblings_max: Option<u32>,
+    pub bytes_max: Option<ByteSize>,
+    pub eviction: Option<String>,
 }
 
 impl BucketConfig {
@@ -61,6 +63,10 @@ impl BucketConfig {
         bucket.ttl_seconds = self.ttl_seconds;
         bucket.value_bytes_max = self.value_bytes_max.unwrap_or(bucket.value_bytes_max);
         bucket.siblings_max = self.siblings_max.unwrap_or(bucket.siblings_max);
+        bucket.size = Size {
+            bytes_max: self.bytes_max.map_or(0, |size| size.0),
+            eviction: self.eviction.as_deref().and_then(Eviction::named).unwrap_or_default(),
+        };
         match bucket.mode {
             Mode::Available => bucket,
             // The other settings ask for less than every consistent bucket gives.
@@ -68,6 +74,7 @@ impl BucketConfig {
                 n: bucket.n,
                 ttl_seconds: bucket.ttl_seconds,
                 value_bytes_max: bucket.value_bytes_max,
+                size: bucket.size,
                 ..Bucket::consistent(bucket.id, &bucket.name)
             },
         }
@@ -165,6 +172,13 @@ fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
             format!("bucket {name} is `synced` in `memory`"),
             "nothing of such a bucket is on disk",
             "leave `durability` out, or write `storage = \"disk\"`",
+        ));
+    }
+    if bucket.mode == Mode::Available && bucket.size != Size::default() {
+        problems.push(Problem::new(
+            format!("bucket {name} is available, and has `bytes_max` or `eviction`"),
+            "replicas must agree on what they evict",
+            "write `mode = \"consistent\"`, or use `ttl_seconds`",
         ));
     }
     for (field, quorum) in [("r", bucket.r), ("w", bucket.w)] {

@@ -306,6 +306,12 @@ pub const FIELDS: &[Field] = &[
         "The DNS name that both ends of such a link must have in their certificates",
     ),
     field(
+        "memcached.bucket",
+        Kind::Text,
+        "",
+        "The consistent bucket that the [memcached port](memcached.md) serves. Without one the port is closed",
+    ),
+    field(
         "dynamodb.enabled",
         Kind::Flag,
         "true",

@@ -1,6 +1,7 @@
 //! The fields of `[[members]]` and `[[buckets]]` entries, which only the file can set.
 
 use torc_core::base::limits::{REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX};
+use torc_core::model::bucket::Eviction;
 
 use super::fields::{CAPACITY, Field, Kind, PORT, field};
 
@@ -28,7 +29,7 @@ pub const LISTED_FIELDS: &[Field] = &[
         "buckets.mode",
         Kind::Choice(&["available", "consistent"]),
         "available",
-        "Or `consistent`, which uses only `n`, `ttl_seconds` and `value_bytes_max` of the fields below",
+        "Or `consistent`, which ignores `r`, `w`, `conflict`, `durability`, `storage` and `siblings_max`",
     ),
     field(
         "buckets.n",
@@ -83,5 +84,17 @@ pub const LISTED_FIELDS: &[Field] = &[
         Kind::Number(1, SIBLINGS_MAX_MAX as i64),
         "100",
         "The maximum number of siblings that a client's put may leave",
+    ),
+    field(
+        "buckets.bytes_max",
+        Kind::Size(1, 1 << 60),
+        "",
+        "The [size](../guide/cache.md) of a consistent bucket",
+    ),
+    field(
+        "buckets.eviction",
+        Kind::Choice(&Eviction::NAMES),
+        "noeviction",
+        "Which keys it evicts at that size",
     ),
 ];

@@ -10,6 +10,7 @@ pub mod home;
 mod layers;
 mod listed_fields;
 mod members;
+mod memcached;
 pub mod memory;
 mod migration;
 mod problem;
@@ -41,6 +42,7 @@ pub use directory::why_not_opened;
 use dynamodb::DynamoDbConfig;
 pub use layers::{Layers, list};
 use members::MemberConfig;
+use memcached::MemcachedConfig;
 pub use migration::{migration_command, needs_migration};
 pub use problem::{Problem, Problems};
 pub use redis::RedisMode;
@@ -58,6 +60,8 @@ pub const HTTP_PORT: u16 = 2;
 pub const RESP_PORT: u16 = 3;
 /// The DynamoDB port's offset from the base port.
 pub const DYNAMODB_PORT: u16 = 4;
+/// The memcached port's offset from the base port.
+pub const MEMCACHED_PORT: u16 = 5;
 
 /// The configuration of one node; `fields.rs` says what each field is for.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -102,6 +106,7 @@ pub struct Config {
     pub allow: Vec<Allow>,
     pub tls: TlsConfig,
     pub dynamodb: DynamoDbConfig,
+    pub memcached: MemcachedConfig,
     pub clock: ClockConfig,
     pub limits: LimitsConfig,
     pub scaling: ScalingConfig,
@@ -207,6 +212,7 @@ impl Default for Config {
             allow: Vec::new(),
             tls: TlsConfig::default(),
             dynamodb: DynamoDbConfig::default(),
+            memcached: MemcachedConfig::default(),
             clock: ClockConfig::default(),
             limits: LimitsConfig::default(),
             scaling: ScalingConfig::default(),

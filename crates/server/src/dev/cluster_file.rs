@@ -6,7 +6,7 @@ use comfy_table::{Table, TableStyle};
 use serde::{Deserialize, Serialize};
 
 use super::plan::NodePlan;
-use crate::config::{DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::config::{DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
 use crate::http_client::Endpoint;
 
 /// One node of the file.
@@ -22,6 +22,9 @@ pub struct Entry {
     /// Only if the node is to serve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dynamodb: Option<String>,
+    /// Likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    memcached: Option<String>,
     /// Only in a secured cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     admin_socket: Option<String>,
@@ -43,6 +46,7 @@ impl Entry {
             http: node.address(HTTP_PORT),
             resp: node.address(RESP_PORT),
             dynamodb: node.serves_dynamodb().then(|| node.address(DYNAMODB_PORT)),
+            memcached: node.serves_memcached().then(|| node.address(MEMCACHED_PORT)),
             admin_socket: node.admin_socket().map(|path| path.display().to_string()),
         }
     }
@@ -76,12 +80,27 @@ pub fn read(dir: &Path) -> Vec<Entry> {
 /// Prints nodes as a table.
 pub fn print(nodes: &[Entry]) {
     let mut table = Table::new();
-    table
-        .load_style(TableStyle::new())
-        .set_header(["node", "pid", "HTTP", "Redis", "DynamoDB", "directory"]);
+    table.load_style(TableStyle::new()).set_header([
+        "node",
+        "pid",
+        "HTTP",
+        "Redis",
+        "DynamoDB",
+        "memcached",
+        "directory",
+    ]);
     for node in nodes {
         let (pid, dynamodb) = (node.pid.to_string(), node.dynamodb.as_deref().unwrap_or("-"));
-        table.add_row([&*node.name, &pid, &node.http, &node.resp, dynamodb, &node.dir]);
+        let memcached = node.memcached.as_deref().unwrap_or("-");
+        table.add_row([
+            &*node.name,
+            &pid,
+            &node.http,
+            &node.resp,
+            dynamodb,
+            memcached,
+            &node.dir,
+        ]);
     }
     println!("{}", table.trim_fmt());
 }

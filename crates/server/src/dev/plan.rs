@@ -82,11 +82,18 @@ impl NodePlan {
 
     /// False if its file, or for lack of a setting `--insecure`, keeps the DynamoDB port closed.
     pub fn serves_dynamodb(&self) -> bool {
-        let file = fs::read_to_string(self.config())
-            .ok()
-            .and_then(|text| text.parse::<Table>().ok());
-        let enabled = file.and_then(|file| file.get("dynamodb")?.get("enabled")?.as_bool());
+        let enabled = self.setting("dynamodb", "enabled").and_then(|value| value.as_bool());
         enabled.unwrap_or(!self.flags.contains(&"--insecure"))
+    }
+
+    pub fn serves_memcached(&self) -> bool {
+        self.setting("memcached", "bucket")
+            .is_some_and(|name| name.as_str() != Some(""))
+    }
+
+    fn setting(&self, table: &str, name: &str) -> Option<Value> {
+        let file: Table = fs::read_to_string(self.config()).ok()?.parse().ok()?;
+        file.get(table)?.get(name).cloned()
     }
 
     /// Its entry in `[[members]]`.
@@ -348,6 +355,10 @@ impl Plan {
             Value::String(format!("{}MiB", self.memory_share_mib())),
         );
         table.insert("dynamodb".into(), turned_on(&["enabled", "lenient"]));
+        table.insert(
+            "memcached".into(),
+            Table::from_iter([("bucket".into(), "strong".into())]).into(),
+        );
         if self.is_in_memory {
             table.insert("storage".into(), Value::String("memory".into()));
         }

@@ -61,8 +61,9 @@ pub struct Common {
     pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
     pub started: Instant,
-    /// Requests that the core has begun, as last published by the node's thread.
-    pub requests: AtomicU64,
+    /// Keys that the node has deleted as a leader, as last published by its thread.
+    pub expired_keys: AtomicU64,
+    pub evicted_keys: AtomicU64,
     /// Bytes on disk, as last published by the node's thread.
     pub disk_bytes: AtomicU64,
     /// Bytes of messages that shards have published, and the node's thread has yet to take.
@@ -85,11 +86,17 @@ impl Common {
     ) -> Self {
         let shards = usize::from(config.shards());
         security.follow(ring.cluster().access());
+        let clients = Clients::new(facts.connections_max, shards, &config.limits).of_node(id);
+        let slow_us = config.slow_ms.saturating_mul(1_000).cast_signed();
+        clients
+            .shared
+            .statistics
+            .set_slow_us(if slow_us == 0 { -1 } else { slow_us });
         Self {
             id,
             seals: config.seals_in(ring.cluster()),
             security,
-            clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits).of_node(id)),
+            clients: Arc::new(clients),
             discovery: watch::Sender::new(Arc::new(Discovery::new(
                 config.sentinel_names(),
                 config.redis_cluster,
@@ -110,7 +117,8 @@ impl Common {
             ring: watch::Sender::new(ring),
             clock,
             started: Instant::now(),
-            requests: AtomicU64::new(0),
+            expired_keys: AtomicU64::new(0),
+            evicted_keys: AtomicU64::new(0),
             disk_bytes: AtomicU64::new(0),
             published_bytes: AtomicUsize::new(0),
             peers_wall_at_start: AtomicU64::new(0),

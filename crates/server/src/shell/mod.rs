@@ -96,8 +96,9 @@ impl Shell {
     /// Publishes to all threads the facts that any of them may be asked for.
     fn publish(&self) {
         let engine = self.engine.borrow();
-        let requests = engine.node().stats().requests;
-        self.common.requests.store(requests, Ordering::Relaxed);
+        let stats = engine.node().stats();
+        self.common.expired_keys.store(stats.expired_keys, Ordering::Relaxed);
+        self.common.evicted_keys.store(stats.evicted_keys, Ordering::Relaxed);
     }
 
     /// The same for the store, whose size takes a disk access to find.
@@ -208,7 +209,7 @@ fn assemble(
 async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::Stop) -> anyhow::Result<ExitCode> {
     let Ports { peers, mut clients } = ports;
     let config = &shell.common.config;
-    let dynamodb = clients.open_dynamodb(config, shell.common.ring().cluster());
+    let [dynamodb, memcached] = clients.open_later_ports(config, shell.common.ring().cluster());
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
     tokio::task::spawn_local(crate::shell::net::presence::tell_peers(Rc::clone(shell)));
@@ -227,6 +228,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         http = config.address(HTTP_PORT),
         redis = config.address(RESP_PORT),
         dynamodb,
+        memcached,
         shards = config.shards(),
         "the node serves"
     );

@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use torc_core::cluster::Cluster;
 
-use crate::config::{Config, DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::config::{Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
 use crate::shell::neighbours;
 use crate::shell::stream::Stream;
 
@@ -31,6 +31,8 @@ pub enum Protocol {
     Resp,
     /// DynamoDB's API, over HTTP/1.1.
     DynamoDb,
+    /// memcached's text and meta protocols.
+    Memcached,
 }
 
 /// The client ports without which a node does not start: each one's offset from the base port, and what is spoken
@@ -89,28 +91,32 @@ impl Listeners {
         Ok(())
     }
 
-    /// Opens the DynamoDB port too, and gives its address. Its being taken must not keep an upgraded node from serving.
-    /// It comes last, because only the cluster's state says which ports the other members need.
-    pub fn open_dynamodb(&mut self, config: &Config, cluster: &Cluster) -> Option<String> {
-        if !config.dynamodb.enabled {
-            return None;
-        }
-        let address = config.address(DYNAMODB_PORT);
-        let opened = match neighbours::owner_of(config.base_port + DYNAMODB_PORT, config, cluster) {
-            Some(other) => Err(anyhow::anyhow!(
-                "{address} belongs to the node {other}; choose base ports that are 10 apart"
-            )),
-            None => bind(config, DYNAMODB_PORT),
-        };
-        let warn = |error: &anyhow::Error| {
-            let why = format!("{error:#}");
-            tracing::warn!(
-                why,
-                "DynamoDB is not served; `dynamodb.enabled = false` ends this warning"
-            );
-        };
-        self.ports.push((opened.inspect_err(warn).ok()?, Protocol::DynamoDb));
-        Some(address)
+    /// Opens the ports of DynamoDB and memcached too, and gives their addresses. Their being taken must not keep an
+    /// upgraded node from serving. They come last, because only the cluster's state says which ports other members need.
+    pub fn open_later_ports(&mut self, config: &Config, cluster: &Cluster) -> [Option<String>; 2] {
+        let dynamodb = "DynamoDB is not served; `dynamodb.enabled = false` ends this warning";
+        let memcached = "memcached is not served; an empty `memcached.bucket` ends this warning";
+        let ports = [
+            (config.dynamodb.enabled, DYNAMODB_PORT, Protocol::DynamoDb, dynamodb),
+            (
+                !config.memcached.bucket.is_empty(),
+                MEMCACHED_PORT,
+                Protocol::Memcached,
+                memcached,
+            ),
+        ];
+        ports.map(|(is_wanted, offset, protocol, warning)| {
+            let address = is_wanted.then(|| config.address(offset))?;
+            let opened = match neighbours::owner_of(config.base_port + offset, config, cluster) {
+                Some(other) => Err(anyhow::anyhow!(
+                    "{address} belongs to the node {other}; choose base ports that are 10 apart"
+                )),
+                None => bind(config, offset),
+            };
+            let warn = |error: &anyhow::Error| tracing::warn!(why = format!("{error:#}"), "{warning}");
+            self.ports.push((opened.inspect_err(warn).ok()?, protocol));
+            Some(address)
+        })
     }
 
     /// Closes them. The admin socket stays.

@@ -415,6 +415,10 @@ impl Host for Client {
         self.submitted.push_back((ticket, command));
     }
 
+    fn send(&mut self, _: Ticket, errand: torc_frontends::resp::Errand) {
+        panic!("no command of this client has an errand: {errand:?}");
+    }
+
     fn answer_now(&mut self, _: &Command) -> Option<Outcome> {
         None
     }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::error::{Error, Result};
+use crate::events::KeyChange;
 use crate::head::{Expiry, Head, Kind};
 use crate::limits::KEY_BYTES_MAX;
 use crate::names::{self, Name};
@@ -87,14 +88,19 @@ impl Tx {
             expiry: Some(expiry),
             ..old.clone()
         };
-        self.write_head(key, Some(old), &head, head.encode(old.revision, Some(self.revision())));
+        self.amend(key, old, &head);
+    }
+
+    /// Changes a key that was just read, and keeps its revision.
+    pub fn amend(&self, key: &[u8], old: &Head, head: &Head) {
+        self.write_head(key, Some(old), head, head.encode(old.revision, Some(self.revision())));
     }
 
     /// Deletes a key; false if there was none.
     pub async fn remove(&self, key: &[u8]) -> Result<bool> {
         let head = self.head(key).await?;
         Ok(head
-            .inspect(|head| self.state().remove(key, Traces::of(head)))
+            .inspect(|head| self.state().remove(key, Traces::of(head), KeyChange::Removed))
             .is_some())
     }
 
@@ -106,6 +112,7 @@ impl Tx {
                 id: None,
                 ..Traces::of(head)
             },
+            KeyChange::Removed,
         );
     }
 
@@ -120,6 +127,7 @@ impl Tx {
             state.deletions.any = state.revision();
             state.root.flushes += 1;
             state.root.keys = 0;
+            state.root.bytes = state.has_size().then_some(0);
         }
         Ok(())
     }
@@ -168,6 +176,16 @@ impl Tx {
     fn write_head(&self, key: &[u8], old: Option<&Head>, head: &Head, record: Bytes) {
         let mut state = self.state();
         state.root.keys += u64::from(old.is_none());
+        let change = if old.is_some() {
+            KeyChange::Written
+        } else {
+            KeyChange::Created
+        };
+        state.note_event(
+            key,
+            change,
+            head.expiry.is_some() && head.expiry != old.and_then(|old| old.expiry),
+        );
         state.write_head(key, Some(record));
         state.replace_traces(key, old.map(Traces::of).unwrap_or_default(), Traces::of(head));
     }
@@ -189,6 +207,9 @@ impl Tx {
             Bytes::copy_from_slice(&name)
         };
         let record = self.load(name.clone()).await;
+        if record.is_some() {
+            self.note_use(key);
+        }
         let draft = &mut self.state().draft;
         draft.work += cost(record.as_ref());
         draft.heads.swap(0, 1);

@@ -26,7 +26,8 @@ use crate::step::{Given, Moment, Step};
 
 pub use heads::Heads;
 use last_page::LastPage;
-use state::{State, cost};
+use state::cost;
+pub(crate) use state::{State, Traces};
 pub use walk::Walk;
 
 /// The running job's access to records.
@@ -90,8 +91,14 @@ impl Tx {
         if let Some(record) = self.state().draft.last_page.get(&name) {
             return record;
         }
+        let counted = self.state().has_size().then(|| name.clone());
         match self.ask(Ok(Step::Get(name))).await {
-            Given::Record(record) => record,
+            Given::Record(record) => {
+                if let Some((name, record)) = counted.zip(record.as_ref()) {
+                    self.state().note_length(&name, record.len());
+                }
+                record
+            }
             Given::Nothing | Given::Page(_) => panic!("the driver answers a get with a record"),
         }
     }
@@ -99,7 +106,13 @@ impl Tx {
     /// A page as it was before the job.
     async fn load_page(&self, range: Range) -> Page {
         match self.ask(Ok(Step::Scan(range))).await {
-            Given::Page(page) => page,
+            Given::Page(page) => {
+                let mut state = self.state();
+                page.records
+                    .iter()
+                    .for_each(|(name, record)| state.note_length(name, record.len()));
+                page
+            }
             Given::Nothing | Given::Record(_) => panic!("the driver answers a scan with a page"),
         }
     }

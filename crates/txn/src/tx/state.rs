@@ -1,15 +1,19 @@
 //! A database's in-memory state: what lasts for a leader's term, and a draft for each job.
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::Bytes;
 
+use crate::changed::Changed;
+use crate::events::{Deleted, KeyChange, KeyEvent};
+use crate::eviction::Uses;
 use crate::head::Head;
 use crate::limits::ITEM_BYTES;
 use crate::names::{self, Name};
 use crate::root::Root;
+use crate::size::Count;
 use crate::statistics::Expiring;
 use crate::step::Moment;
 use crate::sweep::{Note, Progress};
@@ -25,6 +29,9 @@ pub(crate) struct State {
     pub deletions: Deletions,
     pub sweep: Progress,
     pub expiring: Option<Expiring>,
+    pub count: Option<Count>,
+    pub uses: Uses,
+    pub changed: Option<Changed>,
     pub memos: Vec<Rc<dyn Any>>,
     pub moment: Moment,
     pub draft: Draft,
@@ -41,6 +48,11 @@ pub(crate) struct Draft {
     pub published: Vec<(Bytes, Bytes)>,
     /// The weight of `signals` and `published`.
     pub told_bytes: usize,
+    pub events: Vec<KeyEvent>,
+    pub deleted: Deleted,
+    /// In a bucket with a size: the lengths of the records that it has found.
+    pub lengths: BTreeMap<Name, usize>,
+    pub is_out_of_room: bool,
     /// The signals that the job waits for.
     pub waits: Vec<Bytes>,
     /// The keys that it has found expired.
@@ -71,6 +83,8 @@ pub(crate) struct Savepoint {
     published: usize,
     told_bytes: usize,
     expired: usize,
+    events: usize,
+    deleted: Deleted,
 }
 
 /// What belongs to a key outside its head.
@@ -132,6 +146,8 @@ impl State {
             published: draft.published.len(),
             told_bytes: draft.told_bytes,
             expired: draft.expired.len(),
+            events: draft.events.len(),
+            deleted: draft.deleted,
         }
     }
 
@@ -184,6 +200,8 @@ impl State {
         draft.signals.truncate(savepoint.signals);
         draft.published.truncate(savepoint.published);
         draft.told_bytes = savepoint.told_bytes;
+        draft.events.truncate(savepoint.events);
+        draft.deleted = savepoint.deleted;
         draft.waits.clear();
     }
 
@@ -215,11 +233,12 @@ impl State {
     }
 
     pub(crate) fn expire(&mut self, key: Bytes, traces: Traces) {
-        self.remove(&key, traces);
+        self.remove(&key, traces, KeyChange::Expired);
         self.draft.expired.push((key, traces));
     }
 
-    pub(crate) fn remove(&mut self, key: &[u8], traces: Traces) {
+    pub(crate) fn remove(&mut self, key: &[u8], traces: Traces, why: KeyChange) {
+        self.note_event(key, why, false);
         let revision = self.revision();
         self.deletions.note(self.root.hash(key), revision);
         self.root.keys = self.root.keys.saturating_sub(1);

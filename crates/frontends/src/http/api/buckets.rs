@@ -49,6 +49,12 @@ pub struct BucketView {
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
     pub siblings_max: u32,
+    /// The size of a consistent bucket that has a limit, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_max: Option<u64>,
+    /// Which keys it evicts at that size, in the words of Redis's `maxmemory-policy`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub eviction: Option<String>,
     /// Where the replicas are placed.
     pub placement: PlacementView,
     /// How many items a table or an index has.
@@ -142,6 +148,11 @@ pub struct BucketSettings {
     pub value_bytes_max: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub siblings_max: Option<u32>,
+    /// 0 takes the limit away.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_max: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eviction: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementView>,
 }

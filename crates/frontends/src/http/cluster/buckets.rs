@@ -10,7 +10,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw};
-use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Mode, POOL, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Eviction, Mode, POOL, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::http::api::{BucketMode, BucketSettings, ConflictRule, DurabilityLevel, PlacementView, StorageKind};
@@ -127,6 +127,12 @@ impl BucketSettings {
             StorageClass::Disk => old.durability,
             StorageClass::Memory => Durability::Buffered,
         };
+        let eviction = self
+            .eviction
+            .as_deref()
+            .map_or(Some(old.size.eviction), Eviction::named);
+        let eviction = eviction
+            .ok_or_else(|| Problem::bad_request(format!("'eviction' can be {}", Eviction::NAMES.join(", "))))?;
         Ok(Bucket {
             mode: choice("mode", &self.mode, modes, old.mode)?,
             r: quorum("r", &self.r, old.r)?,
@@ -137,6 +143,10 @@ impl BucketSettings {
             ttl_seconds: self.ttl.map_or(old.ttl_seconds, |ttl| ttl.0),
             value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
             siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
+            size: Size {
+                bytes_max: self.bytes_max.unwrap_or(old.size.bytes_max),
+                eviction,
+            },
             ..old.clone()
         })
     }

@@ -26,6 +26,10 @@ pub enum Order {
     DropBucket(BucketId),
     /// Give Redis databases other buckets.
     SetDatabases(Databases),
+    /// Give two Redis databases each other's buckets. Only the Redis port asks for this.
+    SwapDatabases(u8, u8),
+    /// Set the keyspace notifications, likewise.
+    SetEvents(u16),
     /// Show what a change request would move: `PlanView`.
     Plan(ChangeRequest),
     /// Make a change request, unless something was decided after this epoch: `PlanView`.

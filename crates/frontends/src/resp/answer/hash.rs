@@ -52,6 +52,8 @@ pub(crate) enum Fields {
     Shown(HashPart, Items),
     /// HLEN.
     Counted(i64),
+    /// MEMORY USAGE, which takes a string too: the bytes so far.
+    Measured(usize),
     /// HRANDFIELD.
     AtRandom(RandomFields),
     /// HSCAN.
@@ -77,7 +79,7 @@ impl AllFields {
     pub(crate) fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),
-            Fields::Shown(..) | Fields::Counted(_) | Fields::AtRandom(_) => Position::default(),
+            Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::AtRandom(_) => Position::default(),
         };
         let first = scope.view(key.clone(), Want::AllFields(position));
         let part_bytes = 0;
@@ -99,7 +101,7 @@ impl AllFields {
     pub(crate) fn held_bytes(&self) -> usize {
         match &self.fields {
             Fields::Shown(_, items) => items.held_bytes() + self.part_bytes,
-            Fields::Counted(_) => 0,
+            Fields::Counted(_) | Fields::Measured(_) => 0,
             Fields::AtRandom(random) => random.held_bytes(),
             Fields::Scanned(scan) => scan.held_bytes(),
         }
@@ -108,12 +110,16 @@ impl AllFields {
     /// Takes a part.
     pub(crate) fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let (part, next) = match view {
+            KeyView::String { value, .. } if matches!(self.fields, Fields::Measured(_)) => {
+                (vec![(Bytes::new(), Some(value))], None)
+            }
             KeyView::String { .. } => return Err(Refused::WRONG_TYPE.0),
             // After its first part this says that the hash expired meanwhile: then nothing of it is answered.
             KeyView::Absent => {
                 match &mut self.fields {
                     Fields::Shown(_, items) => *items = Items::default(),
                     Fields::Counted(count) => *count = 0,
+                    Fields::Measured(bytes) => *bytes = 0,
                     Fields::AtRandom(_) | Fields::Scanned(_) => {}
                 }
                 (Vec::new(), None)
@@ -123,7 +129,7 @@ impl AllFields {
         self.take(part, turn)?;
         let next = match &mut self.fields {
             Fields::Scanned(scan) => scan.next_part(next),
-            Fields::Shown(..) | Fields::Counted(_) | Fields::AtRandom(_) => next,
+            Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::AtRandom(_) => next,
         };
         if let Some(next) = next {
             self.part_bytes = PARTS_AHEAD * next.part_bytes_max();
@@ -133,6 +139,8 @@ impl AllFields {
         match self.fields {
             Fields::Shown(part, items) => items.write(part == HashPart::Both, &mut turn.reply),
             Fields::Counted(count) => turn.reply.integer(count),
+            Fields::Measured(0) => turn.reply.nil(),
+            Fields::Measured(bytes) => turn.reply.integer(bytes as i64),
             Fields::AtRandom(random) => random.write(turn)?,
             Fields::Scanned(scan) => scan.write(turn)?,
         }
@@ -154,6 +162,8 @@ impl AllFields {
                 }
             }
             Fields::Counted(count) => *count += part.len() as i64,
+            // Each field is a record with the key in its name.
+            Fields::Measured(bytes) => *bytes += part.iter().map(|field| self.key.len() + weight(field)).sum::<usize>(),
             Fields::AtRandom(random) => random.take(part)?,
             Fields::Scanned(scan) => scan.take(part),
         }

@@ -23,6 +23,8 @@ pub(crate) struct Run {
     pub wait_ms: u64,
     /// When its first command came.
     pub came_at: Option<Wall>,
+    /// The same for the statistics, by [`Host::time_us`](crate::resp::Host::time_us).
+    pub since_us: u64,
     /// When it was first submitted.
     pub since: Option<Wall>,
     /// The least memory that its replies need, as far as earlier attempts have shown.
@@ -54,6 +56,7 @@ impl Run {
             job,
             wait_ms: 0,
             came_at: None,
+            since_us: 0,
             since: None,
             reply_bytes_min: 0,
             purpose,

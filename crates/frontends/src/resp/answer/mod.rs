@@ -10,16 +10,20 @@ mod joined;
 mod keyspace;
 mod random;
 mod string;
+mod transfer;
 mod walk;
 
 use std::borrow::Cow;
 
+use torc_core::base::id::BucketId;
 use torc_core::model::causality::{ClientContext, token};
 use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Target, ViewKey};
 use torc_core::model::keyspace::{KeyKind, KeyView, UpdateReply, Want};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seal;
+use torc_redis::RedisReplies;
 
+use crate::resp::errand::Errand;
 use crate::resp::host::Host;
 use crate::resp::refused::{self, Refused};
 use crate::resp::scope::Scope;
@@ -38,6 +42,7 @@ pub use keyspace::KeyCounts;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub(crate) use string::StringPart;
+pub(crate) use transfer::{Destination, Transfer};
 pub(crate) use walk::Walk;
 pub(crate) use walk::{Keys, Scan};
 
@@ -75,6 +80,8 @@ pub(crate) enum Next {
     Done,
     /// One more command, whose outcome this answer takes.
     Ask(Command, Answer),
+    /// The same for an errand.
+    Send(Errand, Answer),
 }
 
 /// A time to live as a command shows it.
@@ -93,6 +100,14 @@ pub(crate) enum Answer {
     Silent,
     /// The replies of a consistent bucket.
     Job(Run),
+    /// An errand that is sent when its turn comes.
+    Errand(Box<Errand>),
+    /// The reply that an errand has brought.
+    Told,
+    /// The first call of the tracker for a bucket. Only CLIENT TRACKING has a reply.
+    Following { bucket: BucketId, says_ok: bool },
+    /// MOVE, COPY, MIGRATE.
+    Transfer(Box<Transfer>),
     /// WAIT.
     Holders,
     /// OK, if it was written.
@@ -159,6 +174,7 @@ impl Answer {
             Self::Walk(walk) => walk.held_bytes(),
             Self::Gather(gather) => gather.held_bytes(),
             Self::Job(run) => run.held_bytes(),
+            Self::Transfer(transfer) => transfer.held_bytes(),
             _ => 0,
         }
     }
@@ -192,7 +208,21 @@ impl Answer {
         if let Self::Keyspace(keyspace) = self {
             return keyspace.on(outcome, turn);
         }
+        if let Self::Transfer(transfer) = self {
+            return transfer.on(outcome, turn);
+        }
+        if let Self::Following { bucket, says_ok } = self {
+            turn.session.shared.tracker.begin(bucket, &outcome, turn.host.catalog());
+            if says_ok {
+                turn.reply.ok();
+            }
+            return Ok(Next::Done);
+        }
         match outcome {
+            Outcome::Replies(replies, _) if let (Self::Told, Some([reply])) = (&self, replies.decode().as_deref()) => {
+                turn.reply.reply(reply);
+                Ok(Next::Done)
+            }
             Outcome::Failed(failure) => Err(refused::of_failure(&failure)),
             Outcome::Found(found) => self.on_found(*found, turn),
             Outcome::Written(written) => {

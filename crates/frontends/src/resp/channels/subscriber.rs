@@ -168,6 +168,7 @@ pub(crate) struct Subscriber {
 impl Subscriber {
     /// The connection of this number, before its first subscription.
     pub(crate) fn new(id: u64, channels: Arc<Channels>, rights: Rights) -> Self {
+        channels.roster.note_subscriber(id, true);
         Self {
             id,
             channels,
@@ -272,6 +273,7 @@ impl Subscriber {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
+        self.channels.roster.note_subscriber(self.id, false);
         for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
             for name in self.names(kind) {
                 self.channels.remove(kind, name, self.id);

@@ -40,8 +40,16 @@ pub(crate) fn check_default_user(user: &[u8]) -> Result<(), Refused> {
 
 /// Shows a key to a secured node. If the command ends here, its error is written, and this is its plan.
 pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<Plan> {
+    let before = call.host.identity().clone();
     let fits = call.host.authenticate(user, key);
     let (session, identity) = (&mut *call.session, call.host.identity());
+    if let Some(tracking) = session
+        .tracking
+        .as_mut()
+        .filter(|_| (&identity.user, &identity.rights) != (&before.user, &before.rights))
+    {
+        tracking.begin_anew();
+    }
     // A client could not tell that some of its subscriptions have ended.
     let has_lost = (session.subscriber.as_ref()).is_some_and(|subscriber| !subscriber.pass_to(&identity.rights));
     if has_lost {

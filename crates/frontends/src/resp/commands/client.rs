@@ -1,15 +1,13 @@
 //! Connection commands: protocol version, client name and bucket.
 
-use std::collections::BTreeSet;
-
-use torc_core::access::{DEFAULT_USER, Denied, Need};
+use torc_core::access::{Denied, Need};
 use torc_redis::number;
 
 use crate::resp::access;
 use crate::resp::call::{Call, Plan};
-use crate::resp::channels::{Kind, VISIT_STEPS};
-use crate::resp::commands::about::{REDIS_VERSION, mode};
-use crate::resp::commands::auth;
+use crate::resp::channels::Kind;
+use crate::resp::commands::info::{REDIS_VERSION, mode};
+use crate::resp::commands::{auth, other_clients, tracking};
 use crate::resp::refused::Refused;
 use crate::resp::session::Choice;
 use crate::resp::writer::Protocol;
@@ -106,28 +104,36 @@ pub(crate) fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
-/// `CLIENT ID|INFO|LIST|GETNAME|SETNAME|SETINFO|NO-EVICT|NO-TOUCH`
+/// `CLIENT subcommand …`
 pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let words = call.args.len();
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let expected = match subcommand.as_slice() {
-        b"id" | b"info" | b"getname" | b"help" => 2..=2,
-        b"setname" | b"no-evict" | b"no-touch" => 3..=3,
+        b"id" | b"info" | b"getname" | b"getredir" | b"trackinginfo" | b"help" => 2..=2,
+        b"setname" | b"caching" | b"no-evict" | b"no-touch" => 3..=3,
         b"setinfo" => 4..=4,
         b"list" => 2..=usize::MAX,
+        b"unblock" => 3..=4,
+        b"kill" | b"tracking" => 3..=usize::MAX,
         _ => return Err(call.unknown_subcommand()),
     };
     if !expected.contains(&words) {
         return Err(call.subcommand_arity());
     }
     match subcommand.as_slice() {
+        b"kill" => return other_clients::kill(call),
+        b"unblock" => other_clients::unblock(call)?,
+        b"tracking" => return tracking::tracking(call),
+        b"caching" => tracking::caching(call)?,
+        b"getredir" => call.reply.integer(tracking::redirect_of(call)),
+        b"trackinginfo" => call.reply.reply(&tracking::info(call)),
         b"id" => call.reply.integer(call.session.id as i64),
         b"info" => {
             let line = own_line(call);
             call.reply.verbatim(&line);
         }
         b"list" => {
-            let text = list(call)?;
+            let text = other_clients::list(call)?;
             call.reply.verbatim(&text);
         }
         b"getname" if call.session.name.is_empty() => call.reply.nil(),
@@ -153,19 +159,25 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
             }
             call.reply.ok();
         }
-        // Nothing evicts connections or keys, and nothing is touched.
+        // They have no effect.
         b"no-evict" | b"no-touch" if call.args.is(2, "on") || call.args.is(2, "off") => call.reply.ok(),
         b"no-evict" | b"no-touch" => return Err(Refused::SYNTAX),
         _ => {
             let lines = [
+                "CLIENT CACHING (YES|NO)",
                 "CLIENT GETNAME",
+                "CLIENT GETREDIR",
                 "CLIENT ID",
                 "CLIENT INFO",
+                "CLIENT KILL (ID|ADDR|TYPE|USER|SKIPME) <value> ...",
                 "CLIENT LIST",
                 "CLIENT NO-EVICT (ON|OFF)",
                 "CLIENT NO-TOUCH (ON|OFF)",
                 "CLIENT SETINFO (LIB-NAME|LIB-VER) <value>",
                 "CLIENT SETNAME <name>",
+                "CLIENT TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix>] [OPTIN] [OPTOUT] [NOLOOP]",
+                "CLIENT TRACKINGINFO",
+                "CLIENT UNBLOCK <id> [TIMEOUT|ERROR]",
             ];
             call.reply.lines(&lines);
         }
@@ -192,7 +204,7 @@ fn name_at(call: &Call<'_>, index: usize) -> Result<String, Refused> {
         .ok_or_else(|| Refused::of("ERR Client names cannot contain spaces, newlines or special characters."))
 }
 
-fn own_line(call: &Call<'_>) -> String {
+pub(super) fn own_line(call: &Call<'_>) -> String {
     let session = &*call.session;
     let count = |kind| {
         session
@@ -219,52 +231,4 @@ fn own_line(call: &Call<'_>) -> String {
         session.library,
         session.library_version,
     )
-}
-
-/// This connection in full. Of the others, at this node and at its peers: number, address, name and user.
-/// Without `monitor`, only those of the same user.
-fn list(call: &mut Call<'_>) -> Result<String, Refused> {
-    let mut only: Option<BTreeSet<i64>> = None;
-    if call.args.len() > 2 {
-        if call.args.is(2, "id") && call.args.len() > 3 {
-            let ids: Result<BTreeSet<i64>, Refused> =
-                (3..call.args.len()).map(|index| call.args.integer(index)).collect();
-            only = Some(ids.map_err(|_| Refused::of("ERR Invalid client ID"))?);
-        } else if call.args.is(2, "type") && call.args.len() == 4 {
-            if !call.args.is(3, "normal") {
-                only = Some(BTreeSet::new());
-            }
-        } else {
-            return Err(Refused::SYNTAX);
-        }
-    }
-    let is_shown = |id: u64| only.as_ref().is_none_or(|ids| ids.contains(&(id as i64)));
-    let own = call.session.id;
-    let mut text = String::new();
-    let mut others = call.facts().clients;
-    if !others.iter().any(|client| client.0 == own) {
-        others.push((own, call.session.address.clone(), String::new()));
-    }
-    others.extend(call.session.channels.roster.clients());
-    call.session.steps += others.len() * VISIT_STEPS;
-    others.sort_unstable();
-    let (sees_all, users) = (
-        access::has(call.host, Need::Monitor),
-        call.session.channels.roster.users(),
-    );
-    for (id, address, name) in others {
-        if !is_shown(id) {
-            continue;
-        }
-        let user = call.host.user_of(id).or_else(|| users.get(&id).cloned());
-        if id == own {
-            text.push_str(&own_line(call));
-        } else if sees_all || user.as_ref() == Some(&call.host.identity().user) {
-            let user = user.as_deref().unwrap_or(DEFAULT_USER);
-            text.push_str(&format!(
-                "id={id} addr={address} fd=0 name={name} flags=N user={user}\n"
-            ));
-        }
-    }
-    Ok(text)
 }

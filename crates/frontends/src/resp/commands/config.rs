@@ -1,13 +1,24 @@
-//! CONFIG, for clients that require it. The configuration is torc.toml, and nothing here changes it.
+//! CONFIG, for clients that require it. It sets the cluster's keyspace notifications and, until a restart, this node's
+//! slow log. All else is configured by torc.toml and `torc bucket`.
 
+use std::ops::RangeInclusive;
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use torc_core::access::Need;
 use torc_core::base::limits::VALUE_BYTES_MAX;
 use torc_core::model::bucket::{Durability, StorageClass};
-use torc_redis::glob;
+use torc_redis::notifications::{events_text, parse_events};
+use torc_redis::{glob, number};
 
+use crate::resp::answer::Answer;
 use crate::resp::call::{Call, Plan};
+use crate::resp::errand::Errand;
 use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
+use crate::resp::statistics::{SlowLog, Tally};
 
+const EVENTS: &str = "notify-keyspace-events";
 /// No parameter has a longer name. Matching one would take long.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -27,8 +38,13 @@ const WITHOUT_EFFECT: &[&str] = &[
 pub(crate) fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match call.args.at(1).to_ascii_lowercase().as_slice() {
         b"get" if call.args.len() >= 3 => read(call)?,
-        b"set" if call.args.len() >= 4 && call.args.len().is_multiple_of(2) => write(call)?,
-        b"resetstat" if call.args.len() == 2 => call.reply.ok(),
+        b"set" if call.args.len() >= 4 && call.args.len().is_multiple_of(2) => return write(call),
+        b"resetstat" if call.args.len() == 2 => {
+            call.need(Need::Admin)?;
+            call.session.tally = Tally::default();
+            call.session.shared.statistics.reset();
+            call.reply.ok();
+        }
         b"rewrite" if call.args.len() == 2 => return Err(Refused::of("ERR The server is configured by torc.toml")),
         b"help" if call.args.len() == 2 => {
             let lines = [
@@ -73,9 +89,10 @@ fn parameters(call: &mut Call<'_>) -> Vec<(&'static str, String)> {
         Some((StorageClass::Disk, Durability::Synced)) | None => ("yes", "always"),
     };
     let last_database = call.host.catalog().databases().keys().last().copied();
+    let size = bucket.as_ref().map(|bucket| bucket.size).unwrap_or_default();
     let value_bytes_max = bucket.map_or(VALUE_BYTES_MAX, |bucket| bucket.value_bytes_max);
     let is_cluster = call.host.discovery().is_cluster;
-    vec![
+    let mut all = vec![
         ("appendfsync", append_sync.into()),
         ("appendonly", append_only.into()),
         ("bind", facts.host),
@@ -86,38 +103,70 @@ fn parameters(call: &mut Call<'_>) -> Vec<(&'static str, String)> {
         ("hash-max-ziplist-entries", "512".into()),
         ("hash-max-ziplist-value", "64".into()),
         ("maxclients", facts.connections_max.to_string()),
-        ("maxmemory", "0".into()),
-        ("maxmemory-policy", "noeviction".into()),
-        ("notify-keyspace-events", String::new()),
+        ("maxmemory", size.bytes_max.to_string()),
+        ("maxmemory-policy", size.eviction.name().into()),
+        (EVENTS, events_text(call.host.catalog().events())),
         ("port", facts.port.to_string()),
         ("proto-max-bulk-len", value_bytes_max.to_string()),
         ("requirepass", String::new()),
         ("save", String::new()),
         ("tcp-keepalive", facts.keepalive_seconds.to_string()),
         ("timeout", facts.idle_seconds_max.to_string()),
+    ];
+    all.extend(
+        numbers(&call.session.shared.statistics.slow_log)
+            .map(|(name, setting, _)| (name, setting.load(Relaxed).to_string())),
+    );
+    all
+}
+
+/// The settings of the slow log, each with its range.
+fn numbers(log: &SlowLog) -> [(&'static str, &AtomicI64, RangeInclusive<i64>); 3] {
+    [
+        ("latency-monitor-threshold", &log.spike_ms, 0..=i64::MAX),
+        ("slowlog-log-slower-than", &log.slow_us, -1..=i64::MAX),
+        ("slowlog-max-len", &log.length_max, 0..=SlowLog::LENGTH_MAX),
     ]
 }
 
-fn write(call: &mut Call<'_>) -> Result<(), Refused> {
-    let parameters = parameters(call);
+/// A value that a parameter has already needs no grant. Nothing is set unless all can be.
+fn write(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let (parameters, shared) = (parameters(call), call.session.shared.clone());
+    let (numbers, mut changes, mut events) = (numbers(&shared.statistics.slow_log), Vec::new(), None);
     for index in (2..call.args.len()).step_by(2) {
-        let name = call.args.at(index).to_ascii_lowercase();
-        let value = call.args.at(index + 1);
+        let (name, value, shown) = (
+            call.args.at(index).to_ascii_lowercase(),
+            call.args.at(index + 1),
+            call.args.shown(index),
+        );
+        let failed = |why: &str| {
+            Refused::of(format!(
+                "ERR CONFIG SET failed (possibly related to argument '{shown}') - {why}"
+            ))
+        };
         let has_no_effect = name.len() <= NAME_BYTES_MAX
             && WITHOUT_EFFECT
                 .iter()
                 .any(|pattern| glob::matches(pattern.as_bytes(), &name));
-        let known = parameters.iter().find(|parameter| parameter.0.as_bytes() == name);
-        let shown = call.args.shown(index);
-        match known {
+        match parameters.iter().find(|parameter| parameter.0.as_bytes() == name) {
             _ if has_no_effect => {}
-            Some(parameter) if parameter.1.as_bytes().eq_ignore_ascii_case(value) => {}
-            Some(_) => {
-                return Err(Refused::of(format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{shown}') - the node is configured by \
-                     torc.toml"
-                )));
+            Some((EVENTS, _)) => {
+                let bits = parse_events(value)
+                    .ok_or_else(|| failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'."))?;
+                events = Some(bits).filter(|bits| *bits != call.host.catalog().events());
             }
+            Some((_, known)) if known.as_bytes().eq_ignore_ascii_case(value) => {}
+            Some((name, _)) if let Some((_, setting, range)) = numbers.iter().find(|number| number.0 == *name) => {
+                let number = number::integer(value).filter(|number| range.contains(number));
+                changes.push((
+                    setting,
+                    number.ok_or_else(|| failed(&format!("it can be {} to {}", range.start(), range.end())))?,
+                ));
+            }
+            Some(("maxmemory" | "maxmemory-policy", _)) => {
+                return Err(failed("use `torc bucket set NAME --bytes-max SIZE --eviction POLICY`"));
+            }
+            Some(_) => return Err(failed("the node is configured by torc.toml")),
             None => {
                 return Err(Refused::of(format!(
                     "ERR Unknown option or number of arguments for CONFIG SET - '{shown}'"
@@ -125,6 +174,20 @@ fn write(call: &mut Call<'_>) -> Result<(), Refused> {
             }
         }
     }
+    if events.is_some() || !changes.is_empty() {
+        call.need(Need::Admin)?;
+        // Its client would wait for events that never come.
+        if events > Some(0) && call.consistent_bucket().is_none() {
+            return Err(call.needs_agreement(EVENTS));
+        }
+        call.host.audit("config set", "");
+    }
+    changes
+        .into_iter()
+        .for_each(|(setting, number)| setting.store(number, Relaxed));
+    if let Some(events) = events {
+        return Ok(Plan::Pause(Answer::Errand(Box::new(Errand::SetEvents(events)))));
+    }
     call.reply.ok();
-    Ok(())
+    Ok(Plan::Replied)
 }

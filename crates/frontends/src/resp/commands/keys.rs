@@ -2,7 +2,7 @@
 
 use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 
-use crate::resp::answer::{Answer, Gathering, TtlForm};
+use crate::resp::answer::{AllFields, Answer, Fields, Gathering, TtlForm};
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::expiry::{self, AT_MS, AT_SECONDS, IN_MS, IN_SECONDS, TimeForm};
 use crate::resp::refused::Refused;
@@ -39,6 +39,19 @@ fn look(call: &mut Call<'_>, answer: Answer) -> Result<Plan, Refused> {
         return call.get(|_| answer);
     }
     call.view(Want::Head, answer)
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`. It reads all fields.
+pub(crate) fn memory(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    match call.args.len() {
+        _ if !call.args.is(1, "usage") => return Err(call.unknown_subcommand()),
+        2 => return Err(call.subcommand_arity()),
+        3 => {}
+        5 if call.args.is(3, "samples") => _ = call.args.integer(4)?,
+        _ => return Err(Refused::SYNTAX),
+    }
+    let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(2), Fields::Measured(0));
+    Ok(Plan::Key(command, answer))
 }
 
 /// `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`

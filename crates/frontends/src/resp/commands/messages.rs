@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::access::Need;
-use torc_redis::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
+use torc_redis::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
 
 use crate::resp::access;
 use crate::resp::call::{Call, Plan};
@@ -96,8 +96,8 @@ fn check_name(name: &[u8]) -> Result<(), Refused> {
 pub(crate) fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let name = call.args.at(1);
     check_name(name)?;
-    if is_sentinel_channel(name) {
-        return Err(Refused::of(SENTINEL_CHANNEL_REFUSAL));
+    if let Some(refusal) = refusal_of_channel(name) {
+        return Err(Refused::of(refusal));
     }
     let (kind, prefix) = match call.spec.name {
         "spublish" => (Kind::Shard, SHARD_CHANNEL_PREFIX),

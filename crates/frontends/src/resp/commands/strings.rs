@@ -50,6 +50,13 @@ impl SetOptions {
                 options.condition = Some("set nx");
             } else if word.eq_ignore_ascii_case(b"xx") && options.condition != Some("set nx") {
                 options.condition = Some("set xx");
+            } else if ["ifeq", "ifne", "ifdeq", "ifdne"]
+                .iter()
+                .any(|name| call.args.is(index, name))
+                && index + 1 < call.args.len()
+            {
+                index += 1;
+                options.condition = Some("set with a condition");
             } else if let Some(form) = expiry::form_of(word)
                 && options.expiry.is_none()
                 && !options.keeps_ttl

@@ -11,11 +11,11 @@ use super::backlog::Step;
 use crate::resp::access::{self, Needs};
 use crate::resp::args::Args;
 use crate::resp::call::Call;
-use crate::resp::commands::transactions;
+use crate::resp::commands::{databases, transactions};
 use crate::resp::host::Host;
 use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
 use crate::resp::refused::Refused;
-use crate::resp::table::{AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI};
+use crate::resp::table::{ACROSS, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI};
 use crate::resp::writer::Writer;
 
 /// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
@@ -52,8 +52,26 @@ impl Connection {
         self.session.steps += COMMAND_STEPS + WORD_STEPS * args.len();
         let (spec, permit) = match self.admit(args, bytes, host) {
             Ok(admitted) => admitted,
-            Err(refused) => return self.refuse_before_start(&refused),
+            Err(refused) => {
+                self.count_rejected(args);
+                return self.refuse_before_start(&refused);
+            }
         };
+        match self.session.tracking {
+            Some(_) => self.route_tracked(permit, spec, args, bytes, host),
+            None => self.route(permit, spec, args, bytes, host),
+        }
+    }
+
+    #[inline]
+    pub(super) fn route(
+        &mut self,
+        permit: Permit,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+        bytes: usize,
+        host: &mut dyn Host,
+    ) {
         if self.session.transaction.is_some() && !spec.has(AT_ONCE) {
             return match transactions::queue(permit, spec, args, &mut self.session, host) {
                 Ok(()) => self.answer(|writer| writer.simple("QUEUED")),
@@ -65,6 +83,7 @@ impl Connection {
             access::audit(spec, args, self.session.bucket_name(&catalog), host);
         }
         if spec.has(DATA)
+            && !(spec.has(ACROSS) && databases::names_database(args))
             && let Some(bucket) = self.session.consistent_bucket(host.catalog())
         {
             return self.gather(permit, bucket, spec, args, bytes, host);
@@ -82,11 +101,12 @@ impl Connection {
     fn handle(&mut self, _: Permit, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
         let Some(handler) = spec.handler else {
             let refused = self.session.needs_agreement(spec.name, host);
+            self.count_rejected(args);
             return self.refuse(&refused);
         };
         let is_front = self.slots.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
-        let length = out.len();
+        let (length, ticket) = (out.len(), self.slots.next_ticket());
         let protocol = self.session.protocol;
         let mut call = Call {
             spec,
@@ -111,9 +131,10 @@ impl Connection {
             Err(refused) => {
                 let out = if is_front { &mut self.output } else { &mut self.scratch };
                 out.truncate(length);
-                self.refuse(&refused);
+                self.answer(|writer| writer.error(&refused.0));
             }
         }
+        self.count_handled(spec, args, (ticket, length), host);
     }
 
     /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is

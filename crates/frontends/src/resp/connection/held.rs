@@ -59,7 +59,8 @@ impl Connection {
             .subscriber
             .as_ref()
             .map_or(0, |subscriber| subscriber.bytes() + waiting(subscriber));
-        commands + self.reserved_bytes + self.output.len() + subscribed
+        let tracked = self.session.tracking.as_ref().map_or(0, |tracking| tracking.bytes());
+        commands + tracked + self.reserved_bytes + self.output.len() + subscribed
     }
 
     /// How many replies were refused for lack of memory since the last call.
@@ -124,7 +125,7 @@ impl Connection {
         if let Some(transaction) = &mut self.session.transaction {
             transaction.give_up();
         }
-        if self.parser.pass_over() {
+        if self.framer.is_none() && self.parser.pass_over() {
             self.refuse(&refused);
         } else if !input.is_empty() {
             // A line without an end: nobody can tell where the next command begins.

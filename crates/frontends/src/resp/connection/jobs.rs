@@ -11,7 +11,7 @@ use torc_core::access::Permit;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
-use torc_core::model::outcome::{Cause, Failure, Outcome};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, RedisReplies, Reply};
 
 use super::Connection;
@@ -21,6 +21,7 @@ use crate::resp::access;
 use crate::resp::answer::{Answer, Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::{Host, Ticket};
+use crate::resp::mailbox::ClientOrder;
 use crate::resp::refused::{Refused, of_failure};
 use crate::resp::slots::{Order, ReplyLength, Slots, State};
 use crate::resp::table::{BLOCKING, CommandSpec, SCRIPT};
@@ -42,6 +43,7 @@ pub(super) struct Gathered {
     bucket: BucketId,
     builder: JobBuilder,
     came_at: Wall,
+    since_us: u64,
     is_stale: bool,
 }
 
@@ -56,6 +58,25 @@ impl Connection {
     /// workers end on an error that they don't know, but connect again after a close.
     pub fn give_up_wait(&mut self) {
         self.has_given_up = true;
+    }
+
+    /// Has other connections and nodes wake this task when they have something for the connection.
+    pub fn wake_with(&self, waker: &std::task::Waker) {
+        self.session.mailbox.wake_with(waker);
+    }
+
+    /// Takes the orders of other clients. False after CLIENT KILL.
+    #[must_use]
+    pub fn may_live(&mut self) -> bool {
+        let order = self.session.mailbox.take_order();
+        self.unblocked = self.unblocked.or(order).filter(|_| self.is_blocked());
+        order != Some(ClientOrder::Kill)
+    }
+
+    /// True if the caller is to abandon the blocking command, because of CLIENT UNBLOCK.
+    #[must_use]
+    pub fn is_unblocked(&self) -> bool {
+        self.unblocked.is_some()
     }
 
     /// True if a job has waited for the client to read, and may start now.
@@ -134,6 +155,7 @@ impl Connection {
             bucket,
             builder: JobBuilder::pipeline(),
             came_at: host.now(),
+            since_us: host.time_us(),
             is_stale: self.session.reads_stale,
         });
         next.builder.push_for(caller.as_ref(), args.words());
@@ -149,6 +171,7 @@ impl Connection {
             let purpose = Purpose::Pipeline(next.builder.commands());
             self.push_job(Run {
                 came_at: Some(next.came_at),
+                since_us: next.since_us,
                 is_stale: next.is_stale,
                 ..Run::new(next.bucket, next.builder.finish(), purpose)
             });
@@ -180,11 +203,17 @@ impl Connection {
         let protocol = self.slots.slot(0).protocol;
         self.slots.hold(0, run.held_bytes(), 0);
         self.has_timed_out = matches!(&outcome, Outcome::Failed(failure) if is_timeout(&failure.cause));
-        let replies = self.replies_of(outcome, &run);
+        let is_void = matches!(&outcome, Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied);
+        let replies = match self.unblocked.take().filter(|_| is_void) {
+            Some(ClientOrder::Error) => vec![Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")],
+            Some(_) => vec![Reply::NilArray],
+            None => self.replies_of(outcome, &run),
+        };
+        let before = self.output.len();
         let rest = if replies.is_empty() {
-            self.on_reply_too_long(run, host.job_limits(), protocol)
+            self.on_reply_too_long(run, protocol, host)
         } else {
-            self.on_replies(run, &replies, protocol)
+            self.on_replies(run, &replies, protocol, host)
         };
         if let Some(rest) = rest {
             self.slots.hold(0, 0, rest.held_bytes());
@@ -192,13 +221,16 @@ impl Connection {
             (slot.state, slot.answer) = (State::Waiting(None), Answer::Job(rest));
             return self.start_job(host);
         }
+        self.session
+            .count_begun(self.slots.slot(0).begun.take(), &self.output[before..], host);
         self.slots.complete(0);
         self.slots.pop();
         self.release(true, host);
     }
 
     /// The reply to the first command did not fit, and nothing was done.
-    fn on_reply_too_long(&mut self, run: Run, limits: JobLimits, protocol: Protocol) -> Option<Run> {
+    fn on_reply_too_long(&mut self, run: Run, protocol: Protocol, host: &dyn Host) -> Option<Run> {
+        let limits = host.job_limits();
         let (had, left) = (
             run.job.replies_bytes_max(),
             self.bytes_left().saturating_sub(run.held_bytes()),
@@ -208,7 +240,7 @@ impl Connection {
                 "TOOLARGE the reply may have {} bytes, so nothing was written; ask for less at a time",
                 limits.replies_bytes
             );
-            return self.on_replies(run, &[Reply::error(words)], protocol);
+            return self.on_replies(run, &[Reply::error(words)], protocol, host);
         }
         if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|limit| *limit > had && left / 2 >= had) {
             return Some(Run { reply_bytes_min, ..run });
@@ -218,6 +250,7 @@ impl Connection {
             run,
             &[Reply::error(of_failure(&Failure::refused(Cause::NoMemory)))],
             protocol,
+            host,
         )
     }
 
@@ -240,24 +273,32 @@ impl Connection {
     }
 
     /// Writes the client's replies. Returns the job that must follow in the same slot.
-    fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol) -> Option<Run> {
+    fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol, host: &dyn Host) -> Option<Run> {
+        // Another client has taken the long element, so the wait goes on.
+        if matches!(replies[0], Reply::Nil | Reply::NilArray) && run.wait_ms > 0 && run.reply_bytes_min > 0 {
+            return Some(Run {
+                reply_bytes_min: 0,
+                ..run
+            });
+        }
+        self.session.count_job(&run, replies, host);
         let out = &mut self.output;
         match (run.purpose, &replies[0]) {
-            // Another client has taken the long element, so the wait goes on.
-            (purpose, Reply::Nil | Reply::NilArray) if run.wait_ms > 0 && run.reply_bytes_min > 0 => {
-                return Some(Run {
-                    reply_bytes_min: 0,
-                    purpose,
-                    ..run
-                });
-            }
             (Purpose::Pipeline(due), _) => {
                 for reply in replies {
-                    Writer { out, protocol }.reply(reply);
+                    match self.framer {
+                        Some(_) => self.write_memcached(reply),
+                        None => Writer {
+                            out: &mut self.output,
+                            protocol,
+                        }
+                        .reply(reply),
+                    }
                 }
                 let left = due - replies.len();
                 return (left > 0).then(|| Run {
                     reply_bytes_min: REPLY_LIMITS[0],
+                    since_us: run.since_us,
                     is_stale: run.is_stale,
                     ..Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left))
                 });

@@ -54,6 +54,9 @@ impl Connection {
     pub fn take_messages(&mut self, waker: &Waker) -> bool {
         self.has_more_messages = false;
         let keeps_up = self.listen(waker);
+        if !self.backlog.is_in_transaction() {
+            self.write_invalidations();
+        }
         if let Some(subscriber) = &self.session.subscriber
             && keeps_up
             && !self.backlog.is_in_transaction()

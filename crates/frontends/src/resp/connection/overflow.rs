@@ -37,6 +37,9 @@ impl Connection {
             "TOOLARGE this command was not run: its pipeline and the unread replies exceed the {bytes_max} bytes that \
              are free for it (memory_max, limits.in_flight_bytes_max); send shorter pipelines"
         );
+        if self.framer.is_some() {
+            return self.close(words);
+        }
         // The rest of a transaction may be in the backlog, and must not run by itself.
         if let Some(transaction) = &mut self.session.transaction {
             transaction.give_up();

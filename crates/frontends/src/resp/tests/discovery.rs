@@ -127,7 +127,11 @@ fn only_the_node_publishes_a_switch_and_patterns_hear_it_only_beside_sentinel_cl
     let channels = Arc::new(Channels::new(usize::MAX));
     let [mut named, mut all, mut other] = [1, 2, 3].map(|id| {
         let mut client = Client::new();
-        client.connection = Connection::among(Arc::clone(&channels), id, String::new());
+        client.connection = Connection::among(
+            Arc::new(crate::resp::Shared::new(Arc::clone(&channels))),
+            id,
+            String::new(),
+        );
         client
     });
     named.ask("SUBSCRIBE +switch-master");

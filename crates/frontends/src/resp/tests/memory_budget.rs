@@ -124,7 +124,7 @@ fn a_long_reply_without_memory_becomes_an_error() {
 #[test]
 fn replies_that_have_not_come_hold_nothing() {
     let mut client = Client::new();
-    client.give(&b"HSET k field v\r\n".repeat(30));
+    client.give(&b"GETSET k v\r\n".repeat(30));
     assert_eq!(client.connection.in_flight(), 30);
     assert!(
         client.connection.held_bytes() < 1_000,

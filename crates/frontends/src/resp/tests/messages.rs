@@ -13,7 +13,11 @@ fn two_clients(in_flight_bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
     let channels = Arc::new(Channels::new(in_flight_bytes_max));
     let clients = [1, 2].map(|id| {
         let mut client = Client::new();
-        client.connection = Connection::among(Arc::clone(&channels), id, String::new());
+        client.connection = Connection::among(
+            Arc::new(crate::resp::Shared::new(Arc::clone(&channels))),
+            id,
+            String::new(),
+        );
         client
     });
     (channels, clients)

@@ -18,7 +18,7 @@ use torc_core::model::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
 
-use crate::resp::{Connection, Discovery, HashCursors, Host, Scope, ServerFacts, Ticket};
+use crate::resp::{Connection, Discovery, Errand, HashCursors, Host, Scope, ServerFacts, Ticket};
 
 /// A node by itself: n is 1, every command ends in the step that begins it or in the next.
 pub(crate) struct World {
@@ -46,6 +46,7 @@ pub(crate) struct World {
     pub identity: Identity,
     /// Command and bucket of each line of the audit log.
     pub audited: Vec<String>,
+    pub errands: Vec<(Ticket, Errand)>,
 }
 
 impl World {
@@ -83,6 +84,7 @@ impl World {
             has_old_member: false,
             identity: Identity::keyless(Rights::Open),
             audited: Vec::new(),
+            errands: Vec::new(),
             waiting: VecDeque::new(),
             outcomes: BTreeMap::new(),
             next_request: 0,
@@ -216,6 +218,10 @@ impl AtHand for InMemory<'_> {
 }
 
 impl Host for World {
+    fn send(&mut self, ticket: Ticket, errand: Errand) {
+        self.errands.push((ticket, errand));
+    }
+
     fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
         if !self.answers_now {
             return None;
@@ -304,7 +310,8 @@ impl Host for World {
             peak_memory_bytes: 1_500,
             connections_max: 10,
             memory_bytes_max: 2_000,
-            requests: 3,
+            expired_keys: 3,
+            evicted_keys: 4,
             connections: 2,
             disk_bytes: 5,
             clients: [1, 2].map(|id| (id, format!("127.0.0.1:{id}"), String::new())).into(),

@@ -349,7 +349,11 @@ fn hsets_that_ran_together_share_a_timeout() {
         give(&mut client, &["HSET h a 1", "HSET h b 2", "HSET h c 3", "PING"]);
         assert!(client.settle_nth(0));
         let (ticket, _) = client.world.run_one().unwrap();
-        let cause = Cause::Deadline { needed: 1, answered: 0, n: 1 };
+        let cause = Cause::Deadline {
+            needed: 1,
+            answered: 0,
+            n: 1,
+        };
         let outcome = Outcome::Failed(Failure { cause, certainty });
         client.connection.on_outcome(ticket, outcome, &mut client.world);
         let taken = client.taken();

@@ -353,7 +353,7 @@ fn commands_on_a_key_of_the_other_type_say_so() {
 #[test]
 fn a_command_of_redis_that_is_missing_is_told_from_one_that_nobody_knows() {
     let mut client = Client::new();
-    for line in ["GEOADD k 1 2 m", "dump k", "MONITOR"] {
+    for line in ["BGSAVE", "replicaof no one", "MONITOR"] {
         let answer = client.ask(line);
         let name = line.split(' ').next().expect("a name").to_uppercase();
         let words = format!("-ERR {name} is not supported: Torc has no ");

@@ -142,10 +142,16 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             ttl = bucket.ttl_seconds,
             value_bytes_max = bucket.value_bytes_max,
             siblings_max = bucket.siblings_max,
+            bytes_max = bucket.size.bytes_max,
+            eviction = bucket.size.eviction.name(),
             "a bucket is changed"
         ),
         Command::SetDatabases { databases, .. } if databases.is_empty() => {}
         Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
+        Command::SetEvents { events, .. } => {
+            let events = torc_redis::notifications::events_text(*events);
+            tracing::info!(entry, events, "keyspace notifications are set");
+        }
         Command::Found { group, after, voters } => {
             let bucket = group.bucket().and_then(|bucket| ring.catalog().bucket(bucket));
             let bucket = bucket.map(|bucket| &*bucket.name);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Survey};
+use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Refusal, Survey};
 use torc_core::model::bucket::POOL_ID;
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
@@ -49,6 +49,34 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             let make = move |cluster: &Cluster, _: &Survey| {
                 let (expected, databases) = (cluster.epoch(), databases.clone());
                 Ok((Command::SetDatabases { expected, databases }, ()))
+            };
+            change(shell, make).await.map(done)
+        }
+        Order::SwapDatabases(first, second) => {
+            let make = move |cluster: &Cluster, _: &Survey| {
+                let catalog = cluster.catalog();
+                let swapped = [(first, second), (second, first)]
+                    .map(|(number, other)| Some((number, catalog.database(other.into())?.clone())));
+                let databases = swapped.into_iter().collect::<Option<_>>().ok_or(Refusal::Unknown)?;
+                Ok((
+                    Command::SetDatabases {
+                        expected: cluster.epoch(),
+                        databases,
+                    },
+                    (),
+                ))
+            };
+            change(shell, make).await.map(done)
+        }
+        Order::SetEvents(events) => {
+            let make = move |cluster: &Cluster, _: &Survey| {
+                Ok((
+                    Command::SetEvents {
+                        expected: cluster.epoch(),
+                        events,
+                    },
+                    (),
+                ))
             };
             change(shell, make).await.map(done)
         }

@@ -206,7 +206,10 @@ impl Engine {
         let may_block = may_block(&command);
         if may_block {
             waiter.blocks_as(self.waiters.next_number());
-            self.common.clients.blocked.fetch_add(1, Ordering::Relaxed);
+            self.common
+                .clients
+                .blocked
+                .fetch_add(waiter.is_for_client().into(), Ordering::Relaxed);
         }
         let id = self.waiters.insert(Waiting {
             waiter,
@@ -424,6 +427,9 @@ impl Engine {
                     Effect::Notice(notice) => self.notice(&notice),
                     // A node of an older release lets its clients publish there.
                     Effect::Published { channel, .. } if torc_redis::is_sentinel_channel(&channel) => {}
+                    Effect::Published { channel, message } if channel == torc_redis::CLIENTS_CHANNEL => {
+                        self.common.clients.shared.mailboxes.on_message(&message);
+                    }
                     Effect::Published { channel, message } => self.published.put(&channel, &message),
                     Effect::Presence(update) => self.presence.on_update(update, &self.common),
                     Effect::Topology(topology) => self.presence.on_topology(&topology, &self.common),
@@ -494,7 +500,10 @@ impl Engine {
         };
         let took_us = self.now.time.0.saturating_sub(waiting.started.0);
         if waiting.may_block {
-            self.common.clients.blocked.fetch_sub(1, Ordering::Relaxed);
+            self.common
+                .clients
+                .blocked
+                .fetch_sub(waiting.waiter.is_for_client().into(), Ordering::Relaxed);
             self.measures.unblocked(waiting.operation, &outcome);
         } else {
             self.measures.answered(waiting.operation, &outcome, took_us);

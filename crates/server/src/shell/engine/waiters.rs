@@ -41,6 +41,11 @@ impl Waiter {
         }
     }
 
+    /// False for the node's own calls, which have no address.
+    pub fn is_for_client(&self) -> bool {
+        !self.client().ip().is_unspecified()
+    }
+
     pub fn client(&self) -> SocketAddr {
         match self {
             Self::Client(client, _) => client.address(),

@@ -45,6 +45,16 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             "Stale reads of consistent buckets that this node has answered as a follower",
             stats.stale_reads,
         ),
+        (
+            "torc_expired_keys",
+            "Keys of consistent buckets that this node has deleted as leader because their ttl had ended",
+            stats.expired_keys,
+        ),
+        (
+            "torc_evicted_keys",
+            "Keys that this node has deleted as leader because their bucket was above its size",
+            stats.evicted_keys,
+        ),
         ("torc_forwards", "Commands forwarded to a replica", stats.forwards),
         (
             "torc_merges_refused",

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use torc_core::base::id::NodeId;
-use torc_frontends::resp::Channels;
+use torc_frontends::resp::{Channels, Shared};
 
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
@@ -43,6 +43,8 @@ pub struct Clients {
     pub patience: Timeouts,
     /// What they have subscribed to.
     pub channels: Arc<Channels>,
+    /// All that Redis connections share.
+    pub shared: Arc<Shared>,
     /// By shard, the subscribers that are behind and wait for their turn.
     pub behind: Box<[Turns]>,
     /// How many wait in a blocking command.
@@ -84,11 +86,13 @@ impl Drop for Admitted {
 impl Clients {
     /// Allows at most `max` connections on `shards` shards, of which there is at least one.
     pub fn new(max: usize, shards: usize, limits: &LimitsConfig) -> Self {
+        let channels = Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize));
         Self {
             max: AtomicUsize::new(max),
             memory_budget: MemoryBudget::new(limits.in_flight_bytes_max.0 as usize),
             patience: Timeouts::new(limits),
-            channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize)),
+            shared: Arc::new(Shared::new(Arc::clone(&channels))),
+            channels,
             behind: (0..shards).map(|_| Turns::default()).collect(),
             blocked: AtomicU64::new(0),
             run_id: (0..5)

@@ -93,7 +93,7 @@ pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
             let error = torc_dynamodb::Error::from(Refused::TooManyConnections);
             dynamodb::reply(error.into(), crate::shell::seed)
         }
-        Protocol::Http | Protocol::Resp => busy.reply(),
+        Protocol::Http | Protocol::Resp | Protocol::Memcached => busy.reply(),
     };
     let mut answer = BytesMut::new();
     let length = body.len();
@@ -122,7 +122,7 @@ async fn answer(
     let response = match protocol {
         // Boxed, or every connection of the HTTP port would keep the memory for it.
         Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &head, body)).await,
-        Protocol::Http | Protocol::Resp => answer_api(shard, client, &head, body).await,
+        Protocol::Http | Protocol::Resp | Protocol::Memcached => answer_api(shard, client, &head, body).await,
     };
     client.holds(response.body().size_hint().lower() as usize);
     client.enter(State::Reading);

@@ -13,7 +13,7 @@ use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
-use torc_frontends::resp::{Discovery, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
+use torc_frontends::resp::{Discovery, Errand, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
 use torc_redis::JobLimits;
 
 use crate::shell::engine::waiters::Waiter;
@@ -24,7 +24,7 @@ use crate::shell::security::audit::{self, Refusal};
 
 /// Lives for one turn of a connection.
 pub struct RespHost<'a> {
-    shard: &'a Shard,
+    shard: &'a Rc<Shard>,
     /// One for all commands of a turn.
     ring: Arc<Ring>,
     client: &'a Rc<Client>,
@@ -33,7 +33,7 @@ pub struct RespHost<'a> {
 }
 
 impl<'a> RespHost<'a> {
-    pub fn new(shard: &'a Shard, client: &'a Rc<Client>, id: u64) -> Self {
+    pub fn new(shard: &'a Rc<Shard>, client: &'a Rc<Client>, id: u64) -> Self {
         let (ring, identity) = (shard.ring(), client.caller.identity());
         Self {
             shard,
@@ -64,6 +64,19 @@ impl Host for RespHost<'_> {
     fn submit(&mut self, ticket: Ticket, command: Command) {
         let waiter = Waiter::Client(Rc::clone(self.client), ticket);
         self.shard.request(command, waiter);
+    }
+
+    fn send(&mut self, ticket: Ticket, errand: Errand) {
+        let (shard, client, rights) = (
+            Rc::clone(self.shard),
+            Rc::clone(self.client),
+            self.identity.rights.clone(),
+        );
+        tokio::task::spawn_local(async move { client.put(ticket, super::errands::run(&shard, errand, &rights).await) });
+    }
+
+    fn time_us(&self) -> u64 {
+        self.shard.now().time.0
     }
 
     fn answer_now(&mut self, command: &Command) -> Option<Outcome> {

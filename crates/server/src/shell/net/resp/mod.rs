@@ -1,7 +1,9 @@
-//! Redis connections: one task each moves bytes between the socket and the protocol's state machine.
+//! Connections of Redis and memcached: one task each moves bytes between the socket and the protocol's state machine.
 
+mod errands;
 mod host;
 mod read_ahead;
+mod tracking;
 
 use std::future::Future;
 use std::pin::pin;
@@ -14,17 +16,19 @@ use bytes::{Buf, BufMut, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use torc_core::model::outcome::Outcome;
-use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket};
+use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket, Total};
 
 use crate::shell::net::clients::{
     Client, Ending, LEAD_BYTES_MAX, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, Wait,
     operations_of_messages,
 };
 use crate::shell::net::shards::Shard;
+use crate::shell::ports::Protocol;
 use crate::shell::security::audit::Refusal;
 use crate::shell::stream::Stream;
 use host::RespHost;
 use read_ahead::ReadAhead;
+pub use tracking::follow_changes;
 
 /// The smallest read size. The size doubles while reads fill it, and halves while they use little of it.
 const READ_BYTES_MIN: usize = 4 << 10;
@@ -44,14 +48,18 @@ const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_interval(Duration::from_secs(10));
 
 /// Serves a Redis client until its connection ends.
-pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Client>) {
+pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Client>, protocol: Protocol) {
     let address = client.address();
     let (clients, security) = (&shard.common.clients, &shard.common.security);
     if security.lacks_tls(client) {
         let why = "this node takes only TLS from other machines: use rediss:// or --tls on the same port, with the \
             certificate that `torc tls ca` prints. If you have sent a key, replace it";
         (security.audit).refused(Refusal::PlainText, &security.keyless, address, "connect", why);
-        return Box::pin(refuse(stream, format!("-ERR {why}\r\n"))).await;
+        let error = match protocol {
+            Protocol::Memcached => "SERVER_ERROR this node takes only TLS from other machines\r\n".into(),
+            _ => format!("-ERR {why}\r\n"),
+        };
+        return Box::pin(refuse(stream, error)).await;
     }
     clients.add_redis(id, address.to_string(), String::new());
     if let Some(Err(error)) = stream
@@ -60,8 +68,13 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
     {
         tracing::debug!(%error, "cannot set SO_KEEPALIVE");
     }
+    let mut connection = Connection::among(Arc::clone(&clients.shared), id, address.to_string());
+    if protocol == Protocol::Memcached {
+        connection = connection.speaking_memcached(&shard.common.config.memcached.bucket);
+    }
+    std::future::poll_fn(|context| Poll::Ready(context.waker()).map(|waker| connection.wake_with(waker))).await;
     let mut talk = Talk {
-        connection: Connection::among(Arc::clone(&clients.channels), id, address.to_string()),
+        connection,
         id,
         stream,
         input: BytesMut::new(),
@@ -96,9 +109,12 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
 }
 
 /// Refuses a client over the connection limit. Clients compare the whole text with Redis's.
-pub async fn turn_away(mut stream: Stream) {
-    let answer = b"-ERR max number of clients reached\r\n";
-    drop(stream.write_all(answer).await);
+pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
+    let answer = match protocol {
+        Protocol::Memcached => "ERROR Too many open connections\r\n",
+        _ => "-ERR max number of clients reached\r\n",
+    };
+    drop(stream.write_all(answer.as_bytes()).await);
 }
 
 async fn refuse(mut stream: Stream, error: String) {
@@ -152,6 +168,9 @@ impl Talk {
         if self.client.is_cut() {
             return Poll::Ready(Err(std::io::Error::other("its key or one of its grants is revoked")));
         }
+        if !self.connection.may_live() {
+            return Poll::Ready(Err(std::io::Error::other("CLIENT KILL")));
+        }
         if self.client.ending() == Ending::Late {
             if self.client.state() == State::Reading {
                 let words = "answers were not read for too long (limits.transfer_seconds_max)";
@@ -167,6 +186,8 @@ impl Talk {
         }
         if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
             self.connection.give_up_wait();
+            self.shard.abandon(&self.client);
+        } else if self.connection.is_unblocked() {
             self.shard.abandon(&self.client);
         }
         self.give_back_buffers();
@@ -357,6 +378,12 @@ impl Talk {
                 Poll::Ready(0) => return Err(std::io::ErrorKind::WriteZero.into()),
                 Poll::Ready(count) => {
                     output.advance(count);
+                    self.shard
+                        .common
+                        .clients
+                        .shared
+                        .statistics
+                        .add(Total::OutputBytes, count as u64);
                     self.client.has_read(count);
                     self.ahead.on_written();
                 }
@@ -426,6 +453,12 @@ impl Talk {
             self.read_bytes = (self.read_bytes / 2).max(READ_BYTES_MIN);
         }
         if count > 0 {
+            self.shard
+                .common
+                .clients
+                .shared
+                .statistics
+                .add(Total::InputBytes, count as u64);
             self.shard.begin_turn();
             let before = self.connection.in_flight();
             self.receive();

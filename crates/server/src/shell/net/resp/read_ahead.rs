@@ -74,6 +74,12 @@ impl Talk {
         self.ahead.pieces.push_back(Bytes::copy_from_slice(&piece));
         (self.ahead.bytes, self.ahead.full_since) = (self.ahead.bytes + count, None);
         self.client.has_read(count);
+        self.shard
+            .common
+            .clients
+            .shared
+            .statistics
+            .add(torc_frontends::resp::Total::InputBytes, count as u64);
         Poll::Ready(Ok(()))
     }
 

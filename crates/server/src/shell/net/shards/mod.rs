@@ -64,6 +64,7 @@ impl Shards {
             seeds.next_u64(),
         ));
         look_after(&first);
+        tokio::task::spawn_local(resp::follow_changes(Rc::clone(&first)));
         let mut threads = Vec::new();
         let mut start = |number: u16| -> anyhow::Result<Away> {
             let channel = Arc::<Channel>::default();
@@ -209,7 +210,9 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
             let stream = Box::pin(greeting::greet(&shard.common.security, &client, stream)).await?;
             match protocol {
                 Protocol::Http | Protocol::DynamoDb => http::serve(&shard, stream, &client, protocol).await,
-                Protocol::Resp => resp::serve(&shard, stream, admitted.id, &client).await,
+                Protocol::Resp | Protocol::Memcached => {
+                    resp::serve(&shard, stream, admitted.id, &client, protocol).await
+                }
             }
             Some(())
         };
@@ -224,6 +227,6 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
 async fn turn_away(stream: Stream, protocol: Protocol) {
     match protocol {
         Protocol::Http | Protocol::DynamoDb => http::turn_away(stream, protocol).await,
-        Protocol::Resp => resp::turn_away(stream).await,
+        Protocol::Resp | Protocol::Memcached => resp::turn_away(stream, protocol).await,
     }
 }

@@ -50,7 +50,8 @@ impl Startup {
             let answer = async move {
                 match protocol {
                     Protocol::Http | Protocol::DynamoDb => http(&mut stream, words).await,
-                    Protocol::Resp => redis(&mut stream, words).await,
+                    Protocol::Resp => line(&mut stream, format!("-LOADING {words}\r\n")).await,
+                    Protocol::Memcached => line(&mut stream, format!("SERVER_ERROR {words}\r\n")).await,
                 }
             };
             spawn_local(async move { client.in_place(answer).await });
@@ -83,8 +84,8 @@ async fn http(stream: &mut Stream, words: String) -> anyhow::Result<()> {
     Ok(server.serve_connection(TokioIo::new(stream), service).await?)
 }
 
-async fn redis(stream: &mut Stream, words: String) -> anyhow::Result<()> {
-    stream.write_all(format!("-LOADING {words}\r\n").as_bytes()).await?;
+async fn line(stream: &mut Stream, line: String) -> anyhow::Result<()> {
+    stream.write_all(line.as_bytes()).await?;
     stream.shutdown().await?;
     // A connection that is closed over unread bytes is reset, and the answer may go with it.
     tokio::io::copy(stream, &mut tokio::io::sink()).await?;

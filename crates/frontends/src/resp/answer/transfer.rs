@@ -1,0 +1,234 @@
+//! MOVE, COPY to another database, and MIGRATE. They are not atomic: keys are dumped, restored at the target, and then
+//! deleted unless they were written meanwhile. A failure in between leaves a key in both places, and never in neither.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::TIMEOUT_MS_REDIS;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_redis::{JobBuilder, RedisReplies, Reply};
+
+use crate::resp::answer::{Answer, Next, Turn, line_of};
+use crate::resp::errand::{Errand, Sending};
+
+const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the command";
+
+#[derive(Debug)]
+pub(crate) enum Destination {
+    /// A bucket, and the key's name there.
+    Bucket(BucketId, Bytes),
+    /// Its batches hold what comes before the keys.
+    Server(Sending),
+}
+
+#[derive(Debug)]
+pub(crate) struct Transfer {
+    source: BucketId,
+    destination: Destination,
+    replaces: bool,
+    keeps_source: bool,
+    /// Each key that is still under way, with its revision at the source.
+    keys: Vec<(Bytes, i64)>,
+    stage: Stage,
+    /// What the server has said against one of several keys.
+    refusal: Option<String>,
+    bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    Dump,
+    Restore,
+    /// With the revision of the copy, if that is in a bucket.
+    Delete(i64),
+    /// The key was written meanwhile, so its copy is deleted.
+    TakeBack,
+}
+
+impl Transfer {
+    pub(crate) fn start(
+        source: BucketId,
+        keys: Vec<Bytes>,
+        destination: Destination,
+        replaces: bool,
+        keeps_source: bool,
+    ) -> (Command, Answer) {
+        let reads = keys
+            .iter()
+            .flat_map(|key| ["dump", "pttl", "torc.revision"].map(|name| vec![name.into(), key.clone()]));
+        let first = transaction(source, reads);
+        let keys = keys.into_iter().map(|key| (key, 0)).collect();
+        let transfer = Self {
+            source,
+            destination,
+            replaces,
+            keeps_source,
+            keys,
+            stage: Stage::Dump,
+            refusal: None,
+            bytes: 0,
+        };
+        (first, Answer::Transfer(Box::new(transfer)))
+    }
+
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        self.bytes = 0;
+        let mut replies = match (outcome, self.stage) {
+            (Outcome::Replies(replies, _), _) => replies.decode().ok_or(MISFIT)?,
+            (Outcome::Failed(failure), Stage::Dump | Stage::Restore) => return Err(line_of(&failure)),
+            (Outcome::Failed(failure), _) => {
+                return Err(format!(
+                    "UNKNOWN the key was copied, and may still be in both places: {}",
+                    line_of(&failure)
+                )
+                .into());
+            }
+            _ => return Err(MISFIT.into()),
+        };
+        if let (Stage::Restore, Destination::Server(_)) = (self.stage, &self.destination) {
+            return self.on_sent(&replies, turn);
+        }
+        let replies = match replies.pop() {
+            Some(Reply::Array(replies)) => replies,
+            other => return Err(other.as_ref().and_then(error_in).unwrap_or(MISFIT.into()).into()),
+        };
+        match (self.stage, replies.iter().find_map(error_in)) {
+            (Stage::Restore, Some(error)) if error.starts_with("BUSYKEY") => self.end(false, turn),
+            (_, Some(error)) => Err(error.into()),
+            (Stage::Dump, None) => self.on_dumps(&replies, turn),
+            (Stage::Restore, None) if let [_, Reply::Integer(revision)] = replies[..] => self.delete(revision, turn),
+            (Stage::Restore, None) => Err(MISFIT.into()),
+            (Stage::Delete(_), None) if replies.iter().all(is_done) => self.end(true, turn),
+            (Stage::Delete(revision), None) if let Destination::Bucket(bucket, key) = &self.destination => {
+                let command = transaction(*bucket, [deletion(key, revision)]);
+                Ok(Next::Ask(command, self.at(Stage::TakeBack)))
+            }
+            (Stage::TakeBack, None) if replies.iter().all(is_done) => Err("TRYAGAIN the key was written while it was copied, so it was not moved".into()),
+            (Stage::Delete(_) | Stage::TakeBack, None) => Err("ERR a key was written while it was copied, so it is in both places; stop its writers, and move it again".into()),
+        }
+    }
+
+    fn at(mut self: Box<Self>, stage: Stage) -> Answer {
+        self.stage = stage;
+        Answer::Transfer(self)
+    }
+
+    fn on_dumps(mut self: Box<Self>, replies: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        let mut restores = Vec::new();
+        for ((key, _), found) in std::mem::take(&mut self.keys).into_iter().zip(replies.chunks(3)) {
+            let [Reply::Bulk(payload), Reply::Integer(ttl_ms), Reply::Integer(revision)] = found else {
+                continue;
+            };
+            let name = if let Destination::Bucket(_, name) = &self.destination {
+                name
+            } else {
+                &key
+            };
+            // To RESTORE, 0 means for ever.
+            let ttl_ms = if *ttl_ms < 0 { 0 } else { (*ttl_ms).max(1) };
+            let words = [
+                "RESTORE".into(),
+                name.clone(),
+                ttl_ms.to_string().into(),
+                payload.clone(),
+            ];
+            restores.push(Vec::from_iter(
+                words.into_iter().chain(self.replaces.then(|| "REPLACE".into())),
+            ));
+            self.bytes += payload.len();
+            self.keys.push((key, *revision));
+        }
+        match &self.destination {
+            _ if restores.is_empty() => self.end(false, turn),
+            Destination::Bucket(bucket, name) => {
+                restores.push(vec!["torc.revision".into(), name.clone()]);
+                let command = transaction(*bucket, restores);
+                Ok(Next::Ask(command, self.at(Stage::Restore)))
+            }
+            Destination::Server(sending) => {
+                let mut sending = sending.clone();
+                sending.batches.push(restores);
+                Ok(Next::Send(Errand::Send(sending), self.at(Stage::Restore)))
+            }
+        }
+    }
+
+    /// Takes the lines of the other server. Keys that it has refused stay.
+    fn on_sent(mut self: Box<Self>, lines: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        let Destination::Server(sending) = &self.destination else {
+            return Err(MISFIT.into());
+        };
+        let first = sending.batches.iter().map(Vec::len).sum();
+        self.refusal = lines
+            .iter()
+            .find_map(error_in)
+            .map(|error| match error.starts_with("IOERR") {
+                true => error,
+                false => format!("ERR Target instance replied with error: {error}"),
+            });
+        let mut of_keys = lines.iter().skip(first);
+        self.keys.retain(|_| matches!(of_keys.next(), Some(Reply::Status(_))));
+        self.delete(0, turn)
+    }
+
+    fn delete(self: Box<Self>, revision_of_copy: i64, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        if self.keeps_source || self.keys.is_empty() {
+            return self.end(true, turn);
+        }
+        let command = transaction(
+            self.source,
+            self.keys.iter().map(|(key, revision)| deletion(key, *revision)),
+        );
+        Ok(Next::Ask(command, self.at(Stage::Delete(revision_of_copy))))
+    }
+
+    fn end(self, is_done: bool, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        match (self.refusal, self.destination) {
+            (Some(refusal), _) => return Err(refusal.into()),
+            (None, Destination::Bucket(..)) => turn.reply.integer(is_done.into()),
+            (None, Destination::Server(_)) => turn.reply.simple(if is_done { "OK" } else { "NOKEY" }),
+        }
+        Ok(Next::Done)
+    }
+}
+
+fn transaction(bucket: BucketId, commands: impl IntoIterator<Item = Vec<Bytes>>) -> Command {
+    let mut builder = JobBuilder::transaction(&[]);
+    commands.into_iter().for_each(|words| builder.push(words));
+    let options = Options {
+        timeout_ms: Some(TIMEOUT_MS_REDIS),
+        ..Options::default()
+    };
+    Command::Call(Call {
+        bucket,
+        job: builder.finish(),
+        wait_ms: 0,
+        options,
+    })
+}
+
+/// Deletes a key if it still has this revision.
+fn deletion(key: &Bytes, revision: i64) -> Vec<Bytes> {
+    vec![
+        "torc.kvdel".into(),
+        key.clone(),
+        revision.to_string().into(),
+        Bytes::new(),
+        Bytes::new(),
+    ]
+}
+
+fn is_done(deletion: &Reply) -> bool {
+    matches!(deletion, Reply::Array(parts) if parts.first() == Some(&Reply::Integer(1)))
+}
+
+fn error_in(reply: &Reply) -> Option<String> {
+    let Reply::Error(line) = reply else { return None };
+    Some(String::from_utf8_lossy(line).into_owned())
+}

@@ -1,0 +1,141 @@
+//! The commands that reach beyond the connection's bucket: MOVE, COPY to another database, MIGRATE and SWAPDB.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::access::Need;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::Mode;
+
+use crate::resp::answer::{Answer, Destination, Transfer};
+use crate::resp::args::Args;
+use crate::resp::call::{Call, Plan};
+use crate::resp::errand::{Errand, Sending};
+use crate::resp::refused::Refused;
+use crate::resp::session::Choice;
+
+const SAME: &str = "ERR source and destination objects are the same";
+
+fn source(call: &mut Call<'_>) -> Result<BucketId, Refused> {
+    call.consistent_bucket()
+        .ok_or_else(|| call.needs_agreement(call.spec.name))
+}
+
+/// `MOVE key database`
+pub(crate) fn move_key(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    to_database(call, 2, 1, false)
+}
+
+/// True if this COPY names a database.
+pub(crate) fn names_database(args: Args<'_>) -> bool {
+    (3..args.len()).any(|index| args.is(index, "db"))
+}
+
+/// `COPY source destination DB database [REPLACE]`
+pub(crate) fn copy(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    source(call)?;
+    let (mut database, mut replaces, mut indexes) = (None, false, 3..call.args.len());
+    while let Some(index) = indexes.next() {
+        match call.args.at(index).to_ascii_lowercase().as_slice() {
+            b"replace" => replaces = true,
+            b"db" => database = Some(indexes.next().ok_or(Refused::SYNTAX)?),
+            _ => return Err(Refused::SYNTAX),
+        }
+    }
+    to_database(call, database.ok_or(Refused::SYNTAX)?, 2, replaces)
+}
+
+/// The database and the new name are at these words.
+fn to_database(call: &mut Call<'_>, database_at: usize, name_at: usize, replaces: bool) -> Result<Plan, Refused> {
+    let (source, catalog) = (source(call)?, Arc::clone(call.host.catalog()));
+    let choice = Choice::database(call.args.from(database_at - 1))?;
+    choice
+        .name(&catalog)
+        .map(|name| call.need(Need::Write(name)))
+        .transpose()?;
+    let (target, key, name) = (choice.bucket(&catalog)?, call.args.bytes(1), call.args.bytes(name_at));
+    if target.mode != Mode::Consistent {
+        return Err(Refused::of(format!(
+            "WRONGMODE '{}' needs agreement; bucket '{}' is available",
+            call.spec.name, target.name
+        )));
+    } else if target.id == source && key == name {
+        return Err(Refused::of(SAME));
+    }
+    let (command, answer) = Transfer::start(
+        source,
+        vec![key],
+        Destination::Bucket(target.id, name),
+        replaces,
+        call.spec.name == "copy",
+    );
+    Ok(Plan::Barrier(command, answer))
+}
+
+/// `MIGRATE host port key|"" database timeout [COPY] [REPLACE] [AUTH password] [AUTH2 user password] [KEYS key …]`
+pub(crate) fn migrate(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let (args, mut keys, mut first) = (call.args, vec![call.args.bytes(3)], Vec::new());
+    let (mut keeps_source, mut replaces, mut index) = (false, false, 6);
+    while index < args.len() {
+        index += 1;
+        match args.at(index - 1).to_ascii_lowercase().as_slice() {
+            b"copy" => keeps_source = true,
+            b"replace" => replaces = true,
+            word @ (b"auth" | b"auth2") if index + word.len() - 3 <= args.len() => {
+                let words = index..index + word.len() - 3;
+                index = words.end;
+                first = vec![
+                    [Bytes::from("AUTH")]
+                        .into_iter()
+                        .chain(words.map(|index| args.bytes(index)))
+                        .collect(),
+                ];
+            }
+            b"keys" if args.at(3).is_empty() => (keys, index) = (call.words_from(index), args.len()),
+            b"keys" => {
+                return Err(Refused::of(
+                    "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string",
+                ));
+            }
+            _ => return Err(Refused::SYNTAX),
+        }
+    }
+    args.integer(4)?;
+    first.push(vec!["SELECT".into(), args.bytes(4)]);
+    // The second deletion of a key would look as if somebody had written it.
+    keys.sort();
+    keys.dedup();
+    let sending = Sending {
+        host: args.shown(1),
+        port: u16::try_from(args.integer(2)?).map_err(|_| Refused::NOT_AN_INTEGER)?,
+        timeout_ms: u64::try_from(args.integer(5)?)
+            .ok()
+            .filter(|ms| *ms > 0)
+            .unwrap_or(1_000),
+        batches: vec![first],
+    };
+    let (command, answer) = Transfer::start(
+        source(call)?,
+        keys,
+        Destination::Server(sending),
+        replaces,
+        keeps_source,
+    );
+    Ok(Plan::Barrier(command, answer))
+}
+
+/// `SWAPDB first second`: the two numbers swap their buckets, for all clients of the cluster.
+pub(crate) fn swapdb(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let number = |index: usize, which: &str| {
+        let number = call
+            .args
+            .integer(index)
+            .map_err(|_| Refused::of(format!("ERR invalid {which} DB index")))?;
+        Choice::database(call.args.from(index - 1))?.bucket(call.host.catalog())?;
+        Ok::<_, Refused>(number as u8)
+    };
+    Ok(Plan::Pause(Answer::Errand(Box::new(Errand::SwapDatabases(
+        number(1, "first")?,
+        number(2, "second")?,
+    )))))
+}

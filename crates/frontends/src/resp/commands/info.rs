@@ -1,0 +1,186 @@
+//! INFO.
+
+use crate::resp::answer::{Answer, Keyspace};
+use crate::resp::call::{Call, Plan};
+use crate::resp::channels::Kind;
+use crate::resp::commands::statistics;
+use crate::resp::refused::Refused;
+use crate::resp::statistics::Total;
+
+/// The Redis version that Torc follows.
+pub(crate) const REDIS_VERSION: &str = "7.0.15";
+
+/// What INFO and HELLO call the node.
+pub(crate) fn mode(call: &Call<'_>) -> &'static str {
+    if call.host.discovery().is_cluster {
+        "cluster"
+    } else {
+        "standalone"
+    }
+}
+
+/// `INFO [section …]`
+pub(crate) fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let asked: Vec<Vec<u8>> = (1..call.args.len())
+        .map(|index| call.args.at(index).to_ascii_lowercase())
+        .collect();
+    let is_all = asked.is_empty()
+        || asked
+            .iter()
+            .any(|name| matches!(&name[..], b"all" | b"default" | b"everything"));
+    let wants = |name: &str| is_all || asked.iter().any(|asked| asked == name.as_bytes());
+    let facts = call.facts();
+    let (seconds, size) = (
+        facts.uptime_seconds,
+        call.visible_bucket().map(|bucket| bucket.size).unwrap_or_default(),
+    );
+    let shared = call.session.shared.clone();
+    call.session.tally.flush(&shared.statistics);
+    let total = |total| shared.statistics.total(total).to_string();
+    let sections = [
+        (
+            "Server",
+            vec![
+                ("redis_version", REDIS_VERSION.to_owned()),
+                ("redis_mode", mode(call).to_owned()),
+                ("arch_bits", usize::BITS.to_string()),
+                ("torc_version", facts.version.clone()),
+                ("torc_node", facts.node.clone()),
+                ("process_id", facts.process_id.to_string()),
+                ("run_id", facts.run_id.clone()),
+                ("tcp_port", facts.port.to_string()),
+                ("uptime_in_seconds", seconds.to_string()),
+                ("uptime_in_days", (seconds / 86_400).to_string()),
+            ],
+        ),
+        (
+            "Clients",
+            vec![
+                ("connected_clients", facts.clients.len().to_string()),
+                ("maxclients", facts.connections_max.to_string()),
+                ("blocked_clients", facts.blocked_clients.to_string()),
+            ],
+        ),
+        (
+            "Memory",
+            vec![
+                ("used_memory", facts.used_memory_bytes.to_string()),
+                ("used_memory_human", human(facts.used_memory_bytes)),
+                ("used_memory_rss", facts.used_memory_bytes.to_string()),
+                ("used_memory_peak", facts.peak_memory_bytes.to_string()),
+                ("used_memory_peak_human", human(facts.peak_memory_bytes)),
+                // The bucket's limit. Its data may be larger than memory.
+                ("maxmemory", size.bytes_max.to_string()),
+                ("torc_memory_max", facts.memory_bytes_max.to_string()),
+                ("maxmemory_policy", size.eviction.name().to_owned()),
+            ],
+        ),
+        (
+            "Persistence",
+            vec![("loading", "0".to_owned()), ("aof_enabled", "1".to_owned())],
+        ),
+        (
+            "Stats",
+            vec![
+                ("total_connections_received", facts.connections.to_string()),
+                (
+                    "total_commands_processed",
+                    statistics::commands_processed(&shared.statistics).to_string(),
+                ),
+                ("total_net_input_bytes", total(Total::InputBytes)),
+                ("total_net_output_bytes", total(Total::OutputBytes)),
+                ("expired_keys", facts.expired_keys.to_string()),
+                ("evicted_keys", facts.evicted_keys.to_string()),
+                ("keyspace_hits", total(Total::Hits)),
+                ("keyspace_misses", total(Total::Misses)),
+                ("tracking_total_keys", shared.tracker.keys().to_string()),
+                ("total_error_replies", total(Total::Errors)),
+                (
+                    "pubsub_channels",
+                    call.session.channels.own_count(Kind::Channel).to_string(),
+                ),
+                (
+                    "pubsub_patterns",
+                    call.session.channels.own_count(Kind::Pattern).to_string(),
+                ),
+            ],
+        ),
+        (
+            "Replication",
+            vec![("role", "master".to_owned()), ("connected_slaves", "0".to_owned())],
+        ),
+        (
+            "Cluster",
+            vec![(
+                "cluster_enabled",
+                u8::from(call.host.discovery().is_cluster).to_string(),
+            )],
+        ),
+    ];
+    let mut text = String::new();
+    for (name, lines) in sections {
+        if wants(&name.to_lowercase()) {
+            head(&mut text, name);
+            for (key, value) in lines {
+                text.push_str(&format!("{key}:{value}\r\n"));
+            }
+        }
+    }
+    let is_asked = |name: &str| {
+        asked
+            .iter()
+            .any(|asked| [name, "all", "everything"].iter().any(|word| asked == word.as_bytes()))
+    };
+    let counted = [
+        (
+            "Commandstats",
+            is_asked("commandstats").then(|| statistics::of_commands(&shared.statistics)),
+        ),
+        (
+            "Errorstats",
+            wants("errorstats").then(|| statistics::of_errors(&shared.statistics)),
+        ),
+        (
+            "Latencystats",
+            is_asked("latencystats").then(|| statistics::of_latencies(&shared.statistics)),
+        ),
+    ];
+    for (name, lines) in counted.into_iter().filter_map(|(name, lines)| Some((name, lines?))) {
+        head(&mut text, name);
+        text.extend(lines.into_iter().map(|line| line + "\r\n"));
+    }
+    if wants("keyspace") {
+        head(&mut text, "Keyspace");
+        let is_named = asked.iter().any(|name| name == b"keyspace");
+        let keyspace = keyspace(call, text, is_named);
+        if let Some(command) = keyspace.command(call.host.now()) {
+            return Ok(Plan::Barrier(command, Answer::Keyspace(Box::new(keyspace))));
+        }
+        text = keyspace.into_text();
+    }
+    call.reply.verbatim(&text);
+    Ok(Plan::Replied)
+}
+
+/// A bucket that the connection has chosen by name is its database 0.
+fn keyspace(call: &mut Call<'_>, text: String, is_named: bool) -> Keyspace {
+    let own = call.visible_bucket();
+    let (catalog, rights) = (call.host.catalog(), &call.host.identity().rights);
+    let buckets = catalog.databases().iter().filter_map(|(&number, name)| {
+        let own = own.as_ref().filter(|_| call.session.database() == u64::from(number));
+        let bucket = own.or_else(|| catalog.named(name))?;
+        rights.may_see(&bucket.name).then_some((number.into(), &**bucket))
+    });
+    Keyspace::new(text, buckets, is_named, &*call.host)
+}
+
+fn human(bytes: u64) -> String {
+    format!("{:.2}M", bytes as f64 / f64::from(1 << 20))
+}
+
+fn head(text: &mut String, name: &str) {
+    if !text.is_empty() {
+        text.push_str("\r\n");
+    }
+    text.push_str(&format!("# {name}\r\n"));
+}

@@ -1,0 +1,143 @@
+//! Counting a connection's commands once they have their replies.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use torc_redis::{RedisJob, Reply};
+
+use super::Connection;
+use crate::resp::access::Needs;
+use crate::resp::answer::{Purpose, Run};
+use crate::resp::args::Args;
+use crate::resp::host::Host;
+use crate::resp::session::Session;
+use crate::resp::slots::{Begun, State};
+use crate::resp::statistics::{SlowCommand, Verdict};
+use crate::resp::table::{self, CommandSpec};
+
+impl Session {
+    #[inline]
+    fn count(
+        &mut self,
+        spec: &CommandSpec,
+        time_us: u64,
+        verdict: Verdict<'_>,
+        host: &dyn Host,
+        words: impl FnOnce() -> Vec<Vec<u8>>,
+    ) {
+        let statistics = &self.shared.statistics;
+        self.tally.note(statistics, spec, time_us, verdict);
+        if statistics.slow_log.wants(time_us) && spec.name != "slowlog" {
+            // They may hold a key or a password.
+            let is_secret = spec.needs == Needs::Nothing || matches!(spec.name, "config" | "migrate" | "acl");
+            statistics.slow_log.add(SlowCommand {
+                at_seconds: host.now().0 / 1_000,
+                time_us,
+                words: if is_secret { vec![spec.name.into()] } else { words() },
+                bucket: self.bucket_name(host.catalog()).to_owned(),
+                address: self.address.clone(),
+                client_name: self.name.clone(),
+            });
+        }
+    }
+
+    /// Counts a command that had a slot.
+    pub(super) fn count_begun(&mut self, begun: Option<Begun>, reply: &[u8], host: &dyn Host) {
+        let Some(Begun {
+            spec,
+            since_us,
+            key,
+            words,
+        }) = begun
+        else {
+            return;
+        };
+        let shown = || SlowCommand::shown([spec.name.as_bytes(), &key].into_iter().take(words), words);
+        self.count(
+            spec,
+            host.time_us().saturating_sub(since_us),
+            Verdict::of_bytes(spec, reply),
+            host,
+            shown,
+        );
+    }
+
+    /// Counts the commands of a job that have these replies.
+    pub(super) fn count_job(&mut self, run: &Run, replies: &[Reply], host: &dyn Host) {
+        let replies = match (&run.purpose, &replies[0]) {
+            (Purpose::Watch(_), _) => return,
+            // Unless it has failed, the command itself comes next.
+            (Purpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
+            (Purpose::Pin(_), _) => return,
+            (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
+            _ if run.job.is_transaction() => return,
+            _ => replies,
+        };
+        let time_us = if run.wait_ms > 0 {
+            0
+        } else {
+            host.time_us().saturating_sub(run.since_us)
+        };
+        let (mut commands, mut passed) = (run.job.commands(), 0);
+        for (at, (name, reply)) in run.job.names().zip(replies).enumerate() {
+            let Some(spec) = table::find(name) else { continue };
+            self.count(spec, time_us, Verdict::of_reply(spec, reply), host, || {
+                let words = commands
+                    .nth(at - std::mem::replace(&mut passed, at + 1))
+                    .unwrap_or_default();
+                let first = if name.eq_ignore_ascii_case(&words[0]) {
+                    &words[0]
+                } else {
+                    name
+                };
+                SlowCommand::shown(
+                    [first].into_iter().chain(words[1..].iter().map(|word| &word[..])),
+                    words.len(),
+                )
+            });
+        }
+    }
+}
+
+impl Connection {
+    /// Counts a command that has just been handled, now or when its slot is done. `before` is the next ticket and the
+    /// length of the output from before it.
+    #[inline]
+    pub(super) fn count_handled(
+        &mut self,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+        before: (u64, usize),
+        host: &dyn Host,
+    ) {
+        let has_slot = self.slots.next_ticket() > before.0;
+        let reply = match self.slots.last() {
+            None => self.output.get(before.1..).unwrap_or_default(),
+            Some(slot) if has_slot => match &slot.state {
+                State::Done(reply) => &reply[..],
+                State::Waiting(_) | State::Running => {
+                    let key = if args.len() > 1 { args.bytes(1) } else { Bytes::new() };
+                    slot.begun = Some(Begun {
+                        spec,
+                        since_us: host.time_us(),
+                        key,
+                        words: args.len(),
+                    });
+                    return;
+                }
+            },
+            // It runs together with the command before it.
+            Some(_) => &[],
+        };
+        let shown = || SlowCommand::shown(args.words(), args.len());
+        self.session.count(spec, 0, Verdict::of_bytes(spec, reply), host, shown);
+    }
+
+    /// Counts a command that is refused before it has begun.
+    #[cold]
+    pub(super) fn count_rejected(&self, args: Args<'_>) {
+        if let Some(spec) = table::find(args.at(0)) {
+            self.session.shared.statistics.of(spec).rejected.fetch_add(1, Relaxed);
+        }
+    }
+}

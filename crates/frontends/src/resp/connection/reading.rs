@@ -1,0 +1,130 @@
+//! Reading commands from a connection's input, a turn's worth at a time.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use torc_core::base::limits::VALUE_BYTES_MAX;
+use torc_core::model::bucket::Catalog;
+
+use super::Connection;
+use crate::resp::args::{Args, OwnedArgs};
+use crate::resp::host::Host;
+use crate::resp::inline;
+use crate::resp::parser::Parsed;
+
+/// Most commands taken from the input at once.
+const TURN_COMMANDS_MAX: usize = 64;
+/// For fewer commands it does not pay to look ahead.
+const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
+/// What follows a command of this length is taken out of its buffer: a slice of it would keep all of it in memory.
+const LARGE_BYTES: usize = 256 << 10;
+/// A bulk string may be this much longer than the longest value: it need not be a value. A longer one is not kept.
+const BULK_SLACK_BYTES: usize = 1 << 20;
+
+impl Connection {
+    pub(super) fn read_commands(&mut self, input: &mut BytesMut, host: &mut dyn Host) {
+        let bulk_bytes_max = self.bulk_bytes_max(host.catalog());
+        if self.framer.is_some() {
+            return self.read_memcached(input, bulk_bytes_max, host);
+        }
+        if self.is_refusing() {
+            return self.drop_commands(input, bulk_bytes_max);
+        }
+        while self.backlog.is_empty() && self.wants_input() {
+            let room = self.room().min(TURN_COMMANDS_MAX);
+            let mut read = 0;
+            self.turn.clear();
+            let end = loop {
+                let parsed = self.parser.next(&input[read..], bulk_bytes_max);
+                match parsed {
+                    Parsed::Command { bytes, arguments } => {
+                        self.turn.push((bytes, arguments));
+                        read += bytes;
+                        if self.turn.len() >= room {
+                            break None;
+                        }
+                    }
+                    Parsed::Nothing { bytes } if self.turn.is_empty() => {
+                        drop(input.split_to(bytes));
+                        self.count_skipped(bytes, host);
+                    }
+                    Parsed::Incomplete if self.turn.is_empty() => {
+                        self.turn_away_stranger(input.len(), host);
+                        return;
+                    }
+                    end => break Some(end),
+                }
+            };
+            if self.turn.is_empty() {
+                self.inline(end, input, host);
+            } else {
+                let frame = input.split_to(read).freeze();
+                if read >= LARGE_BYTES {
+                    *input = BytesMut::from(&input[..]);
+                }
+                self.run_turn(&frame, host);
+            }
+        }
+    }
+
+    /// The longest bulk string that is read at all.
+    fn bulk_bytes_max(&mut self, catalog: &Arc<Catalog>) -> usize {
+        if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
+            let longest = catalog
+                .iter()
+                .chain(catalog.unused())
+                .map(|bucket| bucket.value_bytes_max)
+                .max();
+            self.bulk_bytes_max = longest.unwrap_or(VALUE_BYTES_MAX) as usize + BULK_SLACK_BYTES;
+            self.catalog = Some(Arc::clone(catalog));
+        }
+        self.bulk_bytes_max
+    }
+
+    /// Runs the commands found in `frame`.
+    fn run_turn(&mut self, frame: &Bytes, host: &mut dyn Host) {
+        let spans = self.parser.lend();
+        let turn = std::mem::take(&mut self.turn);
+        let commands = turn.iter().scan((0, 0), |(base, used), &(bytes, arguments)| {
+            let args = Args::new(frame, *base, &spans[*used..][..arguments]);
+            (*base, *used) = (*base + bytes, *used + arguments);
+            Some((args, bytes))
+        });
+        if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {
+            self.look_ahead(commands.clone().map(|(args, _)| args), host);
+        }
+        for (args, bytes) in commands {
+            if !self.backlog.is_empty() {
+                self.backlog.push(args.to_owned());
+            } else if !self.is_closing {
+                self.dispatch(args, bytes, host);
+            }
+        }
+        let used = turn.iter().map(|(_, arguments)| arguments).sum();
+        self.turn = turn;
+        self.parser.give_back(spans, used);
+        self.run_backlog(host);
+    }
+
+    /// What is at the front of the input and no array of bulk strings.
+    fn inline(&mut self, found: Option<Parsed>, input: &mut BytesMut, host: &mut dyn Host) {
+        match found {
+            Some(Parsed::Inline { arguments, .. }) if inline::is_http(&arguments) => {
+                // Whatever follows is the page's text, and would be run as commands.
+                self.speaks_http = true;
+                self.close("ERR this is HTTP, and this port speaks the Redis protocol");
+            }
+            Some(Parsed::Inline { bytes, arguments }) => {
+                drop(input.split_to(bytes));
+                let owned = OwnedArgs::of_words(&arguments);
+                self.dispatch(owned.args(), bytes, host);
+                self.run_backlog(host);
+            }
+            Some(Parsed::TooLong(too_long)) => self.refuse_too_long(too_long, host),
+            Some(Parsed::Broken(words)) => {
+                self.close(format!("ERR Protocol error: {words}"));
+            }
+            Some(Parsed::Command { .. } | Parsed::Nothing { .. } | Parsed::Incomplete) | None => {}
+        }
+    }
+}

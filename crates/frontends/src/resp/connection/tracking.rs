@@ -1,0 +1,105 @@
+//! The commands of a connection with CLIENT TRACKING, and the invalidations that it writes.
+
+use torc_core::access::Permit;
+
+use super::Connection;
+use crate::resp::answer::Answer;
+use crate::resp::args::Args;
+use crate::resp::call::Plan;
+use crate::resp::host::Host;
+use crate::resp::key_places::key_places;
+use crate::resp::table::{CommandSpec, READ, SCRIPT, WRITE};
+use crate::resp::writer::{Protocol, Writer};
+
+impl Connection {
+    /// Routes a command, and notes its keys. A script counts as a read of the keys that it declares.
+    pub(super) fn route_tracked(
+        &mut self,
+        permit: Permit,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+        bytes: usize,
+        host: &mut dyn Host,
+    ) {
+        let bucket = self.session.readable_consistent_bucket(host);
+        // A follower could answer a value whose invalidation has come already.
+        self.session.reads_stale = false;
+        let Some(tracking) = &mut self.session.tracking else {
+            return;
+        };
+        let is_read = (spec.has(READ) || spec.has(SCRIPT)) && tracking.tracks_next_read();
+        let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
+        let places = is_noted.then(|| key_places(spec, args)).flatten().unwrap_or_default();
+        tracking.note(bucket, places.iter().map(|place| args.at(*place)), is_read);
+        if is_read && !places.is_empty() {
+            self.follow_bucket(host);
+        }
+        self.route(permit, spec, args, bytes, host);
+        let ticket = self.slots.next_ticket() + u64::from(self.gathered.is_some());
+        let Some(tracking) = self
+            .session
+            .tracking
+            .as_mut()
+            .filter(|_| self.session.transaction.is_none())
+        else {
+            return;
+        };
+        tracking.on_started(ticket);
+        tracking.caching.take_if(|_| spec.name != "client");
+        if tracking.options.prefixes.is_some() && matches!(spec.name, "select" | "torc.use" | "auth" | "hello") {
+            self.follow_bucket(host);
+        }
+    }
+
+    fn follow_bucket(&mut self, host: &mut dyn Host) {
+        if let Some(bucket) = self.session.readable_consistent_bucket(host)
+            && let Some(first) = self
+                .session
+                .tracking
+                .as_mut()
+                .and_then(|tracking| tracking.follow(bucket))
+        {
+            self.seal();
+            self.place(
+                Plan::Barrier(first, Answer::Following { bucket, says_ok: false }),
+                0,
+                host,
+            );
+        }
+    }
+
+    /// Registers the keys whose replies are written.
+    #[inline]
+    pub(super) fn track_answered(&mut self) {
+        if let Some(tracking) = self
+            .session
+            .tracking
+            .as_mut()
+            .filter(|_| !self.backlog.is_in_transaction())
+        {
+            tracking.on_answered(self.slots.ticket_of(0));
+        }
+    }
+
+    /// In RESP2 only a subscriber can take them.
+    pub(super) fn write_invalidations(&mut self) {
+        let (out, protocol) = (&mut self.output, self.session.protocol);
+        let mut writer = Writer { out, protocol };
+        for keys in self.session.mailbox.take_invalid() {
+            let words: &[&str] = match protocol {
+                Protocol::Resp3 => &["invalidate"],
+                Protocol::Resp2 if self.session.subscriber.is_some() => &["message", "__redis__:invalidate"],
+                Protocol::Resp2 => return,
+            };
+            writer.push(words.len() + 1);
+            words.iter().for_each(|word| writer.bulk(word.as_bytes()));
+            match keys {
+                Some(keys) => {
+                    writer.array(keys.len());
+                    keys.iter().for_each(|key| writer.bulk(key));
+                }
+                None => writer.nil(),
+            }
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! Errands: what a connection asks of its host because the core's commands can't do it. The outcome is
+//! `Outcome::Replies`.
+
+use bytes::Bytes;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Errand {
+    /// SWAPDB. It answers OK or an error.
+    SwapDatabases(u8, u8),
+    /// Sets `notify-keyspace-events` for the cluster, and answers likewise.
+    SetEvents(u16),
+    /// MIGRATE.
+    Send(Sending),
+}
+
+/// Commands for another server, each of which answers one line. The outcome has those lines, or one `IOERR`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Sending {
+    pub host: String,
+    pub port: u16,
+    /// The longest that the server may be silent.
+    pub timeout_ms: u64,
+    /// Each batch is sent only if all commands before it have succeeded.
+    pub batches: Vec<Vec<Vec<Bytes>>>,
+}

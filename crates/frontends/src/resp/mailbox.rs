@@ -1,0 +1,140 @@
+//! A connection's mailbox: what other connections and nodes tell it, apart from published messages. That is CLIENT
+//! KILL, CLIENT UNBLOCK, and the keys that its client must no longer cache.
+//!
+//! Between nodes an order is a line: `kill`, `timeout` or `error`, and the ids of clients.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Waker;
+
+use bytes::Bytes;
+
+use crate::resp::shared::lock;
+
+/// Beyond this, the client is told to forget all keys.
+const INVALID_BYTES_MAX: usize = 256 << 10;
+const KEY_BYTES: usize = 64;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ClientOrder {
+    Kill,
+    /// Its blocking command ends as if its time were over.
+    Timeout,
+    /// It ends with an error.
+    Error,
+}
+
+impl ClientOrder {
+    const ALL: [(Self, &str); 3] = [(Self::Kill, "kill"), (Self::Timeout, "timeout"), (Self::Error, "error")];
+
+    /// The message that has other nodes carry it out.
+    pub(crate) fn message(self, ids: &[u64]) -> String {
+        ids.iter()
+            .fold(Self::ALL[self as usize].1.to_owned(), |text, id| format!("{text} {id}"))
+    }
+}
+
+/// Those of all connections, by id.
+#[derive(Debug, Default)]
+pub struct Mailboxes(Mutex<BTreeMap<u64, Arc<Mailbox>>>);
+
+impl Mailboxes {
+    pub(crate) fn open(&self, id: u64) -> Arc<Mailbox> {
+        Arc::clone(lock(&self.0).entry(id).or_default())
+    }
+
+    pub(crate) fn close(&self, id: u64) {
+        lock(&self.0).remove(&id);
+    }
+
+    pub(crate) fn find(&self, id: u64) -> Option<Arc<Mailbox>> {
+        lock(&self.0).get(&id).cloned()
+    }
+
+    /// Takes another node's order. What it does not understand is passed over.
+    pub fn on_message(&self, message: &[u8]) {
+        let mut words = std::str::from_utf8(message).unwrap_or_default().split(' ');
+        let name = words.next();
+        let Some((order, _)) = ClientOrder::ALL.into_iter().find(|known| Some(known.1) == name) else {
+            return;
+        };
+        for mailbox in words.filter_map(|id| self.find(id.parse().ok()?)) {
+            mailbox.order(order);
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Mailbox {
+    /// Its connection waits in a blocking command.
+    pub is_blocked: AtomicBool,
+    has_order: AtomicBool,
+    has_invalid: AtomicBool,
+    mail: Mutex<Mail>,
+}
+
+#[derive(Debug, Default)]
+struct Mail {
+    waker: Option<Waker>,
+    order: Option<ClientOrder>,
+    /// The keys of each message; `None` for all keys.
+    invalid: Vec<Option<Vec<Bytes>>>,
+    invalid_bytes: usize,
+}
+
+impl Mailbox {
+    pub(crate) fn wake_with(&self, waker: &Waker) {
+        lock(&self.mail).waker = Some(waker.clone());
+    }
+
+    /// False if it is to be unblocked, and is not blocked.
+    pub(crate) fn order(&self, order: ClientOrder) -> bool {
+        let is_due = order == ClientOrder::Kill || self.is_blocked.swap(false, Ordering::Relaxed);
+        if is_due {
+            self.put(&self.has_order, |mail| {
+                mail.order = mail.order.filter(|first| *first == ClientOrder::Kill).or(Some(order))
+            });
+        }
+        is_due
+    }
+
+    pub(crate) fn invalidate(&self, keys: Option<Vec<Bytes>>) {
+        self.put(&self.has_invalid, |mail| {
+            mail.invalid_bytes += keys.iter().flatten().map(|key| KEY_BYTES + key.len()).sum::<usize>();
+            if keys.is_none() || mail.invalid_bytes > INVALID_BYTES_MAX {
+                (mail.invalid, mail.invalid_bytes) = (vec![None], 0);
+            } else {
+                mail.invalid.push(keys);
+            }
+        });
+    }
+
+    fn put(&self, flag: &AtomicBool, change: impl FnOnce(&mut Mail)) {
+        let mut mail = lock(&self.mail);
+        change(&mut mail);
+        flag.store(true, Ordering::Release);
+        mail.waker.as_ref().inspect(|waker| waker.wake_by_ref());
+    }
+
+    #[inline]
+    fn take<T: Default>(&self, flag: &AtomicBool, take: impl FnOnce(&mut Mail) -> T) -> T {
+        if !flag.load(Ordering::Acquire) {
+            return T::default();
+        }
+        let mut mail = lock(&self.mail);
+        flag.store(false, Ordering::Relaxed);
+        take(&mut mail)
+    }
+
+    pub(crate) fn take_order(&self) -> Option<ClientOrder> {
+        self.take(&self.has_order, |mail| mail.order.take())
+    }
+
+    pub(crate) fn take_invalid(&self) -> Vec<Option<Vec<Bytes>>> {
+        self.take(&self.has_invalid, |mail| {
+            mail.invalid_bytes = 0;
+            std::mem::take(&mut mail.invalid)
+        })
+    }
+}

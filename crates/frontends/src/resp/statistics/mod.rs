@@ -1,0 +1,238 @@
+//! What a node counts of its Redis clients' commands, for INFO, SLOWLOG and LATENCY.
+//!
+//! A command's time runs from its arrival to its reply, so it includes the disk and the other nodes. Clocks are read
+//! once in a turn, so a command that is answered from memory counts as taking none. So does one that may block.
+
+mod slow_log;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use torc_redis::Reply;
+
+use crate::resp::shared::lock;
+use crate::resp::table::{COMMANDS, CommandSpec, READ};
+pub(crate) use slow_log::{SlowCommand, SlowLog};
+
+/// Bucket n of a histogram counts times of up to 2^n microseconds.
+const BUCKETS: usize = 26;
+/// Scripts can make up errors.
+const ERROR_KINDS_MAX: usize = 128;
+const ERROR_KIND_BYTES_MAX: usize = 32;
+
+#[derive(Debug)]
+pub struct Statistics {
+    /// By the command's number.
+    commands: Box<[Counts]>,
+    errors: Mutex<BTreeMap<String, u64>>,
+    totals: [AtomicU64; Total::MemcachedSets as usize + 1],
+    pub(crate) slow_log: SlowLog,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Total {
+    InputBytes,
+    OutputBytes,
+    Errors,
+    /// Reads that found something.
+    Hits,
+    Misses,
+    MemcachedHits,
+    MemcachedMisses,
+    MemcachedSets,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Counts {
+    pub histogram: [AtomicU64; BUCKETS],
+    pub time_us: AtomicU64,
+    /// Refused before they began. These are not among the calls.
+    pub rejected: AtomicU64,
+    pub failed: AtomicU64,
+}
+
+impl Counts {
+    pub(crate) fn calls(&self) -> u64 {
+        self.histogram.iter().map(|count| count.load(Relaxed)).sum()
+    }
+
+    /// For each bucket with calls: its bound, and the calls up to that.
+    pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
+        let (counts, mut sum) = (self.histogram.iter().map(|count| count.load(Relaxed)), 0);
+        let add = |(bucket, count): (usize, u64)| {
+            sum += count;
+            (count > 0).then_some((1 << bucket, sum))
+        };
+        counts.enumerate().filter_map(add).collect()
+    }
+}
+
+impl Default for Statistics {
+    fn default() -> Self {
+        Self {
+            commands: COMMANDS.iter().map(|_| Counts::default()).collect(),
+            errors: Mutex::default(),
+            totals: Default::default(),
+            slow_log: SlowLog::default(),
+        }
+    }
+}
+
+impl Statistics {
+    #[inline]
+    pub fn add(&self, total: Total, count: u64) {
+        if count > 0 {
+            self.totals[total as usize].fetch_add(count, Relaxed);
+        }
+    }
+
+    pub(crate) fn total(&self, total: Total) -> u64 {
+        self.totals[total as usize].load(Relaxed)
+    }
+
+    /// SLOWLOG begins with the commands that take this long.
+    pub fn set_slow_us(&self, time_us: i64) {
+        self.slow_log.slow_us.store(time_us, Relaxed);
+    }
+
+    pub(crate) fn of(&self, spec: &CommandSpec) -> &Counts {
+        &self.commands[usize::from(spec.number)]
+    }
+
+    /// Counts an error by its first word.
+    pub(crate) fn note_error(&self, line: &[u8]) {
+        let word = line
+            .iter()
+            .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_');
+        let kind = String::from_iter(word.take(ERROR_KIND_BYTES_MAX).map(|byte| char::from(*byte)));
+        let mut errors = lock(&self.errors);
+        let is_kept = !kind.is_empty() && (errors.len() < ERROR_KINDS_MAX || errors.contains_key(&kind));
+        *errors.entry(if is_kept { kind } else { "ERR".into() }).or_default() += 1;
+        self.add(Total::Errors, 1);
+    }
+
+    pub(crate) fn errors(&self) -> BTreeMap<String, u64> {
+        lock(&self.errors).clone()
+    }
+
+    /// CONFIG RESETSTAT.
+    pub(crate) fn reset(&self) {
+        let of_commands = self.commands.iter().flat_map(|counts| {
+            counts
+                .histogram
+                .iter()
+                .chain([&counts.time_us, &counts.rejected, &counts.failed])
+        });
+        of_commands
+            .chain(&self.totals)
+            .for_each(|count| count.store(0, Relaxed));
+        lock(&self.errors).clear();
+    }
+}
+
+/// What a reply says about its command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Verdict<'a> {
+    Error(&'a [u8]),
+    /// How many values it has found, and how many it has not.
+    Found(u64, u64),
+}
+
+impl<'a> Verdict<'a> {
+    const HIT: Self = Self::Found(1, 0);
+    const MISS: Self = Self::Found(0, 1);
+
+    pub(crate) fn of_reply(spec: &CommandSpec, reply: &'a Reply) -> Self {
+        match reply {
+            Reply::Error(line) => Self::Error(line),
+            Reply::Array(values) if spec.name == "mget" => {
+                let misses = values.iter().filter(|value| **value == Reply::Nil).count();
+                Self::Found((values.len() - misses) as u64, misses as u64)
+            }
+            Reply::Nil | Reply::NilArray | Reply::Integer(0 | -2) => Self::MISS,
+            Reply::Array(items) | Reply::Set(items) if items.is_empty() => Self::MISS,
+            Reply::Map(pairs) | Reply::Pairs(pairs) if pairs.is_empty() => Self::MISS,
+            _ => Self::HIT,
+        }
+    }
+
+    /// The same for a reply that is written already.
+    #[inline]
+    pub(crate) fn of_bytes(spec: &CommandSpec, reply: &'a [u8]) -> Self {
+        match reply {
+            [b'-', line @ ..] => Self::Error(line),
+            [b'*', ..] if spec.name == "mget" => Self::of_strings(reply),
+            [b'_', ..] | [b'$' | b'*', b'-', ..] | [b'*' | b'%' | b':', b'0', ..] | b":-2\r\n" => Self::MISS,
+            _ => Self::HIT,
+        }
+    }
+
+    fn of_strings(array: &[u8]) -> Self {
+        let (mut rest, mut hits, mut lines) = (array, 0, 0_u64);
+        while let Some(end) = rest.iter().position(|byte| *byte == b'\r') {
+            let length = rest[..end]
+                .strip_prefix(b"$")
+                .and_then(torc_redis::memcached::number::<usize>);
+            (hits, lines) = (hits + u64::from(length.is_some()), lines + 1);
+            rest = rest
+                .get(end + 2 + length.map_or(0, |length| length + 2)..)
+                .unwrap_or_default();
+        }
+        Self::Found(hits, lines.saturating_sub(1 + hits))
+    }
+}
+
+/// A connection's last commands, while they are alike. Threads would slow one another if each command were added.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    /// The command's number, and the time that each took.
+    run: (u16, u64),
+    calls: u64,
+    hits: u64,
+    misses: u64,
+}
+
+impl Tally {
+    #[inline]
+    pub(crate) fn note(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, verdict: Verdict<'_>) {
+        if self.run != (spec.number, time_us) {
+            self.flush(statistics);
+            self.run = (spec.number, time_us);
+        }
+        self.calls += 1;
+        match verdict {
+            Verdict::Found(hits, misses) if spec.has(READ) && spec.keys.0 > 0 => {
+                (self.hits, self.misses) = (self.hits + hits, self.misses + misses)
+            }
+            Verdict::Found(..) => {}
+            Verdict::Error(line) => {
+                statistics.of(spec).failed.fetch_add(1, Relaxed);
+                statistics.note_error(line);
+            }
+        }
+    }
+
+    pub(crate) fn flush(&mut self, statistics: &Statistics) {
+        let Self {
+            run: (number, time_us),
+            calls,
+            hits,
+            misses,
+        } = std::mem::take(self);
+        if calls == 0 {
+            return;
+        }
+        let (counts, bucket) = (
+            &statistics.commands[usize::from(number)],
+            time_us.next_power_of_two().ilog2(),
+        );
+        counts.histogram[(bucket as usize).min(BUCKETS - 1)].fetch_add(calls, Relaxed);
+        if time_us > 0 {
+            counts.time_us.fetch_add(calls * time_us, Relaxed);
+        }
+        statistics.add(Total::Hits, hits);
+        statistics.add(Total::Misses, misses);
+    }
+}

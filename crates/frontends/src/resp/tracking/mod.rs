@@ -1,0 +1,166 @@
+//! CLIENT TRACKING: a client caches what it reads, and is told when that has changed.
+//!
+//! A key is registered once its reply is written, so no invalidation overtakes the value that it is about. If the key
+//! has changed while the read was under way, the invalidation follows the reply at once. So it does in an available
+//! bucket, where no node sees all writes.
+
+mod tracker;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::model::command::Command;
+
+use crate::resp::mailbox::Mailbox;
+use crate::resp::shared::Shared;
+pub(crate) use tracker::Tracker;
+
+/// The options of `CLIENT TRACKING ON`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TrackingOptions {
+    /// The client that gets the invalidations, if it is another one.
+    pub redirect: Option<u64>,
+    /// BCAST: it hears of all keys with these prefixes.
+    pub prefixes: Option<Vec<Bytes>>,
+    /// Whether a read is tracked without CLIENT CACHING: false for OPTIN, true for OPTOUT.
+    pub by_default: Option<bool>,
+    pub is_noloop: bool,
+}
+
+/// One connection's tracking. It ends when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Tracking {
+    pub options: TrackingOptions,
+    /// CLIENT CACHING, for the next command or transaction.
+    pub caching: Option<bool>,
+    id: u64,
+    shared: Arc<Shared>,
+    mailbox: Arc<Mailbox>,
+    buckets: Vec<BucketId>,
+    /// Keys of commands without a reply, each with the ticket before which all must be answered.
+    running: VecDeque<(u64, Named)>,
+    /// Those of the command or transaction that is being taken.
+    queued: Vec<Named>,
+    bytes: usize,
+}
+
+/// A key that a command names.
+#[derive(Debug)]
+struct Named {
+    /// `None` for an available one.
+    bucket: Option<BucketId>,
+    key: Bytes,
+    is_read: bool,
+    /// The tracker's clock before the command ran.
+    since: u64,
+}
+
+impl Tracking {
+    pub(crate) fn new(id: u64, options: TrackingOptions, mailbox: Arc<Mailbox>, shared: Arc<Shared>) -> Self {
+        Self {
+            options,
+            caching: None,
+            id,
+            shared,
+            mailbox,
+            buckets: Vec::new(),
+            running: VecDeque::new(),
+            queued: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// A second `CLIENT TRACKING ON` changes the options.
+    pub(crate) fn change(&mut self, options: TrackingOptions, mailbox: Arc<Mailbox>) {
+        (self.options, self.mailbox) = (options, mailbox);
+        for bucket in &self.buckets {
+            self.shared
+                .tracker
+                .join(*bucket, self.id, &self.mailbox, self.options.prefixes.clone());
+        }
+    }
+
+    /// What it holds in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn tracks_next_read(&self) -> bool {
+        self.caching.or(self.options.by_default).unwrap_or(true)
+    }
+
+    /// Begins to hear of a bucket's changes. A call that this gives must be answered before the next read starts.
+    pub(crate) fn follow(&mut self, bucket: BucketId) -> Option<Command> {
+        if self.buckets.contains(&bucket) {
+            return None;
+        }
+        self.buckets.push(bucket);
+        self.shared
+            .tracker
+            .join(bucket, self.id, &self.mailbox, self.options.prefixes.clone())
+    }
+
+    /// The connection has another user, who may not be allowed to hear of its buckets.
+    pub(crate) fn begin_anew(&mut self) {
+        self.leave();
+        self.mailbox.invalidate(None);
+    }
+
+    fn leave(&mut self) {
+        self.buckets
+            .drain(..)
+            .for_each(|bucket| self.shared.tracker.leave(bucket, self.id));
+    }
+
+    /// A command that is about to run reads or writes these keys.
+    pub(crate) fn note<'a>(&mut self, bucket: Option<BucketId>, keys: impl Iterator<Item = &'a [u8]>, is_read: bool) {
+        let since = self.shared.tracker.clock();
+        for key in keys {
+            self.bytes += size_of::<Named>() + key.len();
+            self.queued.push(Named {
+                bucket,
+                key: Bytes::copy_from_slice(key),
+                is_read,
+                since,
+            });
+        }
+    }
+
+    /// What was noted is answered once all slots before this ticket are.
+    pub(crate) fn on_started(&mut self, ticket: u64) {
+        self.running.extend(self.queued.drain(..).map(|named| (ticket, named)));
+    }
+
+    /// The replies of all slots before this ticket are written.
+    pub(crate) fn on_answered(&mut self, ticket: u64) {
+        while let Some((
+            _,
+            Named {
+                bucket,
+                key,
+                is_read,
+                since,
+            },
+        )) = self.running.pop_front_if(|first| first.0 <= ticket)
+        {
+            self.bytes -= size_of::<Named>() + key.len();
+            let is_invalid = match bucket {
+                Some(bucket) if is_read => !self.shared.tracker.register(bucket, self.id, &key, since),
+                // The client learns of its own write without waiting for the leader's list.
+                Some(bucket) => self.shared.tracker.unregister(bucket, self.id, &key),
+                None => is_read,
+            };
+            if is_invalid {
+                self.mailbox.invalidate(Some(vec![key]));
+            }
+        }
+    }
+}
+
+impl Drop for Tracking {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}

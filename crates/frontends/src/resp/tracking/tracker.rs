@@ -1,0 +1,289 @@
+//! The tracker: which of a node's clients cache which keys.
+//!
+//! While a bucket has such clients, the node keeps a blocking call at its leader, which answers the keys that have
+//! changed (`torc_txn::ChangeCursor`). Whenever that call fails or the leader has lost the thread, all keys are
+//! invalidated. So a lost message, a new leader or a partition can't leave a stale value in a cache.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Catalog, Databases};
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_redis::operations::{self, Changes, Operation};
+use torc_txn::ChangeCursor;
+
+use crate::resp::mailbox::Mailbox;
+use crate::resp::shared::lock;
+
+/// A node that is cut off invalidates after the sum of these, in milliseconds.
+const WAIT_MS: u64 = 500;
+const TIMEOUT_MS: u32 = 2_000;
+/// About 200,000 keys for all buckets. Beyond it, some are invalidated though they have not changed.
+const BYTES_MAX: usize = 32 << 20;
+const KEY_BYTES: usize = 112;
+const READER_BYTES: usize = 16;
+/// A read is invalidated in vain if a key of its class changes meanwhile.
+const CLASSES: usize = 1 << 14;
+
+#[derive(Debug, Default)]
+pub struct Tracker {
+    /// Counts the answers of leaders.
+    clock: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    buckets: BTreeMap<BucketId, Followed>,
+    /// Buckets for which the driver is to begin its calls.
+    begun: Vec<BucketId>,
+    waker: Option<Waker>,
+}
+
+#[derive(Debug, Default)]
+struct Followed {
+    /// The first call was answered, and the driver makes the others.
+    has_begun: bool,
+    /// `None` while changes go unnoticed.
+    cursor: Option<ChangeCursor>,
+    /// The clients' caches go by the numbers of databases.
+    databases: Databases,
+    members: BTreeMap<u64, Member>,
+    readers: BTreeMap<Bytes, Vec<u64>>,
+    bytes: usize,
+    /// By the clock, when a key of each class last changed, and when any may have.
+    changed_at: Vec<u64>,
+    all_changed_at: u64,
+}
+
+#[derive(Debug)]
+struct Member {
+    mailbox: Arc<Mailbox>,
+    prefixes: Option<Vec<Bytes>>,
+}
+
+impl Tracker {
+    pub(super) fn clock(&self) -> u64 {
+        self.clock.load(SeqCst)
+    }
+
+    /// Gives the bucket's first call, unless that was answered.
+    pub(super) fn join(
+        &self,
+        bucket: BucketId,
+        id: u64,
+        mailbox: &Arc<Mailbox>,
+        prefixes: Option<Vec<Bytes>>,
+    ) -> Option<Command> {
+        let mut state = lock(&self.state);
+        let followed = state.buckets.entry(bucket).or_default();
+        followed.members.insert(
+            id,
+            Member {
+                mailbox: Arc::clone(mailbox),
+                prefixes,
+            },
+        );
+        (!followed.has_begun).then(|| call(bucket, None))
+    }
+
+    pub(super) fn leave(&self, bucket: BucketId, id: u64) {
+        let mut state = lock(&self.state);
+        if let Some(followed) = state.buckets.get_mut(&bucket) {
+            followed.members.remove(&id);
+            if followed.members.is_empty() && !followed.has_begun {
+                state.buckets.remove(&bucket);
+            }
+        }
+    }
+
+    /// A client has got a key's value. False if that may be stale already.
+    pub(super) fn register(&self, bucket: BucketId, id: u64, key: &Bytes, since: u64) -> bool {
+        let mut state = lock(&self.state);
+        let mut bytes: usize = state.buckets.values().map(|followed| followed.bytes).sum();
+        while bytes > BYTES_MAX
+            && let Some(largest) = state.buckets.values_mut().max_by_key(|followed| followed.bytes)
+            && let Some(first) = largest.readers.keys().next().cloned()
+        {
+            bytes -= largest.invalidate_readers(&first);
+        }
+        let Some(followed) = state.buckets.get_mut(&bucket) else {
+            return false;
+        };
+        let changed_at = followed
+            .changed_at
+            .get(class_of(key))
+            .map_or(0, |at| *at)
+            .max(followed.all_changed_at);
+        let Some(member) = followed
+            .members
+            .get(&id)
+            .filter(|_| followed.cursor.is_some() && changed_at <= since)
+        else {
+            return false;
+        };
+        if member.prefixes.is_none() {
+            let readers = followed.readers.entry(key.clone()).or_default();
+            followed.bytes -= weight(key, readers);
+            // Those that have gone would pile up at a key that never changes.
+            readers.retain(|other| *other != id && followed.members.contains_key(other));
+            readers.push(id);
+            followed.bytes += weight(key, readers);
+        }
+        true
+    }
+
+    /// True if the client was registered for this key.
+    pub(super) fn unregister(&self, bucket: BucketId, id: u64, key: &[u8]) -> bool {
+        let mut state = lock(&self.state);
+        let Some(followed) = state.buckets.get_mut(&bucket) else {
+            return false;
+        };
+        let Some((key, mut readers)) = followed.readers.remove_entry(key) else {
+            return false;
+        };
+        followed.bytes -= weight(&key, &readers);
+        let was_reader = readers.extract_if(.., |other| *other == id).count() > 0;
+        followed.bytes += weight(&key, &readers);
+        if !readers.is_empty() {
+            followed.readers.insert(key, readers);
+        }
+        was_reader
+    }
+
+    /// Takes the outcome of a first call. Of several, the one that comes first counts: each read starts after its own.
+    pub(crate) fn begin(&self, bucket: BucketId, outcome: &Outcome, catalog: &Catalog) {
+        let state = &mut *lock(&self.state);
+        if let Some(followed) = state.buckets.get_mut(&bucket).filter(|followed| !followed.has_begun) {
+            (followed.has_begun, followed.cursor) = (true, changes_in(outcome).map(|changes| changes.next));
+            followed.databases = catalog.databases().clone();
+            state.begun.push(bucket);
+            state.waker.take().inspect(|waker| waker.wake_by_ref());
+        }
+    }
+
+    /// The next bucket for which the driver must make calls, until [`Self::next_call`] gives none. One task may wait here.
+    pub fn poll_begun(&self, context: &Context<'_>) -> Poll<BucketId> {
+        let mut state = lock(&self.state);
+        state.waker = Some(context.waker().clone());
+        state.begun.pop().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// `None` once the bucket has no tracking clients.
+    pub fn next_call(&self, bucket: BucketId) -> Option<Command> {
+        let mut state = lock(&self.state);
+        let followed = state.buckets.get(&bucket)?;
+        if followed.members.is_empty() {
+            state.buckets.remove(&bucket);
+            return None;
+        }
+        Some(call(bucket, followed.cursor))
+    }
+
+    /// Takes its outcome. False if it has failed, and the next call should wait a little.
+    pub fn on_outcome(&self, bucket: BucketId, outcome: &Outcome, catalog: &Catalog) -> bool {
+        let changes = changes_in(outcome);
+        let mut state = lock(&self.state);
+        let Some(followed) = state.buckets.get_mut(&bucket) else {
+            return false;
+        };
+        let now = self.clock.fetch_add(1, SeqCst) + 1;
+        let before = std::mem::replace(&mut followed.cursor, changes.as_ref().map(|changes| changes.next));
+        match changes.and_then(|changes| changes.keys) {
+            Some(keys) if followed.databases == *catalog.databases() => followed.invalidate(&keys, now),
+            _ => {
+                (followed.readers, followed.bytes, followed.all_changed_at) = (BTreeMap::new(), 0, now);
+                followed.databases = catalog.databases().clone();
+                // Without a cursor, each read was invalidated at once.
+                for member in followed.members.values().filter(|_| before.is_some()) {
+                    member.mailbox.invalidate(None);
+                }
+            }
+        }
+        followed.cursor.is_some()
+    }
+
+    /// How many keys are registered.
+    pub(crate) fn keys(&self) -> usize {
+        lock(&self.state)
+            .buckets
+            .values()
+            .map(|followed| followed.readers.len())
+            .sum()
+    }
+}
+
+impl Followed {
+    fn invalidate(&mut self, keys: &[Bytes], now: u64) {
+        self.changed_at.resize(CLASSES, 0);
+        for key in keys {
+            self.changed_at[class_of(key)] = now;
+            self.invalidate_readers(key);
+        }
+        for member in self.members.values() {
+            let Some(prefixes) = &member.prefixes else { continue };
+            // No prefix begins with another, so only the nearest one can fit.
+            let fits = |key: &&Bytes| {
+                prefixes[..prefixes.partition_point(|prefix| prefix <= key)]
+                    .last()
+                    .is_some_and(|prefix| key.starts_with(prefix))
+            };
+            let own = Vec::from_iter(keys.iter().filter(fits).cloned());
+            if !own.is_empty() {
+                member.mailbox.invalidate(Some(own));
+            }
+        }
+    }
+
+    /// Answers the bytes that this frees.
+    fn invalidate_readers(&mut self, key: &[u8]) -> usize {
+        let Some((key, readers)) = self.readers.remove_entry(key) else {
+            return 0;
+        };
+        for member in readers.iter().filter_map(|id| self.members.get(id)) {
+            member.mailbox.invalidate(Some(vec![key.clone()]));
+        }
+        self.bytes -= weight(&key, &readers);
+        weight(&key, &readers)
+    }
+}
+
+fn weight(key: &[u8], readers: &[u64]) -> usize {
+    if readers.is_empty() {
+        0
+    } else {
+        KEY_BYTES + key.len() + READER_BYTES * readers.len()
+    }
+}
+
+fn class_of(key: &[u8]) -> usize {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    hasher.finish() as usize % CLASSES
+}
+
+fn call(bucket: BucketId, cursor: Option<ChangeCursor>) -> Command {
+    Command::Call(Call {
+        bucket,
+        job: Operation::Changed(cursor.unwrap_or_default()).job(),
+        wait_ms: cursor.map_or(0, |_| WAIT_MS),
+        options: Options {
+            timeout_ms: Some(TIMEOUT_MS),
+            ..Options::default()
+        },
+    })
+}
+
+fn changes_in(outcome: &Outcome) -> Option<Changes> {
+    let Outcome::Replies(replies, _) = outcome else {
+        return None;
+    };
+    operations::result(replies)?.ok()
+}

@@ -1,0 +1,218 @@
+//! An item of memcached: a string whose CAS value is its revision. What else it has is in its content type.
+//!
+//! ```text
+//! application/x-memcached [; flags=N] [; cas=N; revision=N] [; stale=1] [; claimed=1]
+//! ```
+
+use bytes::Bytes;
+use torc_txn::{Expiry, Head, Kind};
+
+use super::number;
+use crate::commands::strings::fresh;
+use crate::error::{Error, Result};
+use crate::tx::Tx;
+
+const CONTENT_TYPE: &str = "application/x-memcached";
+/// A longer time to live is a date.
+const TTL_SECONDS_MAX: i64 = 30 * 86_400;
+pub(super) const KEY_BYTES_MAX: usize = 250;
+pub(super) const NOT_A_NUMBER: &str = "CLIENT_ERROR cannot increment or decrement non-numeric value";
+
+#[derive(Clone)]
+pub(super) struct Item {
+    pub head: Head,
+    pub flags: u64,
+    /// One that a client has chosen. It holds until the revision changes.
+    pub chosen_cas: Option<u64>,
+    /// It was invalidated.
+    pub is_stale: bool,
+    /// A client was told to fetch it anew.
+    pub is_claimed: bool,
+    /// Its time has passed already.
+    is_over: bool,
+}
+
+/// How a value is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Set,
+    Add,
+    Replace,
+    Append,
+    Prepend,
+}
+
+/// What a storage command asks for.
+pub(super) struct Store<'a> {
+    pub mode: Mode,
+    pub data: &'a Bytes,
+    pub flags: u64,
+    pub time: i64,
+    pub compare: Option<u64>,
+    /// An older `compare` stores the value as stale.
+    pub may_be_stale: bool,
+    /// An append to no item creates one with this time.
+    pub time_if_absent: Option<i64>,
+    pub chosen_cas: Option<u64>,
+}
+
+/// Why nothing was written.
+#[derive(Clone, Copy)]
+pub(super) enum Unmet {
+    NotStored,
+    Exists,
+    NotFound,
+}
+
+impl Item {
+    pub(super) fn new(tx: &Tx, data: Bytes, time: i64) -> Result<Self> {
+        tx.check_room()?;
+        let mut item = Self::of(fresh(tx, data)?);
+        item.set_time(tx, time);
+        Ok(item)
+    }
+
+    pub(super) async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Self>> {
+        Ok(tx.head_of(key, Kind::String).await?.map(Self::of))
+    }
+
+    /// As `read`, but a key of another type is a miss.
+    pub(super) async fn find(tx: &Tx, key: &[u8]) -> Result<Option<Self>> {
+        Ok(tx
+            .head(key)
+            .await?
+            .filter(|head| head.kind == Kind::String)
+            .map(Self::of))
+    }
+
+    fn of(head: Head) -> Self {
+        let parameters = head
+            .content_type
+            .strip_prefix(CONTENT_TYPE.as_bytes())
+            .unwrap_or_default();
+        let value = |name: &str| -> Option<u64> {
+            let mut all = parameters.split(|byte| *byte == b';');
+            all.find_map(|one| number(one.trim_ascii().strip_prefix(name.as_bytes())?))
+        };
+        let is_current = value("revision=").is_none_or(|revision| revision == head.revision);
+        Self {
+            flags: value("flags=").unwrap_or(0),
+            chosen_cas: value("cas=").filter(|_| is_current),
+            is_stale: value("stale=").is_some(),
+            is_claimed: value("claimed=").is_some(),
+            is_over: false,
+            head,
+        }
+    }
+
+    pub(super) fn cas(&self) -> u64 {
+        self.chosen_cas.unwrap_or(self.head.revision)
+    }
+
+    /// -1 for ever.
+    pub(super) fn ttl_seconds(&self, tx: &Tx) -> i64 {
+        let left = |expiry: Expiry| expiry.at_ms.saturating_sub(tx.moment().time_ms).div_ceil(1_000) as i64;
+        self.head.expiry.map_or(-1, left)
+    }
+
+    /// Takes memcached's `exptime`: 0 for none, seconds from now, or a date.
+    pub(super) fn set_time(&mut self, tx: &Tx, time: i64) {
+        let (moment, ms) = (tx.moment(), time.saturating_mul(1_000));
+        let ttl_ms = match time {
+            0 => moment.default_ttl_ms.map(u64::cast_signed),
+            ..=TTL_SECONDS_MAX => Some(ms),
+            _ => Some(ms.saturating_sub_unsigned(moment.wall_ms)),
+        };
+        self.is_over = ttl_ms.is_some_and(|ms| ms <= 0);
+        self.head.expiry = ttl_ms.map(|ms| tx.expiry_in(ms.max(0) as u64));
+    }
+
+    /// Writes it with a new CAS value.
+    pub(super) async fn write(&mut self, tx: &Tx, key: &[u8], chosen_cas: Option<u64>) -> Result<()> {
+        tx.check_value(self.head.body.len())?;
+        (self.chosen_cas, self.head.revision) = (chosen_cas, tx.revision());
+        self.describe();
+        if self.is_over {
+            return Ok(tx.remove(key).await.map(drop)?);
+        }
+        Ok(tx.put_head(key, &self.head).await?)
+    }
+
+    /// Writes it with the CAS value that it has.
+    pub(super) async fn amend(&mut self, tx: &Tx, key: &[u8]) -> Result<()> {
+        self.describe();
+        match tx.head(key).await? {
+            Some(old) if !self.is_over => tx.amend(key, &old, &self.head),
+            _ => _ = tx.remove(key).await?,
+        }
+        Ok(())
+    }
+
+    fn describe(&mut self) {
+        let parameters = [
+            ("flags", Some(self.flags).filter(|flags| *flags > 0)),
+            ("cas", self.chosen_cas),
+            ("revision", self.chosen_cas.map(|_| self.head.revision)),
+            ("stale", self.is_stale.then_some(1)),
+            ("claimed", self.is_claimed.then_some(1)),
+        ];
+        let given = parameters
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("; {name}={}", value?)));
+        let text = String::from_iter(given);
+        if !text.is_empty() {
+            self.head.content_type = format!("{CONTENT_TYPE}{text}").into();
+        } else if self.head.content_type.starts_with(CONTENT_TYPE.as_bytes()) {
+            self.head.content_type = Bytes::new();
+        }
+    }
+
+    /// A sum wraps at 64 bits, and a difference stops at 0.
+    pub(super) fn count(&mut self, is_up: bool, step: u64) -> Result<()> {
+        let old: u64 = number(self.head.body.trim_ascii()).ok_or(Error::fixed(NOT_A_NUMBER))?;
+        let new = if is_up {
+            old.wrapping_add(step)
+        } else {
+            old.saturating_sub(step)
+        };
+        self.head.body = new.to_string().into();
+        Ok(())
+    }
+}
+
+impl Store<'_> {
+    pub(super) async fn run(&self, tx: &Tx, key: &[u8]) -> Result<std::result::Result<Item, Unmet>> {
+        let is_blind = self.mode == Mode::Set && self.compare.is_none();
+        let old = if is_blind { None } else { Item::read(tx, key).await? };
+        let mut item = Item::new(tx, self.data.clone(), self.time)?;
+        item.flags = self.flags;
+        let is_addition = matches!(self.mode, Mode::Append | Mode::Prepend);
+        match (old, self.compare, self.mode) {
+            (Some(_), _, Mode::Add) => return Ok(Err(Unmet::NotStored)),
+            (Some(old), Some(compare), _) if compare < old.cas() && self.may_be_stale && !is_addition => {
+                (item.is_stale, item.is_claimed, item.head.expiry) = (true, old.is_claimed, old.head.expiry);
+            }
+            (Some(old), Some(compare), _) if compare != old.cas() => return Ok(Err(Unmet::Exists)),
+            (Some(old), _, Mode::Append | Mode::Prepend) => {
+                let (front, back) = if self.mode == Mode::Append {
+                    (&old.head.body, self.data)
+                } else {
+                    (self.data, &old.head.body)
+                };
+                let body = [&front[..], back].concat().into();
+                item = Item {
+                    is_stale: false,
+                    is_claimed: false,
+                    ..old
+                };
+                item.head.body = body;
+            }
+            (None, Some(_), Mode::Set | Mode::Replace) => return Ok(Err(Unmet::NotFound)),
+            (None, _, Mode::Append | Mode::Prepend) if let Some(time) = self.time_if_absent => item.set_time(tx, time),
+            (None, _, Mode::Replace | Mode::Append | Mode::Prepend) => return Ok(Err(Unmet::NotStored)),
+            (_, _, Mode::Set | Mode::Add | Mode::Replace) => {}
+        }
+        item.write(tx, key, self.chosen_cas).await?;
+        Ok(Ok(item))
+    }
+}

@@ -1,0 +1,233 @@
+//! The meta protocol: `mg`, `ms`, `md`, `ma` and `me`. Each flag is a letter, perhaps with a value.
+
+use std::str::FromStr;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+
+use super::item::{Item, KEY_BYTES_MAX, Mode, Store, Unmet};
+use super::{Answer, BAD_LINE, number};
+use crate::error::{Error, Result};
+use crate::tx::Tx;
+
+/// memcached takes each of them in any command. `P` and `L` are for proxies.
+const FLAGS: &[u8] = b"bcfkqstuvxCDEFIJLMNOPRT";
+const OPAQUE_BYTES_MAX: usize = 32;
+
+struct Request<'a> {
+    /// As the client wrote it.
+    key_word: &'a [u8],
+    key: Vec<u8>,
+    flags: &'a [&'a [u8]],
+}
+
+pub(super) async fn run(tx: &Tx, verb: u8, words: &[&[u8]], data: &Bytes, answer: &mut Answer) -> Result<()> {
+    let request = match (verb, words) {
+        (b's', [key, _, flags @ ..]) | (b'g' | b'd' | b'a' | b'e', [key, flags @ ..]) => Request::new(key, flags)?,
+        _ => return Err(BAD_LINE),
+    };
+    let done = match verb {
+        b'g' => return get(tx, &request, answer).await,
+        b'e' => return describe(tx, &request, answer).await,
+        b's' => {
+            answer.sets += 1;
+            set(tx, &request, data).await?.map(Some)
+        }
+        b'd' => delete(tx, &request).await?.map(|()| None),
+        _ => count(tx, &request).await?.map(Some),
+    };
+    match done {
+        Ok(Some(item)) if verb == b'a' && request.has(b'v') => request.answer_value(tx, &item, "", answer),
+        Ok(_) if request.has(b'q') => {}
+        Ok(item) => request.answer(tx, "HD", item.as_ref(), "", answer),
+        Err(Unmet::NotStored) => request.answer(tx, "NS", None, "", answer),
+        Err(Unmet::Exists) => request.answer(tx, "EX", None, "", answer),
+        Err(Unmet::NotFound) => request.answer(tx, "NF", None, "", answer),
+    }
+    Ok(())
+}
+
+impl<'a> Request<'a> {
+    fn new(key_word: &'a [u8], flags: &'a [&'a [u8]]) -> Result<Self> {
+        for (at, flag) in flags.iter().enumerate() {
+            let flaw = match flag[0] {
+                b'h' | b'l' => "invalid flag: Torc does not store when an item was fetched",
+                letter if !FLAGS.contains(&letter) => "invalid flag",
+                letter if flags[..at].iter().any(|earlier| earlier[0] == letter) => "duplicate flag",
+                b'O' if flag.len() > OPAQUE_BYTES_MAX => "opaque token too long",
+                _ => continue,
+            };
+            return Err(Error::new(format!("CLIENT_ERROR {flaw}")));
+        }
+        let mut request = Self {
+            key_word,
+            key: key_word.to_vec(),
+            flags,
+        };
+        if request.has(b'b') {
+            request.key = STANDARD
+                .decode(key_word)
+                .map_err(|_| Error::fixed("CLIENT_ERROR error decoding key"))?;
+        }
+        (key_word.len() <= KEY_BYTES_MAX).then_some(request).ok_or(BAD_LINE)
+    }
+
+    fn word(&self, letter: u8) -> Option<&[u8]> {
+        self.flags.iter().find_map(|flag| flag.strip_prefix(&[letter]))
+    }
+
+    fn has(&self, letter: u8) -> bool {
+        self.word(letter).is_some()
+    }
+
+    fn number<T: FromStr>(&self, letter: u8) -> Result<Option<T>> {
+        let bad = || Error::fixed("CLIENT_ERROR bad token in command line format");
+        self.word(letter).map(|word| number(word).ok_or_else(bad)).transpose()
+    }
+
+    /// Writes the code, and what the flags ask for, in their order.
+    fn answer(&self, tx: &Tx, code: &str, item: Option<&Item>, more: &str, answer: &mut Answer) {
+        let mut line = code.as_bytes().to_vec();
+        for flag in self.flags {
+            let value = match (flag[0], item) {
+                (b'O', _) => flag[1..].to_vec(),
+                (b'k', _) => [self.key_word, if self.has(b'b') { b" b" } else { b"" }].concat(),
+                (b'c', Some(item)) => item.cas().to_string().into(),
+                (b'f', Some(item)) => item.flags.to_string().into(),
+                (b's', Some(item)) => item.head.body.len().to_string().into(),
+                (b't', Some(item)) => item.ttl_seconds(tx).to_string().into(),
+                _ => continue,
+            };
+            line.extend([b' ', flag[0]].into_iter().chain(value));
+        }
+        answer.line(&[&line, more.as_bytes()]);
+    }
+
+    fn answer_value(&self, tx: &Tx, item: &Item, more: &str, answer: &mut Answer) {
+        self.answer(tx, &format!("VA {}", item.head.body.len()), Some(item), more, answer);
+        answer.line(&[&item.head.body]);
+    }
+
+    /// The item, unless it has another CAS value than the client's.
+    async fn compared(&self, tx: &Tx) -> Result<std::result::Result<Item, Unmet>> {
+        let compare: Option<u64> = self.number(b'C')?;
+        Ok(match Item::read(tx, &self.key).await? {
+            Some(item) if compare.is_some_and(|compare| compare != item.cas()) => Err(Unmet::Exists),
+            item => item.ok_or(Unmet::NotFound),
+        })
+    }
+}
+
+/// The first client to find an item missing, stale or about to expire wins the right to fetch it anew.
+async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> {
+    let (key, time, recache) = (&request.key, request.number(b'T')?, request.number::<i64>(b'R')?);
+    let (mut item, is_new) = match (Item::find(tx, key).await?, request.number(b'N')?) {
+        (Some(item), _) => (item, false),
+        (None, Some(time)) if tx.head(key).await?.is_none() => (Item::new(tx, Bytes::new(), time)?, true),
+        (None, _) => {
+            answer.misses += 1;
+            if !request.has(b'q') {
+                request.answer(tx, "EN", None, "", answer);
+            }
+            return Ok(());
+        }
+    };
+    let is_ending = recache.is_some_and(|seconds| (0..seconds).contains(&item.ttl_seconds(tx)));
+    // A plain read may claim a stale item too: if it runs twice, the item is only fetched later.
+    let has_won = !item.is_claimed && (is_new || is_ending || item.is_stale) && !tx.moment().keeps_expired;
+    let marks = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
+    let more = String::from_iter(marks.into_iter().filter_map(|(is_set, mark)| is_set.then_some(mark)));
+    item.is_claimed |= has_won;
+    time.inspect(|time| item.set_time(tx, *time));
+    if is_new {
+        item.write(tx, key, request.number(b'E')?).await?;
+    } else if has_won || time.is_some() {
+        item.amend(tx, key).await?;
+    }
+    answer.hits += 1;
+    if request.has(b'v') {
+        request.answer_value(tx, &item, &more, answer);
+    } else {
+        request.answer(tx, "HD", Some(&item), &more, answer);
+    }
+    Ok(())
+}
+
+async fn describe(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> {
+    match Item::find(tx, &request.key).await? {
+        Some(item) => {
+            let facts = format!(
+                " exp={} cas={} size={}",
+                item.ttl_seconds(tx),
+                item.cas(),
+                item.head.body.len()
+            );
+            answer.line(&[b"ME ", request.key_word, facts.as_bytes()]);
+        }
+        None => answer.line(&[b"EN"]),
+    }
+    Ok(())
+}
+
+async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result::Result<Item, Unmet>> {
+    let mode = match &request.word(b'M').unwrap_or(b"S").to_ascii_uppercase()[..] {
+        b"S" => Mode::Set,
+        b"E" => Mode::Add,
+        b"R" => Mode::Replace,
+        b"A" => Mode::Append,
+        b"P" => Mode::Prepend,
+        _ => return Err(Error::fixed("CLIENT_ERROR invalid mode for ms STORE")),
+    };
+    let store = Store {
+        mode,
+        data,
+        flags: request.number::<u32>(b'F')?.unwrap_or(0).into(),
+        time: request.number(b'T')?.unwrap_or(0),
+        compare: request.number(b'C')?,
+        may_be_stale: request.has(b'I'),
+        time_if_absent: request.number(b'N')?,
+        chosen_cas: request.number(b'E')?,
+    };
+    store.run(tx, &request.key).await
+}
+
+async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<(), Unmet>> {
+    let mut item = match request.compared(tx).await? {
+        Ok(item) => item,
+        Err(unmet) => return Ok(Err(unmet)),
+    };
+    if request.has(b'x') {
+        (item.head.body, item.flags) = (Bytes::new(), 0);
+    }
+    if request.has(b'I') {
+        (item.is_stale, item.is_claimed) = (true, false);
+        request.number(b'T')?.inspect(|time| item.set_time(tx, *time));
+    }
+    if request.has(b'x') || request.has(b'I') {
+        item.write(tx, &request.key, request.number(b'E')?).await?;
+    } else {
+        tx.remove(&request.key).await?;
+    }
+    Ok(Ok(()))
+}
+
+async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Item, Unmet>> {
+    let is_up = match request.word(b'M').unwrap_or(b"+") {
+        b"I" | b"i" | b"+" => true,
+        b"D" | b"d" | b"-" => false,
+        _ => return Err(Error::fixed("CLIENT_ERROR invalid mode for ma")),
+    };
+    let (step, first) = (
+        request.number(b'D')?.unwrap_or(1),
+        request.number::<u64>(b'J')?.unwrap_or(0),
+    );
+    let mut item = match (request.compared(tx).await?, request.number(b'N')?) {
+        (Ok(mut item), _) => item.count(is_up, step).map(|()| item)?,
+        (Err(Unmet::NotFound), Some(time)) => Item::new(tx, first.to_string().into(), time)?,
+        (Err(unmet), _) => return Ok(Err(unmet)),
+    };
+    request.number(b'T')?.inspect(|time| item.set_time(tx, *time));
+    item.write(tx, &request.key, request.number(b'E')?).await?;
+    Ok(Ok(item))
+}

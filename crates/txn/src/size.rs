@@ -1,0 +1,106 @@
+//! The size of a bucket that has a limit: the bytes of the names and records of its keys, before compression.
+//!
+//! The root holds the sum. Each job adds what it writes, less what it has found under the same names. When a bucket
+//! gets a limit, the expiry sweep counts what is there. A new leader begins an unfinished count anew.
+
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::{self, Name};
+use crate::page::Range;
+use crate::tx::{State, Tx};
+
+/// The first count of a bucket, which has come up to this name.
+pub(crate) struct Count {
+    from: Name,
+    bytes: u64,
+}
+
+impl Tx {
+    /// The bucket's size with the job's writes; `None` if it has no limit, or is still being counted.
+    pub fn size_bytes(&self) -> Option<u64> {
+        let state = self.state();
+        let bytes = state.root.bytes.filter(|_| state.has_size())?;
+        Some(bytes.saturating_add_signed(state.growth(None)))
+    }
+
+    /// Deletes a record of this length that the job may not have read.
+    pub fn delete_unread(&self, name: Name, length: usize) {
+        let mut state = self.state();
+        if state.draft.writes.get(&name).is_none() {
+            state.note_length(&name, length);
+        }
+        state.draft.write(name, None);
+    }
+}
+
+impl State {
+    #[inline]
+    pub(crate) fn has_size(&self) -> bool {
+        self.moment.size.bytes_max > 0
+    }
+
+    /// A record had this length before the job.
+    #[inline]
+    pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
+        if self.has_size() {
+            self.draft.lengths.insert(name.clone(), length);
+        }
+    }
+
+    /// What the job's writes add to the size, or only those below a name.
+    fn growth(&self, below: Option<&Name>) -> i64 {
+        let (start, end) = names::of_keys(self.root.generation());
+        let range = Range::forwards(start, below.cloned().unwrap_or(end), 1);
+        let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
+        let writes = self.draft.writes.within(&range);
+        writes
+            .map(|(name, record)| {
+                weight(name, record.map(|record| record.len())) - weight(name, self.draft.lengths.get(name).copied())
+            })
+            .sum()
+    }
+
+    /// The job is over, and its writes count.
+    pub(crate) fn update_size(&mut self) {
+        let count = self.count.take();
+        if !self.has_size() {
+            if self.draft.writes.bytes() > 0 {
+                self.root.bytes = None;
+            }
+        } else if let Some(bytes) = self.root.bytes {
+            self.root.bytes = Some(bytes.saturating_add_signed(self.growth(None)));
+        } else if let Some(Count { from, bytes }) = count {
+            let bytes = bytes.saturating_add_signed(self.growth(Some(&from)));
+            if from < names::of_keys(self.root.generation()).1 {
+                self.count = Some(Count { from, bytes });
+            } else {
+                self.root.bytes = Some(bytes);
+            }
+        }
+    }
+}
+
+/// Counts one more page, if the size is wanted and unknown. The job must not have written yet. True if it did.
+pub(crate) async fn count(tx: &Tx) -> bool {
+    let (from, end, before) = {
+        let state = tx.state();
+        if !state.has_size() || state.root.bytes.is_some() {
+            return false;
+        }
+        let (start, end) = names::of_keys(state.root.generation());
+        match &state.count {
+            Some(count) => (count.from.clone(), end, count.bytes),
+            None => (start, end, 0),
+        }
+    };
+    let page = tx.scan(Range::forwards(from, end.clone(), PAGE_RECORDS_MAX)).await;
+    let bytes: usize = page
+        .records
+        .iter()
+        .map(|(name, record)| name.len() + record.len())
+        .sum();
+    tx.state().count = Some(Count {
+        from: page.next.map_or(end.clone(), |next| next.min(end)),
+        bytes: before + bytes as u64,
+    });
+    true
+}
