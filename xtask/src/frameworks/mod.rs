@@ -9,14 +9,16 @@ mod secured;
 mod subject;
 mod tools;
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
-use crate::children;
 use crate::leader::Leader;
 use crate::server::{self, Durability, Kind, Server};
+use crate::{children, packages};
 use tools::Tools;
 
 const PROGRAMS: &[&str] = &[
@@ -29,11 +31,33 @@ const PROGRAMS: &[&str] = &[
     "with_rq.py",
     "with_celery.py",
     "with_bullmq.js",
+    "with_stream_groups.py",
+    "with_taskiq.py",
+    "with_faststream.py",
+    "with_symfony.php",
+    "go/with_asynq/main.go",
+    "go/with_rueidis/main.go",
+    "java/WithRedisson.java",
+    "java/WithSpringSession.java",
+    "with_memcached.py",
+    "with_django_memcached.py",
+    "with_monitoring.py",
+    "like_redis.py",
+    "moving_in.py",
+];
+/// The real servers that some programs compare with: their name there, conda-forge's package, and its version.
+const SERVERS: [(&str, &str, &str); 4] = [
+    ("redis-6", "redis-server", "6.2"),
+    ("redis-7", "redis-server", "7.2"),
+    ("redis-8", "redis-server", "8.8"),
+    ("valkey", "valkey-server", "9.1"),
 ];
 const FAILOVER: &str = "failover";
 const SECURED: &str = "secured";
 /// The bucket behind database 0.
 const BUCKET: &str = "redis";
+/// The bucket behind database 1 and the memcached port. Programs with `memcached` in their names kill its leader.
+const MEMCACHED_BUCKET: &str = "strong";
 
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(300);
 
@@ -48,8 +72,9 @@ pub struct Options {
 }
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let programs: Vec<_> = PROGRAMS.iter().filter(|name| name.contains(&options.only)).collect();
-    let [has_failover, has_secured] = [FAILOVER, SECURED].map(|name| name.contains(&options.only));
+    let is_wanted = |name: &str| name.to_lowercase().contains(&options.only.to_lowercase());
+    let programs: Vec<_> = PROGRAMS.iter().filter(|name| is_wanted(name)).collect();
+    let [has_failover, has_secured] = [FAILOVER, SECURED].map(is_wanted);
     ensure!(
         has_failover || has_secured || !programs.is_empty(),
         "no such program; there are {}, {FAILOVER}, {SECURED}",
@@ -58,7 +83,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let tools = Tools::install(root)?;
     let torc = options.torc.clone().map_or_else(|| server::build_quickly(root), Ok)?;
     if !programs.is_empty() {
-        kill_leaders(&programs, &tools, &torc)?;
+        kill_leaders(&programs, &tools, &torc, &real_servers(root)?)?;
     }
     if has_failover {
         failover::run(&tools, &torc)?;
@@ -69,7 +94,19 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path) -> anyhow::Result<()> {
+/// Installs [`SERVERS`], and lists them as `name=path`.
+fn real_servers(root: &Path) -> anyhow::Result<String> {
+    let mut entries = Vec::new();
+    for (name, package, version) in SERVERS {
+        let program = format!("bin/{package}");
+        let folder = packages::from_conda_forge(root, &format!("{package}={version}"), &program)?;
+        entries.push(format!("{name}={}", folder.join(program).display()));
+    }
+    Ok(entries.join(" "))
+}
+
+fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path, real_servers: &str) -> anyhow::Result<()> {
+    programs.iter().try_for_each(|name| tools.prepare(name))?;
     let mut server = Server::start(
         Kind::TorcDevAsRedis,
         torc,
@@ -78,7 +115,16 @@ fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path) -> anyhow::Resul
     )?;
     for name in programs {
         let started = Instant::now();
-        let leader = take_turn(&mut server, name, tools)
+        let mut command = tools.command(name);
+        command
+            .env("TORC", torc.canonicalize()?)
+            .env("REDIS_SERVERS", real_servers);
+        let bucket = if name.contains("memcached") {
+            MEMCACHED_BUCKET
+        } else {
+            BUCKET
+        };
+        let leader = take_turn(&mut server, bucket, command, tools)
             .with_context(|| format!("{name} failed; the logs are below {}", tools.folder.display()))?;
         println!(
             "{name}: ok in {:.1} s; it killed n{}",
@@ -90,23 +136,37 @@ fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path) -> anyhow::Resul
 }
 
 /// Says which node was killed.
-fn take_turn(server: &mut Server, program: &str, tools: &Tools) -> anyhow::Result<usize> {
+fn take_turn(server: &mut Server, bucket: &'static str, mut command: Command, tools: &Tools) -> anyhow::Result<usize> {
     let mut urls: Vec<_> = server
         .addresses
         .iter()
         .map(|address| format!("redis://{address}"))
         .collect();
-    let flushed = children::ask("redis-cli", &["-u", &urls[0], "FLUSHDB"]);
+    // A bucket has no leader before its first request.
+    let database = format!("{}/{}", urls[0], u8::from(bucket == MEMCACHED_BUCKET));
+    let flushed = children::ask("redis-cli", &["-u", &database, "FLUSHDB"]);
     ensure!(flushed.as_deref() == Some("OK"), "FLUSHDB answered {flushed:?}");
-    let leader = Leader::settled(server, BUCKET)?;
+    let leader = Leader::settled(server, bucket)?;
     urls.remove(leader.node);
+    let mut memcached = memcached_addresses(server)?;
+    memcached.remove(leader.node);
 
-    let (mut command, folder) = (tools.command(program), tools.emptied("program")?);
+    let folder = tools.emptied("program")?;
     command
         .current_dir(&folder)
         .env("REDIS_URLS", urls.join(" "))
+        .env("MEMCACHED_ADDRESSES", memcached.join(" "))
         .env("LEADER_PID", server.pids[leader.node].to_string());
     children::run_aside(&mut command, &folder.join("output.txt"), PROGRAM_TIME_MAX)?;
 
     leader.revive(server).map(|()| leader.node)
+}
+
+/// A node's memcached port is two above its Redis port.
+fn memcached_addresses(server: &Server) -> anyhow::Result<Vec<String>> {
+    let beside = |redis: &String| {
+        let redis: SocketAddr = redis.parse()?;
+        Ok(SocketAddr::new(redis.ip(), redis.port() + 2).to_string())
+    };
+    server.addresses.iter().map(beside).collect()
 }

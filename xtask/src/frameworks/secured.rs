@@ -28,7 +28,8 @@ const HOSTS: [&str; 2] = ["localhost", "127.0.0.1"];
 const TIME_MAX: Duration = Duration::from_secs(120);
 
 pub fn run(tools: &Tools, torc: &Path) -> anyhow::Result<()> {
-    tools.build("secured", "Secured.java")?;
+    tools.build_go("secured/go_redis/main.go")?;
+    tools.build_java("secured/Secured.java", "failover/java")?;
     let folder = tools.emptied("secured-cluster")?;
     let server = Server::start(Kind::TorcDevSecured, torc, &folder, Durability::Always)?;
     let (_, port) = server.addresses[1].split_once(':').context("an address has a port")?;

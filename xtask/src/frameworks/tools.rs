@@ -19,12 +19,24 @@ const FOR_ALL: &[(&str, &str)] = &[
     ("npm", "npm"),
     ("redis-cli", "redis-tools"),
 ];
-const FOR_BUILDS: &[(&str, &str)] = &[("go", "golang-go"), ("javac", "default-jdk-headless"), ("mvn", "maven")];
+const FOR_GO: &[(&str, &str)] = &[("go", "golang-go")];
+const FOR_JAVA: &[(&str, &str)] = &[("javac", "default-jdk-headless"), ("mvn", "maven")];
 const FOR_FAILOVER: &[(&str, &str)] = &[
     ("sidekiq", "ruby-sidekiq"),
     ("rubocop", "rubocop"),
     ("haproxy", "haproxy"),
 ];
+/// Debian's packages. Libraries have no command, so a line of PHP finds out whether they are there.
+const FOR_PHP: &[&str] = &[
+    "php-cli",
+    "php-codesniffer",
+    "php-redis",
+    "php-symfony-event-dispatcher",
+    "php-symfony-messenger",
+    "php-symfony-redis-messenger",
+];
+const USES_PHP_LIBRARIES: &str = "new Redis(); require 'Symfony/Component/EventDispatcher/autoload.php'; \
+    require 'Symfony/Component/Messenger/Bridge/Redis/autoload.php';";
 
 pub struct Tools {
     /// Where the programs are.
@@ -49,34 +61,63 @@ impl Tools {
     /// Lints and builds the programs in Go, Java and Ruby.
     pub fn build_for_failover(&self) -> anyhow::Result<()> {
         ensure_all(FOR_FAILOVER)?;
-        self.build("failover", "java/Clients.java")?;
+        self.build_go("failover/go_redis/main.go")?;
+        self.build_java("failover/java/Clients.java", "failover/java")?;
         self.run_in("failover", "rubocop", &["--cache", "false", "sidekiq_jobs.rb"])
     }
 
-    /// Lints and builds the programs in Go and Java of one folder of the sources.
-    pub fn build(&self, place: &str, java_file: &str) -> anyhow::Result<()> {
-        ensure_all(FOR_BUILDS)?;
-        let below = |name: &str| self.folder.join(name).display().to_string();
-        let go = &format!("{place}/go_redis");
-        self.run_in(go, "gofmt", &["-l", "."])?;
+    /// Installs what only this program needs. Lints and builds it, if it is in Go, Java or PHP.
+    pub fn prepare(&self, program: &str) -> anyhow::Result<()> {
+        match program {
+            "with_memcached.py" => ensure_all(&[("memccapable", "libmemcached-tools")]),
+            "with_monitoring.py" => ensure_all(&[("prometheus-redis-exporter", "prometheus-redis-exporter")]),
+            _ if program.ends_with(".go") => self.build_go(program),
+            _ if program.ends_with(".java") => self.build_java(program, "java"),
+            _ if program.ends_with(".php") => {
+                if children::ask("php", &["-r", USES_PHP_LIBRARIES]).is_none() || !packages::is_present("phpcs") {
+                    packages::install(FOR_PHP)?;
+                }
+                self.run_in(".", "phpcs", &["--standard=PSR12", program])
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Lints and builds a `main.go`.
+    pub fn build_go(&self, program: &str) -> anyhow::Result<()> {
+        ensure_all(FOR_GO)?;
+        self.run_in(".", "gofmt", &["-l", "."])?;
         ensure!(
             std::fs::read(self.folder.join("build.txt"))?.is_empty(),
-            "run gofmt on the Go program"
+            "run gofmt on the Go programs"
         );
-        self.run_in(go, "go", &["vet", "."])?;
-        self.run_in(go, "go", &["build", "-buildvcs=false", "-o", &below("go_redis"), "."])?;
-        let into = format!("-DoutputDirectory={}", below("java"));
+        let (place, built) = (program.trim_end_matches("main.go"), self.built(program));
+        self.run_in(place, "go", &["vet", "."])?;
         self.run_in(
-            "failover/java",
+            place,
+            "go",
+            &["build", "-buildvcs=false", "-o", &format!("{built}/main"), "."],
+        )
+    }
+
+    /// Lints and builds it, with the libraries that the `pom.xml` in `place` names.
+    pub fn build_java(&self, program: &str, place: &str) -> anyhow::Result<()> {
+        ensure_all(FOR_JAVA)?;
+        let built = self.built(program);
+        let (into, libraries) = (format!("-DoutputDirectory={built}"), format!("{built}/*"));
+        self.run_in(
+            place,
             "mvn",
             &["--quiet", "--batch-mode", "dependency:copy-dependencies", &into],
         )?;
-        let (lint, libraries) = ("-Xlint:all,-classfile,-path", below("java/*"));
-        self.run_in(
-            place,
-            "javac",
-            &[lint, "-Werror", "-cp", &libraries, "-d", &below("java"), java_file],
-        )
+        let lint = ["-Xlint:all,-classfile,-path", "-Werror"];
+        let paths = ["-cp", &libraries, "-sourcepath", place, "-d", &built, program];
+        self.run_in(".", "javac", &[&lint[..], &paths].concat())
+    }
+
+    /// The folder for what is built of a program, and for its libraries.
+    fn built(&self, program: &str) -> String {
+        self.folder.join("built").join(program).display().to_string()
     }
 
     fn run_in(&self, place: &str, program: &str, words: &[&str]) -> anyhow::Result<()> {
@@ -85,7 +126,7 @@ impl Tools {
         children::run_aside(&mut command, &self.folder.join("build.txt"), BUILD_TIME_MAX)
     }
 
-    /// Runs a program, named by its path below the sources. The one in Go is that of the last [`Self::build`].
+    /// Runs a program, named by its path below the sources.
     pub fn command(&self, program: &str) -> Command {
         let source = self.sources.join(program);
         let with = |runner: PathBuf| {
@@ -96,16 +137,17 @@ impl Tools {
         let mut command = match source.extension().and_then(|extension| extension.to_str()) {
             Some("py") => with(self.folder.join("python/bin/python3")),
             Some("js") => with("node".into()),
+            Some("php") => with("php".into()),
             Some("rb") => with("ruby".into()),
             Some("java") => {
                 let mut command = Command::new("java");
-                let classes = format!("{0}:{0}/*", self.folder.join("java").display());
+                let classes = format!("{0}:{0}/*", self.built(program));
                 // Four of them run beside the nodes.
                 command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &classes]);
                 command.args(source.file_stem());
                 command
             }
-            Some(_) | None => Command::new(self.folder.join("go_redis")),
+            Some(_) | None => Command::new(format!("{}/main", self.built(program))),
         };
         command
             .env("NODE_PATH", self.folder.join("node/node_modules"))
