@@ -10,7 +10,11 @@ use torc_redis::{Memory, Reply, wire};
 fuzz_target!(|data: &[u8]| {
     drop(wire::read_reply(&mut &data[..]));
     let mut memory = Memory::new(None);
-    let magic: &[u8] = if data.len().is_multiple_of(2) { b"REDIS0012" } else { b"VALKEY080" };
+    let magic: &[u8] = if data.len().is_multiple_of(2) {
+        b"REDIS0012"
+    } else {
+        b"VALKEY080"
+    };
     drop(rdb::read_file(&[magic, data].concat()[..], 0, &mut |found| {
         if let Found::Key { key, piece, .. } = found {
             memory.run(&[&b"TORC.IMPORT"[..], &key, &piece.encode()]);

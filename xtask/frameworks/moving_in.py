@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
@@ -52,9 +53,9 @@ def flush():
         same(Plain(URLS[0], database).pipeline([["FLUSHDB"], ["FUNCTION", "FLUSH"]]), [b"OK", b"OK"])
 
 
-def compare(url, with_counts=True):
+def compare(url, **options):
     for database in DATABASES:
-        same_contents(*(contents(Plain(place, database), with_counts) for place in (URLS[1], url)))
+        same_contents(*(contents(Plain(place, database), **options) for place in (URLS[1], url)))
 
 
 def files():
@@ -111,11 +112,46 @@ def follow():
                 assert loader.returncode == 0, Path("said.txt").read_text()
             finally:
                 loader.kill()
-        compare(url)
+        # Redis does not tell its replicas of a consumer that has claimed nothing.
+        compare(url, with_idle_consumers=False)
         same(Plain(URLS[0]).pipeline([["EXISTS", "session:0"], ["PEXPIRE", "session:0", 1]]), [1, 1])
         until(lambda: Plain(URLS[0])("EXISTS", "session:0") == 0)
     flush()
 
 
+def late_writes():
+    """A database that is first used after a library has come gets it too, and a copy into another one is named."""
+    with server("redis-8", "--repl-diskless-sync-delay", "0") as (url, _), open("said.txt", "w+") as said:
+        Plain(url)("SET", "k", "v")
+        with subprocess.Popen([*LOAD, "--from", url, "--follow"], stderr=said) as loader:
+            try:
+                until(lambda: "following" in Path("said.txt").read_text())
+                Plain(url).pipeline([["FUNCTION", "LOAD", LIBRARY], ["COPY", "k", "k", "DB", 2]])
+                Plain(url, 2)("SET", "late", 1)
+                loader.send_signal(signal.SIGINT)
+                until(lambda: loader.poll() is not None)
+            finally:
+                loader.kill()
+        assert loader.returncode == 1 and "COPY k k DB 2" in Path("said.txt").read_text()
+        same([Plain(URLS[0], database)("FCALL", "seven", 0) for database in DATABASES], [7, 7])
+    flush()
+
+
+def way_back():
+    """Runs the guide's own program."""
+    guide = (Path(__file__).parents[2] / "docs/guide/from-redis.md").read_text()
+    program = guide.split("```python\n")[1].split("```")[0].replace("7003", str(urlparse(URLS[0]).port))
+    with server("redis-8") as (url, _):
+        fill(Plain(URLS[0]), 600, 2500)
+        Plain(URLS[0])("SET", b"two\nlines\0", 1)
+        program = program.replace('host="old.example"', f"port={urlparse(url).port}")
+        subprocess.run([sys.executable, "-c", program], check=True)
+        compare(url)
+        same(Plain(url)("FCALL", "seven", 0), 7)
+    flush()
+
+
 files()
 follow()
+late_writes()
+way_back()

@@ -59,7 +59,13 @@ class Draw(random.Random):
             *[["HPEXPIREAT", key, at, *self.maybe(self.one("NX", "XX", "GT", "LT")), *self.fields()]] * 2,
             [self.one("HPEXPIRETIME", "HEXPIRETIME", "HPERSIST", "HGETDEL"), key, *self.fields()],
             ["HGETEX", key, *self.one([], ["PERSIST"], ["PXAT", at]), *self.fields()],
-            ["HSETEX", key, *self.maybe(self.one("FNX", "FXX")), *self.one([], ["KEEPTTL"], ["PXAT", at]), *self.fields(2)],
+            [
+                "HSETEX",
+                key,
+                *self.maybe(self.one("FNX", "FXX")),
+                *self.one([], ["KEEPTTL"], ["PXAT", at]),
+                *self.fields(2),
+            ],
             self.one(["RENAME", key, self.key("h")], ["COPY", key, self.key("h"), "REPLACE"], ["HLEN", key]),
         )
 

@@ -70,7 +70,7 @@ def fields(flat):
     return {name: value for name, value in zip(flat[::2], flat[1::2], strict=True) if not name.startswith(UNCOMPARED)}
 
 
-def stream(client, key, with_counts):
+def stream(client, key, with_counts=True, with_idle_consumers=True):
     """What all releases say of a stream. Only those since 7.0 count its past."""
     names = [b"length", b"last-generated-id"] + [b"entries-added", b"max-deleted-entry-id"] * with_counts
     about, groups = fields(client("XINFO", "STREAM", key)), []
@@ -78,11 +78,12 @@ def stream(client, key, with_counts):
         name = group[b"name"]
         pending = [(row[0], row[1], row[3]) for row in client("XPENDING", key, name, "-", "+", 10**9)]
         consumers = [fields(consumer) for consumer in client("XINFO", "CONSUMERS", key, name)]
-        groups.append((name, group[b"last-delivered-id"], pending, [row for row in consumers if row[b"name"]]))
+        consumers = [row for row in consumers if row[b"pending"] or with_idle_consumers]
+        groups.append((name, group[b"last-delivered-id"], pending, consumers))
     return [about[name] for name in names], client("XRANGE", key, "-", "+"), groups
 
 
-def contents(client, with_counts=True):
+def contents(client, **of_streams):
     """Each key with its type, its value, whether it expires, and which of its fields do."""
     keys, cursor, found = set(), 0, {}
     while cursor != b"0":
@@ -101,11 +102,11 @@ def contents(client, with_counts=True):
         kinds, ttls = (client.pipeline([[name, key] for key in part]) for name in ("TYPE", "PTTL"))
         values = client.pipeline([readers[kind](key) for key, kind in zip(part, kinds, strict=True)])
         for key, kind, ttl, value in zip(part, kinds, ttls, values, strict=True):
-            found[key] = (kind, ttl > 0, comparable(client, key, kind, value, with_counts))
+            found[key] = (kind, ttl > 0, comparable(client, key, kind, value, of_streams))
     return found
 
 
-def comparable(client, key, kind, value, with_counts):
+def comparable(client, key, kind, value, of_streams):
     if kind == b"hash":
         ttls = client("HPTTL", key, "FIELDS", len(value) // 2, *value[::2])
         expiring = [False] * (len(value) // 2) if isinstance(ttls, Error) else [ttl > 0 for ttl in ttls]
@@ -115,7 +116,7 @@ def comparable(client, key, kind, value, with_counts):
     if kind == b"string" and value.startswith(b"HYLL"):
         return client("PFCOUNT", key)
     if kind == b"stream":
-        return stream(client, key, with_counts)
+        return stream(client, key, **of_streams)
     return sorted(value) if kind == b"set" else value
 
 

@@ -29,7 +29,7 @@ async fn dump(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         Collection::open(tx, key, Kind::Hash).await?;
     }
     match tx.head(key).await? {
-        Some(head) => Ok(Reply::Bulk(rdb::dump(head.kind, &all_elements(tx, key, &head).await?))),
+        Some(head) => rdb::dump(head.kind, &all_elements(tx, key, &head).await?).map(Reply::Bulk),
         None => Ok(Reply::Nil),
     }
 }
@@ -63,7 +63,7 @@ async fn restore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::OK)
 }
 
-/// REPLACE, and how the ttl counts. Torc does not track the use of keys, so IDLETIME and FREQ are only checked.
+/// REPLACE, and how the ttl counts. IDLETIME and FREQ are only checked: the key counts as just written.
 fn options(mut words: &[Bytes]) -> Result<(bool, Unit)> {
     let (mut may_replace, mut unit, mut has_use) = (false, Unit::of_command(b"px"), false);
     while let Some(name) = words.split_off_first() {

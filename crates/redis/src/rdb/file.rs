@@ -82,6 +82,11 @@ pub fn read_file<E: From<Damage>>(
             })?,
             NOTE => {
                 let (name, value) = (input.string()?, input.string()?);
+                if (name == "aof-base" || name == "aof-preamble") && value == "1" {
+                    let why = "it is the start of an append-only file, and lacks the later writes; load the file that \
+                               SAVE writes, or use --from";
+                    return Err(input.damage(why).into());
+                }
                 if let Some(first) = number::cursor(&value).filter(|_| name == "repl-stream-db") {
                     visit(Found::FirstDatabase(first))?;
                 }

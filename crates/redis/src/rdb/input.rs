@@ -20,6 +20,8 @@ pub(super) struct Input<R> {
     pub version: u32,
     /// The key that is being read, for errors.
     pub key: Option<Bytes>,
+    /// What all further compressed strings may unpack to. LZF makes 88 bytes of one.
+    pub unpacked_bytes_left: u64,
     source: R,
     offset: u64,
     digest: Digest,
@@ -37,6 +39,7 @@ impl<R: Read> Input<R> {
         Self {
             version: 0,
             key: None,
+            unpacked_bytes_left: u64::MAX,
             source,
             offset: 0,
             digest: Digest::new(CrcAlgorithm::Crc64Redis),
@@ -92,6 +95,9 @@ impl<R: Read> Input<R> {
             0xc2 => i32::from_le_bytes(self.array()?),
             0xc3 => {
                 let (packed_bytes, bytes) = (self.length()?, self.length()?);
+                let (left, limit) = (self.unpacked_bytes_left.checked_sub(bytes), self.string_bytes_max);
+                self.unpacked_bytes_left =
+                    left.ok_or_else(|| self.damage(format!("it unpacks to more than the limit of {limit} bytes")))?;
                 let (bytes, packed) = (self.checked(bytes)?, self.bytes(packed_bytes)?);
                 return unpack_lzf(&packed, bytes).ok_or_else(|| self.damage("a compressed string is damaged"));
             }

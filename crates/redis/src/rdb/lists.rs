@@ -11,6 +11,9 @@ use bytes::Bytes;
 use crate::number;
 
 const END: u8 = 0xff;
+/// Redis 7 takes a byte more than Redis 8 and Valkey for the backward length of such a text. A server that restores the
+/// other's form may crash.
+pub(super) const DISPUTED_LENGTHS: [usize; 2] = [(1 << 14) - 6, (1 << 21) - 6];
 
 #[derive(Clone, Copy)]
 pub(super) enum Layout {
@@ -161,9 +164,8 @@ impl Listpack {
     fn push(&mut self, encoding: &[u8], data: &[u8]) {
         self.items.extend_from_slice(encoding);
         self.items.extend_from_slice(data);
-        // Redis takes a byte more than it needs for the highest length of two bytes, of three and of four.
         let length = encoding.len() + data.len();
-        let more = if length < 0x80 { 0 } else { (length + 1).ilog2() / 7 };
+        let more = length.ilog2() / 7;
         self.items.push((length >> (7 * more)) as u8);
         self.items
             .extend((0..more).rev().map(|place| (length >> (7 * place)) as u8 | 0x80));

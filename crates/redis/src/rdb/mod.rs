@@ -71,6 +71,7 @@ fn open(payload: &[u8]) -> Result<Input<&[u8]>, Error> {
         return Err(UNSOUND);
     }
     let mut input = Input::new(body, HELD_BYTES_MAX as u64);
+    input.unpacked_bytes_left = HELD_BYTES_MAX as u64;
     input.version = u16::from_le_bytes(*version).into();
     Ok(input)
 }

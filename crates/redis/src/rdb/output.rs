@@ -9,8 +9,9 @@ use torc_txn::codec::Reader;
 
 use crate::backup::Element;
 use crate::commands::collections::streams::id::Id;
+use crate::error::{Error, Result};
 use crate::rdb::LIBRARY;
-use crate::rdb::lists::Listpack;
+use crate::rdb::lists::{DISPUTED_LENGTHS, Listpack};
 use crate::rdb::streams::SAME_NAMES;
 use crate::rdb::values::{EXPIRING_HASH, HASH, LIST, SET, SORTED_SET, STREAMS, STRING};
 
@@ -33,7 +34,7 @@ struct Members<'a> {
 }
 
 /// The payload of a key with these elements.
-pub(crate) fn dump(kind: Kind, elements: &[Element]) -> Bytes {
+pub(crate) fn dump(kind: Kind, elements: &[Element]) -> Result<Bytes> {
     let expiries = elements.iter().filter_map(|element| match element {
         Element::Field { expires_ms, .. } => *expires_ms,
         _ => None,
@@ -50,8 +51,7 @@ pub(crate) fn dump(kind: Kind, elements: &[Element]) -> Bytes {
     };
     let mut out = Output(vec![encoding]);
     if kind == Kind::Stream {
-        out.stream(elements);
-        return out.finish(version);
+        return out.stream(elements).map(|()| out.finish(version));
     }
     first_ms.into_iter().for_each(|ms| out.time(ms));
     if kind != Kind::String {
@@ -78,7 +78,7 @@ pub(crate) fn dump(kind: Kind, elements: &[Element]) -> Bytes {
             _ => unreachable!("only a stream has other elements"),
         }
     }
-    out.finish(version)
+    Ok(out.finish(version))
 }
 
 pub(crate) fn dump_libraries<'a>(texts: impl Iterator<Item = &'a Bytes>) -> Bytes {
@@ -91,7 +91,7 @@ pub(crate) fn dump_libraries<'a>(texts: impl Iterator<Item = &'a Bytes>) -> Byte
 }
 
 impl Output {
-    fn stream(&mut self, elements: &[Element]) {
+    fn stream(&mut self, elements: &[Element]) -> Result<()> {
         let (mut entries, mut groups, mut members) = (Vec::new(), Vec::new(), BTreeMap::<&Bytes, Members>::new());
         let (mut last_id, mut history) = (Id(0), None);
         for element in elements {
@@ -126,7 +126,7 @@ impl Output {
         self.length(entries.len().div_ceil(NODE_ENTRIES) as u64);
         for entries in entries.chunks(NODE_ENTRIES) {
             self.string(&entries[0].0.to_bytes());
-            self.string(&node(entries));
+            self.string(&node(entries)?);
         }
         let (added, deleted_max) = history.unwrap_or((entries.len() as u64, Id(0)));
         self.length(entries.len() as u64);
@@ -141,6 +141,7 @@ impl Output {
             self.length(entries_read.map_or(u64::MAX, |count| count.min(added)));
             self.members(&members.remove(name).unwrap_or_default());
         }
+        Ok(())
     }
 
     fn members(&mut self, members: &Members) {
@@ -190,7 +191,7 @@ impl Output {
 }
 
 /// The listpack of some entries of a stream, as [`super::streams`] draws it.
-fn node(entries: &[(Id, &Bytes)]) -> Vec<u8> {
+fn node(entries: &[(Id, &Bytes)]) -> Result<Vec<u8>> {
     fn words(fields: &Bytes) -> Vec<&[u8]> {
         let mut reader = Reader::new(fields);
         std::iter::from_fn(|| reader.slice()).collect()
@@ -204,6 +205,13 @@ fn node(entries: &[(Id, &Bytes)]) -> Vec<u8> {
     list.integer(0);
     for (id, fields) in entries {
         let words = words(fields);
+        if let Some(word) = words.iter().find(|word| DISPUTED_LENGTHS.contains(&word.len())) {
+            return Err(Error::new(format!(
+                "ERR an entry has a text of exactly {} bytes, which releases of Redis encode differently; copy this \
+                 stream with XRANGE and XADD",
+                word.len()
+            )));
+        }
         let has_same_names = words.iter().step_by(2).eq(&names);
         list.integer(if has_same_names { SAME_NAMES } else { 0 });
         list.integer(id.ms().wrapping_sub(first.ms()) as i64);
@@ -218,5 +226,5 @@ fn node(entries: &[(Id, &Bytes)]) -> Vec<u8> {
         };
         list.integer(3 + items as i64);
     }
-    list.finish()
+    Ok(list.finish())
 }

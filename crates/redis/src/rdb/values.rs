@@ -41,7 +41,7 @@ pub(super) fn kind_of(encoding: u8, input: &Input<impl Read>) -> Result<Kind, Da
     let is_valkey = input.version >= VALKEY_VERSION_MIN;
     let unknown = || {
         input.damage(format!(
-            "the type {encoding} of RDB version {} is unknown to Torc",
+            "Torc has no such type as {encoding} of RDB version {}; delete the key at its source, or convert it",
             input.version
         ))
     };

@@ -156,9 +156,51 @@ fn damage_is_refused_with_its_place() {
     assert_eq!(cut.to_string(), "at byte 20, in the key \"string\": it ends too early");
 }
 
+#[test]
+fn the_start_of_an_append_only_file_is_refused_since_its_data_is_old() {
+    let file = |note: &[u8]| sealed(&[b"REDIS0011\xfa", note, b"\x00\x01k\x01v\xff"].concat());
+    for note in [&b"\x08aof-base\xc0\x01"[..], b"\x0caof-preamble\xc0\x01"] {
+        let damage = import(&mut Memory::new(None), &file(note)).unwrap_err();
+        assert!(damage.what.contains("append-only file"), "{damage}");
+    }
+    assert_eq!(
+        import(&mut Memory::new(None), &file(b"\x08aof-base\xc0\x00")),
+        Ok(Vec::new())
+    );
+}
+
+#[test]
+fn a_payload_unpacks_to_a_bounded_size_also_where_nothing_of_it_is_kept() {
+    let (copies, length) = (40_000_u32, |bytes: u32| [&[0x80][..], &bytes.to_be_bytes()].concat());
+    let packed = [&b"\x00a"[..], &b"\xe0\xff\x00".repeat(copies as usize)].concat();
+    let string = [
+        &b"\x05\xc3"[..],
+        &length(packed.len() as u32),
+        &length(1 + 264 * copies),
+        &packed,
+    ]
+    .concat();
+    let payload = sealed(&[&b"\x07\x01"[..], &string.repeat(10), b"\x00\x09\x00"].concat());
+    let reply = restore(&mut Memory::new(None), "k", &payload);
+    assert!(reply.contains("it unpacks to more than the limit"), "{reply}");
+}
+
+#[test]
+fn a_stream_is_not_dumped_in_a_form_that_some_releases_of_redis_misread() {
+    let mut memory = Memory::new(None);
+    for (length, is_dumped) in [(16_377, true), (16_378, false), (16_379, true)] {
+        ask(&mut memory, &format!("DEL s; XADD s 1-1 f {}", "x".repeat(length)));
+        assert_eq!(matches!(memory.run(&["DUMP", "s"]), Reply::Bulk(_)), is_dumped);
+    }
+}
+
 proptest! {
     #[test]
-    fn a_forged_payload_is_refused_or_makes_a_key_that_can_be_dumped(key in 0..6_usize, at in any::<usize>(), byte in any::<u8>()) {
+    fn a_forged_payload_is_refused_or_makes_a_key_that_can_be_dumped(
+        key in 0..6_usize,
+        at in any::<usize>(),
+        byte in any::<u8>(),
+    ) {
         let (payload, mut memory) = (dump(&mut filled(4), KEYS[key]), Memory::new(None));
         let mut forged = payload[..payload.len() - 8].to_vec();
         forged[at % (payload.len() - 8)] = byte;

@@ -188,7 +188,9 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
         code: USAGE,
         ..Failure::local("usage", why)
     };
-    let needs_bucket = || misused("name a bucket and a file: torc load BUCKET FILE. Only an RDB file needs no bucket");
+    let needs_bucket = || {
+        misused("name a bucket and a file: torc load BUCKET FILE. Only an RDB file needs no bucket; unpack one first")
+    };
     let input = match path.map(|path| Input::open(args, &path)).transpose() {
         Err(failure) if bucket.is_none() => return Err(needs_bucket().with_advice(failure.message())),
         input => input.map_err(before_anything)?,
@@ -260,8 +262,8 @@ impl Bucket {
         let has_siblings = !is_consistent && settings.conflict == ConflictRule::Siblings;
         if has_siblings && args.hash {
             let text = format!(
-                "bucket '{name}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket \
-                 such as `redis`"
+                "bucket '{name}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent \
+                 bucket such as `redis`"
             );
             return Err(Failure::local("wrong_mode", text));
         }

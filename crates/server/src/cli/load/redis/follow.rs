@@ -146,23 +146,18 @@ impl Following<'_> {
                 let number = words.get(1).and_then(|word| torc_redis::number::cursor(word));
                 self.turn_to(number.ok_or_else(|| Failure::local("source", "the server has chosen no database"))?)?;
             }
-            // These concern a whole server.
-            "flushall" | "function" | "script" => {
-                let (before, mut databases) = (self.database, self.target.used());
-                databases.extend(
-                    self.target
-                        .wants(before)
-                        .then_some(before)
-                        .filter(|own| !databases.contains(own)),
-                );
-                for database in databases {
-                    self.turn_to(database)?;
-                    self.push(words.clone());
-                }
-                self.turn_to(before)?;
+            "flushall" | "script" => {
+                self.flush()?;
+                self.push_to(self.target.used(), &words)?;
+            }
+            "function" => {
+                let used = self.target.used();
+                self.target.keep_for_libraries(words.clone());
+                self.push_to(used, &words)?;
+                self.target.settle_libraries(self.report)?;
             }
             // Their second database is a bucket of its own, which may not even be copied.
-            "move" | "swapdb" => self
+            "move" | "swapdb" | "copy" if name != "copy" || self.names_another_database(&words) => self
                 .report
                 .leave_out(&words.join(&b' '), "writes between databases are not followed"),
             _ if self.target.wants(self.database) => {
@@ -174,6 +169,22 @@ impl Following<'_> {
             _ => {}
         }
         Ok(())
+    }
+
+    fn names_another_database(&self, copy: &Command) -> bool {
+        let own = self.database.to_string();
+        let mut options = copy.windows(2).skip(3);
+        options.any(|option| option[0].eq_ignore_ascii_case(b"db") && option[1] != own)
+    }
+
+    /// For a command that concerns a whole server.
+    fn push_to(&mut self, databases: Vec<u64>, words: &Command) -> Result<(), Failure> {
+        let before = self.database;
+        for database in databases {
+            self.turn_to(database)?;
+            self.push(words.clone());
+        }
+        self.turn_to(before)
     }
 
     fn turn_to(&mut self, database: u64) -> Result<(), Failure> {
@@ -217,7 +228,7 @@ impl Following<'_> {
                     return Ok(());
                 }
                 _ if queued.iter().any(|reply| error_in(reply).is_some()) => queued,
-                Reply::Error(error) if error.starts_with(b"DISKFULL") => {
+                Reply::Error(error) if error.starts_with(b"DISKFULL") || error.starts_with(b"OOM") => {
                     return Err(Failure::local("refused", String::from_utf8_lossy(&error)));
                 }
                 error if batch.len() == 1 => vec![error],

@@ -62,10 +62,10 @@ impl Report {
     /// Prints the counts. It is a failure if anything was left out.
     pub fn finish(self, session: &Session) -> Result<(), Failure> {
         let reasons = self.left_out.iter();
+        let reasons = reasons.map(|(why, (count, names))| json!({"why": why, "count": count, "names": names}));
         let summary = json!({
             "records": self.keys, "libraries": self.libraries, "expired": self.expired, "kept": self.kept,
-            "commands": self.commands,
-            "left_out": Value::from_iter(reasons.map(|(why, (count, names))| json!({"why": why, "count": count, "names": names}))),
+            "commands": self.commands, "left_out": Value::from_iter(reasons),
         });
         let counts = [
             (self.libraries, "libraries of functions loaded"),

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_redis::rdb::{self, Damage, Found};
 use torc_redis::{Piece, Reply};
 
-use super::connection::{Command, error_in};
+use super::connection::{Command, command, error_in};
 use super::report::Report;
 use super::target::{Target, is_temporary};
 use crate::cli::failure::Failure;
@@ -68,7 +68,9 @@ pub fn load(
     let read = rdb::read_file(source, now_ms(), &mut |found| {
         match found {
             Found::Key { database, key, piece } => loading.add(database, key, &piece).map_err(Stop::Failed)?,
-            Found::Library(piece) => loading.target.add_library(piece.encode()),
+            Found::Library(piece) => loading
+                .target
+                .keep_for_libraries(command([&"TORC.IMPORT", &"", &piece.encode()])),
             Found::Foreign {
                 database,
                 key,
@@ -159,7 +161,7 @@ impl Loading<'_> {
 
     fn count(&mut self, key: &Bytes, is_last: bool, reply: Reply, is_repeated: bool) -> Result<(), Failure> {
         match error_in(&reply) {
-            Some(error) if error.starts_with("DISKFULL") || error.starts_with("NOPERM") => {
+            Some(error) if ["DISKFULL", "OOM", "NOPERM"].iter().any(|code| error.starts_with(code)) => {
                 return Err(Failure::local("refused", error));
             }
             Some(error) => {

@@ -33,8 +33,8 @@ pub struct Target {
     connection: Option<(Connection, Option<u64>)>,
     /// The databases that have got anything.
     used: BTreeSet<u64>,
-    /// A library belongs to a whole Redis, and here to a bucket. So each that is used gets them all.
-    libraries: Vec<Bytes>,
+    /// A library belongs to a whole Redis, and here to a bucket. So each that is used gets all these commands.
+    libraries: Vec<Command>,
     held_at: Instant,
     /// A key in each bucket that names the last batch of writes. Exports leave such names out.
     pub marker: Bytes,
@@ -129,8 +129,9 @@ impl Target {
         )
     }
 
-    pub fn add_library(&mut self, piece: Bytes) {
-        self.libraries.push(piece);
+    /// Keeps a command about libraries for the databases that have got nothing yet.
+    pub fn keep_for_libraries(&mut self, command: Command) {
+        self.libraries.push(command);
     }
 
     /// Libraries without any key go to the first database.
@@ -165,11 +166,10 @@ impl Target {
         if self.follows {
             self.hold(database, HOLD)?;
         }
-        for piece in self.libraries.clone() {
-            let import = vec!["TORC.IMPORT".into(), Bytes::new(), piece];
-            match error_in(&self.attempts(database, |connection| ask(connection, &import))?) {
+        for command in self.libraries.clone() {
+            match error_in(&self.attempts(database, |connection| ask(connection, &command))?) {
                 Some(error) => report.leave_out(b"a library of functions", &error),
-                None => report.libraries += u64::from(self.used.len() == 1),
+                None => report.libraries += u64::from(self.used.len() == 1 && command[0] == "TORC.IMPORT"),
             }
         }
         Ok(())
