@@ -57,9 +57,9 @@ impl Tx {
             asked_at_ms: 0,
         });
         changed.asked_at_ms = moment.time_ms;
-        let is_own = cursor.list == changed.first.list || (cursor.list != 0 && active(Mutant::CursorOfOtherLeader));
+        let is_own = cursor.list == changed.first.list;
         if !is_own || !(changed.first.number..=changed.end().number).contains(&cursor.number) {
-            return (None, changed.end());
+            return (active(Mutant::LostCursorUnnoticed).then(Vec::new), changed.end());
         }
         let mut bytes = 0;
         let fits = |key: &&Bytes| {

@@ -11,8 +11,8 @@ pub enum Mutant {
     SameTokenAgain,
     /// The check of a watched key misses that it was deleted.
     WatchMissesDeletion,
-    /// A new leader goes on from a cursor in the changes of an earlier one.
-    CursorOfOtherLeader,
+    /// A new leader tells a node that no key has changed since an earlier leader's cursor.
+    LostCursorUnnoticed,
 }
 
 impl Mutant {
@@ -21,7 +21,7 @@ impl Mutant {
         Self::OldTokenUnlocks,
         Self::SameTokenAgain,
         Self::WatchMissesDeletion,
-        Self::CursorOfOtherLeader,
+        Self::LostCursorUnnoticed,
     ];
 }
 

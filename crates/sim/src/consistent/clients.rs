@@ -13,6 +13,7 @@ use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate, Shape, Watch};
 use crate::consistent::model::{KINDS, LOCK, Order, RENEW, UNLOCK};
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::tracker::Tracker;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
@@ -36,6 +37,7 @@ pub(crate) struct Clients {
     /// The numbers of calls without an answer.
     pub open: BTreeMap<RequestId, usize>,
     pub only_reads_at: Option<usize>,
+    pub(super) tracker: Tracker,
     clients: Vec<Client>,
     rng: Rng,
     reads: u64,
@@ -56,6 +58,7 @@ impl Clients {
             stale_reads: plan.stale_reads,
             last_value: 0,
             only_reads_at: None,
+            tracker: Tracker::new(plan.first_call_us, world),
         }
     }
 

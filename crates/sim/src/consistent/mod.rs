@@ -11,6 +11,7 @@ mod replay;
 mod shown;
 mod strikes;
 pub mod tables;
+mod tracker;
 mod workload;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -9,6 +9,7 @@ use crate::consistent::clients::Clients;
 use crate::consistent::members::Members;
 use crate::consistent::model::{KINDS, Order};
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::tracker::TRACKER;
 use crate::consistent::{Run, order, replay, shown};
 use crate::world::World;
 
@@ -54,7 +55,10 @@ impl Workload for Clients {
     }
 
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
-        self.go_on(client, wait, world);
+        match client {
+            TRACKER => self.tracker.go_on(world),
+            _ => self.go_on(client, wait, world),
+        }
     }
 
     fn on_reply(
@@ -64,6 +68,9 @@ impl Workload for Clients {
         members: &mut Members,
         world: &mut World,
     ) -> Result<(), Violation> {
+        if self.tracker.request == Some(request) {
+            return self.tracker.end(outcome, world);
+        }
         let number = self.open[&request];
         self.end(request, outcome, world)?;
         shown::check_majority(&self.calls[number], members, &world.setup)?;
