@@ -1,6 +1,6 @@
-//! What a Redis client sends, in two parts: no bytes panic, every command that is submitted is answered, and neither
-//! where the stream was cut nor whether reads were answered inside the call shows in the answers. At a secured node
-//! no command of a stranger is submitted, and none of a reader writes.
+//! What a client of Redis or memcached sends, in two parts: no bytes panic, each submitted command is answered,
+//! and neither where the stream was cut nor whether reads were answered inside the call shows in the answers. At a
+//! secured node no command of a stranger is submitted, and none of a reader writes.
 #![no_main]
 
 use std::collections::VecDeque;
@@ -36,10 +36,11 @@ impl Host for Node {
         self.waiting.push_back((ticket, command));
     }
 
-fn send(&mut self, ticket: Ticket, _: Errand) {
-    assert_eq!(self.identity.rights, Rights::Open);
-    self.waiting.push_back((ticket, Command::Batch(Batch { commands: Vec::new() })));
-}
+    fn send(&mut self, ticket: Ticket, _: Errand) {
+        assert_eq!(self.identity.rights, Rights::Open);
+        self.waiting
+            .push_back((ticket, Command::Batch(Batch { commands: Vec::new() })));
+    }
 
     fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
         let is_read = matches!(command, Command::Get(_) | Command::View(_));
@@ -68,6 +69,10 @@ fn send(&mut self, ticket: Ticket, _: Errand) {
         if self.identity.rights != Rights::Open {
             self.identity.rights = Rights::Stranger;
         }
+    }
+
+    fn has_feature(&self, _: u64) -> bool {
+        true
     }
 
     fn catalog(&self) -> &Arc<Catalog> {
@@ -144,13 +149,16 @@ fn outcome(command: &Command) -> Outcome {
     }
 }
 
-fn answers(parts: &[&[u8]], is_at_hand: bool, rights: Rights) -> Vec<u8> {
+fn answers(parts: &[&[u8]], is_at_hand: bool, rights: Rights, is_memcached: bool) -> Vec<u8> {
     let mut node = Node {
         is_at_hand,
         identity: Identity::keyless(rights),
         waiting: VecDeque::new(),
     };
     let mut connection = Connection::new(1, "fuzz".into());
+    if is_memcached {
+        connection = connection.speaking_memcached("strong");
+    }
     let mut input = BytesMut::new();
     let mut output = Vec::new();
     for part in parts {
@@ -180,8 +188,15 @@ fuzz_target!(|data: &[u8]| {
         return;
     };
     let (first, second) = stream.split_at(usize::from(at).min(stream.len()));
-    let whole = answers(&[stream], false, Rights::Open);
-    assert_eq!(whole, answers(&[first, second], false, Rights::Open));
-    assert_eq!(whole, answers(&[stream], true, Rights::Open));
-    answers(&[first, second], false, Rights::Stranger);
+    for is_memcached in [false, true] {
+        let whole = answers(&[stream], false, Rights::Open, is_memcached);
+        let others = [
+            answers(&[first, second], false, Rights::Open, is_memcached),
+            answers(&[stream], true, Rights::Open, is_memcached),
+        ];
+        // Counts of commands show what had been answered by then.
+        let is_counted = stream.windows(4).any(|word| word.eq_ignore_ascii_case(b"info"));
+        assert!(is_counted || others.iter().all(|other| *other == whole));
+        answers(&[first, second], false, Rights::Stranger, is_memcached);
+    }
 });

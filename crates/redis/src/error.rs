@@ -22,8 +22,8 @@ impl Error {
     pub(crate) const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
     pub(crate) const OUT_OF_ROOM: Self = Self::fixed(
-        "OOM command not allowed when used memory > 'maxmemory'. The bucket has reached its bytes_max, and its eviction \
-         policy finds no key to delete",
+        "OOM command not allowed when used memory > 'maxmemory'. The bucket has reached its bytes_max, and its \
+         eviction policy finds no key to delete",
     );
     pub(crate) const DAMAGED: Self = Self::fixed(
         "IOERR a record has a form that this version of Torc does not know, so nothing was written; check that all \
@@ -50,7 +50,6 @@ impl From<torc_txn::Error> for Error {
         match error {
             Cause::WrongKind => Self::WRONG_TYPE,
             Cause::Malformed => Self::SYNTAX,
-            Cause::DiskFull => Self::FULL,
             Cause::Damaged => Self::DAMAGED,
             Cause::RequestIdReused => Self::fixed("REUSED the request id was used for another write of this key"),
             Cause::OverReplyLimit => Self::fixed("ERR the reply exceeds the caller's limit"),

@@ -59,6 +59,7 @@ pub(crate) async fn on_read(tx: &Tx, spec: &Spec, words: &[Bytes]) {
 pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
     let mut events = merged(tx.take_events());
     let is_move = matches!(command, "lmove" | "blmove" | "rpoplpush" | "brpoplpush");
+    let is_rename = matches!(command, "rename" | "renamenx");
     // Redis pushes first.
     events.sort_by_key(|event| is_move && event.key == words[1] && event.change != KeyChange::Expired);
     for KeyEvent {
@@ -72,14 +73,17 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
             KeyChange::Expired => send(b'x', "expired"),
             KeyChange::Evicted => send(b'e', "evicted"),
             KeyChange::Removed => {
-                let removal = removal_of(command, words, &key);
-                removal.inspect(|(class, name)| send(*class, name));
-                if !command.starts_with("rename") {
+                if is_rename {
+                    publish(tx, b'n', "new", &words[2]);
+                }
+                removal_of(command, words, &key).inspect(|(class, name)| send(*class, name));
+                if !is_rename {
                     send(b'g', "del");
                 }
             }
             KeyChange::Created | KeyChange::Written => {
-                if change == KeyChange::Created {
+                // To Redis, a key that is replaced as a whole is new.
+                if (change == KeyChange::Created && !is_rename) || matches!(command, "copy" | "restore") {
                     send(b'n', "new");
                 }
                 let write = write_of(command, words, &key, has_new_expiry);
@@ -192,15 +196,10 @@ fn write_of<'a>(command: &'a str, words: &[Bytes], key: &Bytes, has_new_expiry: 
     })
 }
 
-const GROUP_EVENTS: [&str; 5] = [
-    "xgroup-create",
-    "xgroup-createconsumer",
-    "xgroup-delconsumer",
-    "xgroup-destroy",
-    "xgroup-setid",
-];
+const GROUP_EVENTS: [&str; 4] = ["xgroup-create", "xgroup-delconsumer", "xgroup-destroy", "xgroup-setid"];
 
-fn publish(tx: &Tx, class: u8, event: &str, key: &[u8]) {
+/// Publishes one event, if its class is wanted.
+pub(crate) fn publish(tx: &Tx, class: u8, event: &str, key: &[u8]) {
     let moment = tx.moment();
     if !has(moment.events, class) {
         return;

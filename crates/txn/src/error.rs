@@ -29,8 +29,6 @@ pub enum Error {
     HoldsTooMuch,
     /// The expiry sweep must delete the records of earlier flushes first.
     FlushesPending { count: u64 },
-    /// The disk is nearly full, and the operation adds data.
-    DiskFull,
     /// A record can't be decoded.
     Damaged,
     /// The store could not read a record.

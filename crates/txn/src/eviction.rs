@@ -119,7 +119,8 @@ impl Tx {
     /// True if operations that add data are refused: the bucket is above its size, and may evict nothing.
     #[inline]
     pub fn is_out_of_room(&self) -> bool {
-        self.state().draft.is_out_of_room
+        let was_so = self.state().draft.is_out_of_room;
+        was_so && self.size_bytes() > Some(self.moment().size.bytes_max)
     }
 
     /// A job has looked up a key that exists.
@@ -219,7 +220,8 @@ async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Vec<(Byt
 }
 
 async fn first_to_expire(tx: &Tx, count: u64) -> Vec<(Bytes, Head)> {
-    let (generation, from) = (tx.state().root.generation(), tx.state().sweep.expiries_from.clone());
+    let generation = tx.state().root.generation();
+    let from = tx.state().sweep.expiries_from.clone();
     let (start, end) = (
         names::expiry(generation, from.0, &from.1),
         names::expiry(generation, u64::MAX, &[]),

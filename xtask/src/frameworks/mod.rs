@@ -43,6 +43,9 @@ const PROGRAMS: &[&str] = &[
     "with_django_memcached.py",
     "with_monitoring.py",
     "like_redis.py",
+    "like_redis_events.py",
+    "like_redis_options.py",
+    "like_memcached.py",
     "moving_in.py",
 ];
 /// The real servers that some programs compare with: their name there, conda-forge's package, and its version.

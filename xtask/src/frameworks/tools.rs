@@ -69,6 +69,7 @@ impl Tools {
     /// Installs what only this program needs. Lints and builds it, if it is in Go, Java or PHP.
     pub fn prepare(&self, program: &str) -> anyhow::Result<()> {
         match program {
+            "like_memcached.py" => ensure_all(&[("memcached", "memcached")]),
             "with_memcached.py" => ensure_all(&[("memccapable", "libmemcached-tools")]),
             "with_monitoring.py" => ensure_all(&[("prometheus-redis-exporter", "prometheus-redis-exporter")]),
             _ if program.ends_with(".go") => self.build_go(program),

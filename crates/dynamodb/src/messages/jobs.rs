@@ -33,7 +33,6 @@ pub(crate) fn unreadable_reply() -> Error {
 pub(crate) fn refused(error: torc_txn::Error) -> Error {
     use torc_txn::Error as Cause;
     match error {
-        Cause::DiskFull => disk_full(),
         Cause::WritesTooLarge { bytes_max } => Error::validation(format!(
             "The request would write more than {bytes_max} bytes, with its indexes; split it"
         )),

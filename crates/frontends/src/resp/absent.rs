@@ -24,7 +24,7 @@ pub(crate) static ABSENT: &[Absent] = &[
     },
     Absent {
         what: "saving by command",
-        names: &["bgrewriteaof", "bgsave", "lastsave", "save", "shutdown", "waitaof"],
+        names: &["bgrewriteaof", "bgsave", "lastsave", "save", "shutdown"],
         instead: "every acknowledged write on disk, torc export for copies, and SIGTERM to stop a node",
     },
     Absent {

@@ -148,7 +148,8 @@ pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut
         _ if is_open(host) => return,
         "function" if args.is(1, "flush") => "function flush",
         "script" if args.is(1, "flush") => "script flush",
-        "function" | "script" => return,
+        "torc.mcwrite" if args.at(1).trim_ascii_start().starts_with(b"flush_all") => "flush_all",
+        "function" | "script" | "torc.mcwrite" => return,
         name => name,
     };
     host.audit(command, bucket);

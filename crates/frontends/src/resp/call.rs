@@ -17,7 +17,7 @@ use crate::resp::args::Args;
 use crate::resp::host::{Host, ServerFacts};
 use crate::resp::refused::Refused;
 use crate::resp::scope::Scope;
-use crate::resp::session::{Session, Transaction, target};
+use crate::resp::session::{Replying, Session, Transaction, target};
 use crate::resp::slots::{Order, Slots};
 use crate::resp::table::CommandSpec;
 use crate::resp::writer::Writer;
@@ -56,6 +56,8 @@ pub(crate) enum Plan {
     Transaction(Transaction),
     /// A job of its own for a consistent bucket.
     Job(Run),
+    /// CLIENT REPLY.
+    Replying(Replying),
 }
 
 impl Call<'_> {

@@ -10,6 +10,7 @@ mod held;
 mod jobs;
 mod listening;
 mod memcached;
+mod muting;
 mod overflow;
 mod reading;
 mod tracking;
@@ -64,6 +65,8 @@ pub struct Connection {
     has_more_messages: bool,
     backlog: Backlog,
     output: BytesMut,
+    /// Within a turn: the output from here on is not sent, because of CLIENT REPLY.
+    muted_from: Option<usize>,
     /// Replies on their way into a slot.
     scratch: BytesMut,
     /// Commands found in the input: bytes and arguments of each.
@@ -105,6 +108,7 @@ impl Connection {
             has_more_messages: false,
             backlog: Backlog::default(),
             output: BytesMut::new(),
+            muted_from: None,
             scratch: BytesMut::new(),
             turn: Vec::new(),
             held_bytes_max: usize::MAX,
@@ -120,6 +124,7 @@ impl Connection {
     /// [`Self::wants_input`] says no: call again with it when it says yes.
     pub fn receive(&mut self, input: &mut BytesMut, host: &mut impl Host) {
         self.session.steps = 0;
+        self.begin_muted();
         self.run_backlog(host);
         self.read_commands(input, host);
         self.end_turn(host);
@@ -128,6 +133,7 @@ impl Connection {
 
     /// Takes a command's outcome.
     pub fn on_outcome(&mut self, ticket: Ticket, outcome: Outcome, host: &mut impl Host) {
+        self.begin_muted();
         self.settle(ticket, outcome, host);
         self.run_backlog(host);
         self.end_turn(host);
@@ -182,6 +188,7 @@ impl Connection {
                 Some(Step::Command(owned)) => self.dispatch(owned.args(), owned.weight(), host),
                 Some(Step::Queued(transaction)) => self.backlog.unpack_first(transaction),
                 Some(Step::Reply(reply)) => self.answer(|writer| writer.out.extend_from_slice(&reply)),
+                Some(Step::EndOfSkip) => self.end_skip(),
                 Some(Step::Wait | Step::EndOfTransaction) | None => {}
             }
         }
@@ -198,6 +205,7 @@ impl Connection {
             self.seal();
         }
         self.start_job(host);
+        self.drop_muted();
         self.track_answered();
         self.session
             .mailbox
@@ -249,6 +257,7 @@ impl Connection {
                 self.push(Order::BARRIER, State::Waiting(None), answer, bytes, length);
                 self.release(false, host);
             }
+            Plan::Replying(wanted) => self.set_replying(wanted),
             Plan::Transaction(transaction) => {
                 self.answer(|writer| writer.array(transaction.commands.len()));
                 self.backlog.begin_transaction(vec![Step::Queued(transaction)]);

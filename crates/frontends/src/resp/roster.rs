@@ -3,9 +3,8 @@
 //!
 //! This node's go into its presence table, and its peers' tables are kept here. A key is a tag and a name:
 //! ```text
-//! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE
-//! 3 | id, u64 BE → "address name"      4 → nothing: Sentinel has clients      5 | id, u64 BE → user
-//! 6 | id, u64 BE → nothing: it has subscriptions
+//! 0, 1 or 2 (a `Kind`) | name → subscribers, u64 LE      3 | id, u64 BE → "address name"      5 | id, u64 BE → user
+//! 4 → nothing: Sentinel has clients                      6 | id, u64 BE → nothing: it has subscriptions
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -41,6 +41,7 @@ pub(crate) struct Session {
     pub library_version: String,
     /// RESP2 or RESP3.
     pub protocol: Protocol,
+    pub replying: Replying,
     /// TORC.QUORUM.
     pub options: Options,
     /// READONLY: followers may answer its reads.
@@ -72,6 +73,16 @@ pub(crate) struct Session {
     choice: Choice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
+}
+
+/// CLIENT REPLY.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Replying {
+    On,
+    Off,
+    SkipsNext,
+    /// That command is under way.
+    Skips,
 }
 
 /// How a connection has chosen its bucket.
@@ -208,6 +219,7 @@ impl Session {
             library: String::new(),
             library_version: String::new(),
             protocol: Protocol::Resp2,
+            replying: Replying::On,
             options: Options {
                 timeout_ms: Some(TIMEOUT_MS_REDIS),
                 ..Options::default()
@@ -274,6 +286,11 @@ impl Session {
             _ => (Arc::clone(catalog), Arc::clone(self.choice.bucket(catalog)?)),
         };
         Ok(&self.bucket.insert(current).1)
+    }
+
+    /// The chosen bucket, if a command has looked it up.
+    pub(crate) fn last_bucket(&self) -> Option<BucketId> {
+        self.bucket.as_ref().map(|known| known.1.id)
     }
 
     /// The name of the chosen bucket, which need not exist.

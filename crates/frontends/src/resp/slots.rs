@@ -35,6 +35,7 @@ pub(crate) struct Slot {
 #[derive(Debug)]
 pub(crate) struct Begun {
     pub spec: &'static CommandSpec,
+    pub bucket: Option<BucketId>,
     pub since_us: u64,
     /// Its first argument.
     pub key: Bytes,

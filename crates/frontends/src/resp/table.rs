@@ -60,6 +60,7 @@ const AUDITED: &[&str] = &[
     "swapdb",
     "torc.export",
     "torc.import",
+    "torc.mcwrite",
 ];
 
 /// A command.
@@ -181,12 +182,19 @@ static AVAILABLE: &[(&str, Handler)] = &[
 /// The commands that a connection runs itself, in any bucket.
 #[rustfmt::skip]
 static OWN: &[CommandSpec] = &[
-    spec(("move", Write), 3, WRITE | NO_MULTI, ONE, "generic", databases::move_key, "Copies a key to another database, and then deletes it"),
-    spec(("migrate", Admin), -6, WRITE | NO_MULTI, (3, 3, 1), "generic", databases::migrate, "Copies keys to another server, and then deletes them"),
-    spec(("swapdb", Admin), 3, WRITE | NO_MULTI | IN_TURN, NONE, "server", databases::swapdb, "Swaps the buckets of two databases"),
-    spec(("slowlog", Monitor), -2, IN_TURN, NONE, "server", statistics::slowlog, "This node's last slow commands: GET LEN RESET"),
-    spec(("latency", Monitor), -2, IN_TURN, NONE, "server", statistics::latency, "How long commands take here: LATEST HISTORY HISTOGRAM RESET DOCTOR"),
+    spec(("move", Write), 3, WRITE | NO_MULTI, ONE, "generic", databases::move_key,
+        "Copies a key to another database, and then deletes it"),
+    spec(("migrate", Admin), -6, WRITE | NO_MULTI, (3, 3, 1), "generic", databases::migrate,
+        "Copies keys to another server, and then deletes them"),
+    spec(("swapdb", Admin), 3, WRITE | NO_MULTI | IN_TURN, NONE, "server", databases::swapdb,
+        "Swaps the buckets of two databases"),
+    spec(("slowlog", Monitor), -2, IN_TURN, NONE, "server", statistics::slowlog,
+        "This node's last slow commands: GET LEN RESET"),
+    spec(("latency", Monitor), -2, IN_TURN, NONE, "server", statistics::latency,
+        "How long commands take here: LATEST HISTORY HISTOGRAM RESET DOCTOR"),
     spec(("wait", Key), 3, 0, NONE, "generic", server::wait, "How many more nodes hold this connection's last write"),
+    spec(("waitaof", Key), 4, 0, NONE, "generic", server::wait,
+        "WAIT in a synced bucket, after a 1 for the first node"),
     spec(("command", Key), -1, 0, NONE, "server", about::command,
         "What commands there are: COUNT DOCS INFO LIST GETKEYS"),
     spec(("config", Key), -2, 0, NONE, "server", config::config,

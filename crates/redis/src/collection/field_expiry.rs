@@ -30,7 +30,20 @@ const HASHES_PER_PIECE: u32 = 64;
 #[derive(Default)]
 struct Swept(RefCell<Name>);
 
-impl Collection<'_> {
+impl<'a> Collection<'a> {
+    /// Opens the hash of a command. However many fields are due, those that the command names are gone.
+    pub(crate) async fn open_hash(tx: &'a Tx, words: &'a [Bytes]) -> Result<Self> {
+        let hash = Self::open(tx, &words[1], Kind::Hash).await?;
+        if hash.has_due_fields() {
+            return Box::pin(hash.without_due_among(&words[2..])).await;
+        }
+        Ok(hash)
+    }
+
+    pub(super) fn has_due_fields(&self) -> bool {
+        self.indexed_ms.is_some_and(|at_ms| at_ms < self.tx.moment().time_ms) && !self.tx.keeps_expired()
+    }
+
     pub(crate) fn has_field_expiry(&self) -> bool {
         self.kind == Kind::Hash && self.sequence.len() > 0
     }
@@ -76,6 +89,20 @@ impl Collection<'_> {
             let field = self.sequence.row(self.sequence.len() / 2).await?.key;
             self.remove(&field).await?.then_some(()).ok_or(Error::DAMAGED)?;
         }
+        self.reopened().await
+    }
+
+    async fn without_due_among(mut self, fields: &[Bytes]) -> Result<Self> {
+        let now_ms = self.tx.moment().time_ms;
+        for field in fields {
+            if self.expiry_of(field).await?.is_some_and(|expiry| expiry.at_ms < now_ms) {
+                self.remove(field).await?;
+            }
+        }
+        self.reopened().await
+    }
+
+    async fn reopened(mut self) -> Result<Self> {
         self.save().await?;
         notify(self.tx, "hexpired", &[]);
         Self::open_as_stored(self.tx, self.key, &[Kind::Hash]).await

@@ -17,6 +17,7 @@ use crate::collection::rows::{Row, packed};
 use crate::commands::collections::streams::id::Id;
 use crate::error::{Error, Result};
 use crate::limits::CONSUMER_NAME_BYTES_MAX;
+use crate::notifications;
 
 const GROUPS: u64 = 0;
 
@@ -191,6 +192,7 @@ impl Collection<'_> {
             active_ms: None,
             number,
         };
+        notifications::publish(self.tx, b't', "xgroup-createconsumer", self.key);
         self.put_consumer(group, &consumer).await.map(|()| consumer)
     }
 

@@ -87,7 +87,7 @@ impl<'a> Collection<'a> {
     /// Like [`Collection::open`], for a command that takes several types.
     pub(crate) async fn open_any(tx: &'a Tx, key: &'a Bytes, kinds: &[Kind]) -> Result<Self> {
         let collection = Self::open_as_stored(tx, key, kinds).await?;
-        if collection.indexed_ms.is_some_and(|at_ms| at_ms < tx.moment().time_ms) && !tx.keeps_expired() {
+        if collection.has_due_fields() {
             return Box::pin(collection.without_expired_fields()).await;
         }
         Ok(collection)

@@ -23,7 +23,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("pexpiretime", 2, READ | FAST, ONE, "generic", ttl, "When a key expires, in milliseconds since 1970"),
     spec!("pttl", 2, READ | FAST, ONE, "generic", ttl, "Milliseconds until a key expires"),
     spec!("ttl", 2, READ | FAST, ONE, "generic", ttl, "Seconds until a key expires"),
-    spec!("torc.holdexpiry", 2, WRITE | FAST | NO_SCRIPT, NONE, "torc", hold, "Lets nothing expire for some milliseconds")
+    spec!("torc.holdexpiry", 2, WRITE | FAST | NO_SCRIPT, NONE, "torc", hold, "Holds all expiry for some milliseconds")
         .needing(Need::Manage),
 ];
 

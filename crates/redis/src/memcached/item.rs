@@ -183,7 +183,12 @@ impl Item {
 impl Store<'_> {
     pub(super) async fn run(&self, tx: &Tx, key: &[u8]) -> Result<std::result::Result<Item, Unmet>> {
         let is_blind = self.mode == Mode::Set && self.compare.is_none();
-        let old = if is_blind { None } else { Item::read(tx, key).await? };
+        let old = match if is_blind { None } else { tx.head(key).await? } {
+            Some(head) if head.kind != Kind::String => {
+                return Ok(Err(self.compare.map_or(Unmet::NotStored, |_| Unmet::Exists)));
+            }
+            head => head.map(Item::of),
+        };
         let mut item = Item::new(tx, self.data.clone(), self.time)?;
         item.flags = self.flags;
         let is_addition = matches!(self.mode, Mode::Append | Mode::Prepend);

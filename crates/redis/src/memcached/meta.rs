@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
-use super::item::{Item, KEY_BYTES_MAX, Mode, Store, Unmet};
+use super::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, Store, Unmet};
 use super::{Answer, BAD_LINE, number};
 use crate::error::{Error, Result};
 use crate::tx::Tx;
@@ -222,6 +222,13 @@ async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Ite
         request.number(b'D')?.unwrap_or(1),
         request.number::<u64>(b'J')?.unwrap_or(0),
     );
+    if Item::find(tx, &request.key)
+        .await?
+        .is_some_and(|item| item.head.body.is_empty())
+    {
+        // memcached says so before it compares.
+        return Err(Error::fixed(NOT_A_NUMBER));
+    }
     let mut item = match (request.compared(tx).await?, request.number(b'N')?) {
         (Ok(mut item), _) => item.count(is_up, step).map(|()| item)?,
         (Err(Unmet::NotFound), Some(time)) => Item::new(tx, first.to_string().into(), time)?,

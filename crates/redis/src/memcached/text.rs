@@ -86,7 +86,7 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
         }
         (b"incr" | b"decr", [key, step]) => {
             let step = number(step).ok_or(Error::fixed("CLIENT_ERROR invalid numeric delta argument"))?;
-            let Some(mut item) = Item::read(tx, checked(key)?).await? else {
+            let Some(mut item) = Item::find(tx, checked(key)?).await? else {
                 return Ok(found(false, ""));
             };
             if item.count(name == b"incr", step).is_err() {

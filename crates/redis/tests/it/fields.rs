@@ -46,6 +46,20 @@ fn the_sweep_removes_any_number_of_fields_that_nobody_asks_for_whatever_became_o
 }
 
 #[test]
+fn a_command_finds_its_own_field_gone_however_many_others_are_due() {
+    let mut memory = Memory::new(None);
+    for field in 0..7_000 {
+        ask(&mut memory, &format!("HSETEX h PX 10 FIELDS 1 {field} v"));
+    }
+    tell(&mut memory, "HSETEX h PX 11 FIELDS 2 count 5 lock old -> 1");
+    memory.pass(12);
+    tell(&mut memory, "HINCRBY h count 1 -> 1");
+    tell(&mut memory, "HSETNX h lock new -> 1");
+    memory.sweep();
+    tell(&mut memory, "HLEN h; HMGET h count lock -> 2 [1 new]");
+}
+
+#[test]
 fn nothing_expires_while_expiry_is_held() {
     let mut memory = Memory::new(None);
     tell(

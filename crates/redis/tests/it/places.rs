@@ -11,7 +11,8 @@ fn places_have_the_scores_and_distances_of_redis() {
         &mut Memory::new(None),
         "GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania -> 2
         GEODIST g Palermo Catania; GEOHASH g Palermo none -> 166274.1516 [sqc8b49rny0 nil]
-        GEORADIUS g 15 37 200 km WITHDIST WITHHASH DESC -> [[Palermo 190.4424 3479099956230698] [Catania 56.4413 3479447370796909]]
+        GEORADIUS g 15 37 200 km WITHDIST WITHHASH DESC -> \
+            [[Palermo 190.4424 3479099956230698] [Catania 56.4413 3479447370796909]]
         GEOSEARCH g FROMLONLAT 15 37 BYBOX 200 200 km; GEORADIUS_RO g 15 37 1 m STORE x -> [Catania] ERR syntax error",
     );
 }
@@ -45,9 +46,10 @@ proptest! {
         for (name, (east, north)) in places.iter().enumerate() {
             ask(&mut memory, &format!("GEOADD g {} {north} {name}", (east + 180.0) % 360.0 - 180.0));
         }
-        let mut is_near = |name: &usize| ask(&mut memory, &format!("GEODIST g 0 {name} km")).parse::<f64>().unwrap() <= kilometres.into();
-        let near = (0..places.len()).filter(&mut is_near).count();
-        let found = memory.run(&["GEOSEARCHSTORE", "found", "g", "FROMMEMBER", "0", "BYRADIUS", &kilometres.to_string(), "km"]);
+        let distances = (0..places.len()).map(|name| ask(&mut memory, &format!("GEODIST g 0 {name} km")));
+        let near = distances.filter(|km| km.parse::<f64>().unwrap() <= kilometres.into()).count();
+        let radius = kilometres.to_string();
+        let found = memory.run(&["GEOSEARCHSTORE", "found", "g", "FROMMEMBER", "0", "BYRADIUS", &radius, "km"]);
         prop_assert_eq!(found, Reply::count(near));
     }
 }

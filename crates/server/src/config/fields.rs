@@ -107,7 +107,8 @@ pub const FIELDS: &[Field] = &[
         "base_port",
         PORT,
         "7000",
-        "Peers connect to this port + 1, HTTP clients to + 2, Redis clients to + 3, DynamoDB clients to + 4",
+        "Peers connect to this port + 1, HTTP clients to + 2, Redis clients to + 3, DynamoDB clients to + 4, memcached \
+         clients to + 5",
     ),
     field(
         "http_hosts",

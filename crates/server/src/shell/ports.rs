@@ -92,7 +92,7 @@ impl Listeners {
     }
 
     /// Opens the ports of DynamoDB and memcached too, and gives their addresses. Their being taken must not keep an
-    /// upgraded node from serving. They come last, because only the cluster's state says which ports other members need.
+    /// upgraded node from serving. They come last, since only the cluster's state says which ports other members need.
     pub fn open_later_ports(&mut self, config: &Config, cluster: &Cluster) -> [Option<String>; 2] {
         let dynamodb = "DynamoDB is not served; `dynamodb.enabled = false` ends this warning";
         let memcached = "memcached is not served; an empty `memcached.bucket` ends this warning";

@@ -6,6 +6,7 @@ use std::fmt::Display;
 
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde_json::Value;
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
@@ -76,7 +77,11 @@ impl BucketChange {
     /// # Errors
     /// What is wrong with the request. The cluster group validates the bucket itself.
     pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
-        let name = &self.name;
+        let (name, settings) = (&self.name, &self.settings);
+        // An older leader would drop the command without an answer.
+        if (settings.bytes_max > Some(0) || settings.eviction.is_some()) && !cluster.has_feature(features::KEYSPACE) {
+            return Err(Problem::bad_request(Flaw::KeyspaceNotUpgraded.to_string()));
+        }
         match cluster.buckets().find(|(bucket, _)| *bucket.name == **name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,

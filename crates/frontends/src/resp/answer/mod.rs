@@ -108,8 +108,8 @@ pub(crate) enum Answer {
     Following { bucket: BucketId, says_ok: bool },
     /// MOVE, COPY, MIGRATE.
     Transfer(Box<Transfer>),
-    /// WAIT.
-    Holders,
+    /// WAIT, WAITAOF.
+    Holders { is_of_disks: bool },
     /// OK, if it was written.
     Ok,
     /// 1, if it was written.
@@ -193,7 +193,13 @@ impl Answer {
     pub(crate) fn without_outcome(self, reply: &mut Writer<'_>, session: &Session) {
         match self {
             Self::Silent => {}
-            Self::Holders => reply.integer(i64::from(session.last_written_at.saturating_sub(1))),
+            Self::Holders { is_of_disks } => {
+                if is_of_disks {
+                    reply.array(2);
+                    reply.integer(1);
+                }
+                reply.integer(i64::from(session.last_written_at.saturating_sub(1)));
+            }
             other => reply.error(&format!("ERR {other:?} has no outcome")),
         }
     }
@@ -212,7 +218,7 @@ impl Answer {
             return transfer.on(outcome, turn);
         }
         if let Self::Following { bucket, says_ok } = self {
-            turn.session.shared.tracker.begin(bucket, &outcome, turn.host.catalog());
+            turn.session.shared.tracker.begin(bucket, &outcome);
             if says_ok {
                 turn.reply.ok();
             }

@@ -13,6 +13,7 @@ use torc_redis::{JobBuilder, RedisReplies, Reply};
 use crate::resp::answer::{Answer, Next, Turn, line_of};
 use crate::resp::errand::{Errand, Sending};
 
+const IN_BOTH_PLACES: &str = "ERR a key was written while it was copied, so all are in both places now";
 const MISFIT: &str = "UNKNOWN a leader gave an answer that does not fit the command";
 
 #[derive(Debug)]
@@ -29,8 +30,9 @@ pub(crate) struct Transfer {
     destination: Destination,
     replaces: bool,
     keeps_source: bool,
-    /// Each key that is still under way, with its revision at the source.
-    keys: Vec<(Bytes, i64)>,
+    /// The keys that are still under way, and the source's revision when they were dumped.
+    keys: Vec<Bytes>,
+    revision: u64,
     stage: Stage,
     /// What the server has said against one of several keys.
     refusal: Option<String>,
@@ -41,8 +43,8 @@ pub(crate) struct Transfer {
 enum Stage {
     Dump,
     Restore,
-    /// With the revision of the copy, if that is in a bucket.
-    Delete(i64),
+    /// With the revision of the bucket that has got the copy.
+    Delete(u64),
     /// The key was written meanwhile, so its copy is deleted.
     TakeBack,
 }
@@ -57,15 +59,15 @@ impl Transfer {
     ) -> (Command, Answer) {
         let reads = keys
             .iter()
-            .flat_map(|key| ["dump", "pttl", "torc.revision"].map(|name| vec![name.into(), key.clone()]));
-        let first = transaction(source, reads);
-        let keys = keys.into_iter().map(|key| (key, 0)).collect();
+            .flat_map(|key| ["dump", "pttl", "torc.watch"].map(|name| vec![name.into(), key.clone()]));
+        let first = transaction(source, &[], reads);
         let transfer = Self {
             source,
             destination,
             replaces,
             keeps_source,
             keys,
+            revision: 0,
             stage: Stage::Dump,
             refusal: None,
             bytes: 0,
@@ -94,23 +96,29 @@ impl Transfer {
         if let (Stage::Restore, Destination::Server(_)) = (self.stage, &self.destination) {
             return self.on_sent(&replies, turn);
         }
-        let replies = match replies.pop() {
-            Some(Reply::Array(replies)) => replies,
-            other => return Err(other.as_ref().and_then(error_in).unwrap_or(MISFIT.into()).into()),
+        let replies = match (replies.pop(), self.stage) {
+            (Some(Reply::Array(replies)), _) => replies,
+            (Some(Reply::NilArray), Stage::Delete(revision))
+                if let Destination::Bucket(bucket, key) = &self.destination =>
+            {
+                let command = deletion(*bucket, std::slice::from_ref(key), revision);
+                return Ok(Next::Ask(command, self.at(Stage::TakeBack)));
+            }
+            (Some(Reply::NilArray), _) => return Err(IN_BOTH_PLACES.into()),
+            (other, _) => return Err(other.as_ref().and_then(error_in).unwrap_or(MISFIT.into()).into()),
         };
         match (self.stage, replies.iter().find_map(error_in)) {
             (Stage::Restore, Some(error)) if error.starts_with("BUSYKEY") => self.end(false, turn),
             (_, Some(error)) => Err(error.into()),
             (Stage::Dump, None) => self.on_dumps(&replies, turn),
-            (Stage::Restore, None) if let [_, Reply::Integer(revision)] = replies[..] => self.delete(revision, turn),
-            (Stage::Restore, None) => Err(MISFIT.into()),
-            (Stage::Delete(_), None) if replies.iter().all(is_done) => self.end(true, turn),
-            (Stage::Delete(revision), None) if let Destination::Bucket(bucket, key) = &self.destination => {
-                let command = transaction(*bucket, [deletion(key, revision)]);
-                Ok(Next::Ask(command, self.at(Stage::TakeBack)))
+            (Stage::Restore, None) if let [_, Reply::Integer(revision)] = replies[..] => {
+                self.delete(revision.cast_unsigned(), turn)
             }
-            (Stage::TakeBack, None) if replies.iter().all(is_done) => Err("TRYAGAIN the key was written while it was copied, so it was not moved".into()),
-            (Stage::Delete(_) | Stage::TakeBack, None) => Err("ERR a key was written while it was copied, so it is in both places; stop its writers, and move it again".into()),
+            (Stage::Restore, None) => Err(MISFIT.into()),
+            (Stage::Delete(_), None) => self.end(true, turn),
+            (Stage::TakeBack, None) => {
+                Err("TRYAGAIN the key was written while it was copied, so it was not moved".into())
+            }
         }
     }
 
@@ -121,7 +129,7 @@ impl Transfer {
 
     fn on_dumps(mut self: Box<Self>, replies: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let mut restores = Vec::new();
-        for ((key, _), found) in std::mem::take(&mut self.keys).into_iter().zip(replies.chunks(3)) {
+        for (key, found) in std::mem::take(&mut self.keys).into_iter().zip(replies.chunks(3)) {
             let [Reply::Bulk(payload), Reply::Integer(ttl_ms), Reply::Integer(revision)] = found else {
                 continue;
             };
@@ -142,13 +150,14 @@ impl Transfer {
                 words.into_iter().chain(self.replaces.then(|| "REPLACE".into())),
             ));
             self.bytes += payload.len();
-            self.keys.push((key, *revision));
+            self.keys.push(key);
+            self.revision = revision.cast_unsigned();
         }
         match &self.destination {
             _ if restores.is_empty() => self.end(false, turn),
             Destination::Bucket(bucket, name) => {
-                restores.push(vec!["torc.revision".into(), name.clone()]);
-                let command = transaction(*bucket, restores);
+                restores.push(vec!["torc.watch".into(), name.clone()]);
+                let command = transaction(*bucket, &[], restores);
                 Ok(Next::Ask(command, self.at(Stage::Restore)))
             }
             Destination::Server(sending) => {
@@ -177,14 +186,11 @@ impl Transfer {
         self.delete(0, turn)
     }
 
-    fn delete(self: Box<Self>, revision_of_copy: i64, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn delete(self: Box<Self>, revision_of_copy: u64, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         if self.keeps_source || self.keys.is_empty() {
             return self.end(true, turn);
         }
-        let command = transaction(
-            self.source,
-            self.keys.iter().map(|(key, revision)| deletion(key, *revision)),
-        );
+        let command = deletion(self.source, &self.keys, self.revision);
         Ok(Next::Ask(command, self.at(Stage::Delete(revision_of_copy))))
     }
 
@@ -198,8 +204,8 @@ impl Transfer {
     }
 }
 
-fn transaction(bucket: BucketId, commands: impl IntoIterator<Item = Vec<Bytes>>) -> Command {
-    let mut builder = JobBuilder::transaction(&[]);
+fn transaction(bucket: BucketId, watched: &[(Bytes, u64)], commands: impl IntoIterator<Item = Vec<Bytes>>) -> Command {
+    let mut builder = JobBuilder::transaction(watched);
     commands.into_iter().for_each(|words| builder.push(words));
     let options = Options {
         timeout_ms: Some(TIMEOUT_MS_REDIS),
@@ -213,19 +219,10 @@ fn transaction(bucket: BucketId, commands: impl IntoIterator<Item = Vec<Bytes>>)
     })
 }
 
-/// Deletes a key if it still has this revision.
-fn deletion(key: &Bytes, revision: i64) -> Vec<Bytes> {
-    vec![
-        "torc.kvdel".into(),
-        key.clone(),
-        revision.to_string().into(),
-        Bytes::new(),
-        Bytes::new(),
-    ]
-}
-
-fn is_done(deletion: &Reply) -> bool {
-    matches!(deletion, Reply::Array(parts) if parts.first() == Some(&Reply::Integer(1)))
+/// Deletes the keys, unless one has changed after this revision.
+fn deletion(bucket: BucketId, keys: &[Bytes], revision: u64) -> Command {
+    let watched = Vec::from_iter(keys.iter().map(|key| (key.clone(), revision)));
+    transaction(bucket, &watched, keys.iter().map(|key| vec!["del".into(), key.clone()]))
 }
 
 fn error_in(reply: &Reply) -> Option<String> {

@@ -3,11 +3,19 @@
 use crate::resp::access;
 use crate::resp::call::{Call, Plan};
 use crate::resp::key_places::{are_movable, key_places};
+use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, SECURED, WRITE};
 use crate::resp::writer::Writer;
 
-/// `COMMAND [COUNT | DOCS name … | INFO name … | LIST | GETKEYS command …]`
+const HELP: &[&str] = &[
+    "COMMAND [COUNT]",
+    "COMMAND (DOCS|INFO) [<name> ...]",
+    "COMMAND LIST [FILTERBY (MODULE <name>|ACLCAT <category>|PATTERN <pattern>)]",
+    "COMMAND GETKEYS <command> [<argument> ...]",
+];
+
+/// `COMMAND`, in the forms of [`HELP`].
 pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let is_open = access::is_open(call.host);
     let is_offered = |spec: &&CommandSpec| !(is_open && spec.has(SECURED));
@@ -25,12 +33,8 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
         .collect();
     match subcommand.as_slice() {
         b"count" if named.is_empty() => call.reply.integer(all().count() as i64),
-        b"list" if named.is_empty() => {
-            call.reply.array(all().count());
-            for spec in all() {
-                call.reply.bulk(spec.name.as_bytes());
-            }
-        }
+        b"help" if named.is_empty() => call.reply.lines(HELP),
+        b"list" => list(call, all().collect())?,
         b"info" => {
             let shown = if named.is_empty() {
                 all().map(Some).collect()
@@ -62,10 +66,33 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
             }
         }
         b"getkeys" if !named.is_empty() => keys_of(call, named[0])?,
-        b"count" | b"list" | b"getkeys" => return Err(call.subcommand_arity()),
+        b"count" | b"help" | b"getkeys" => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),
     }
     Ok(Plan::Replied)
+}
+
+fn list(call: &mut Call<'_>, mut specs: Vec<&CommandSpec>) -> Result<(), Refused> {
+    let args = call.args;
+    let is_by = |filter: &str| args.len() == 5 && args.is(2, "filterby") && args.is(3, filter);
+    if is_by("module") {
+        specs.clear();
+    } else if is_by("aclcat") {
+        let flags = [("read", READ), ("write", WRITE), ("fast", FAST), ("blocking", BLOCKING)];
+        let flag = flags.into_iter().find(|flag| args.is(4, flag.0));
+        specs.retain(|spec| match flag {
+            Some((_, flag)) => spec.has(flag),
+            None => args.is(4, &spec.group.replace("generic", "keyspace").replace('-', "")),
+        });
+    } else if is_by("pattern") {
+        let pattern = [args.at(4).to_ascii_lowercase()];
+        keep_matching(&mut specs, |spec| spec.name.as_bytes(), &pattern, &mut 0).map_err(Refused::of)?;
+    } else if args.len() > 2 {
+        return Err(Refused::SYNTAX);
+    }
+    call.reply.array(specs.len());
+    specs.iter().for_each(|spec| call.reply.bulk(spec.name.as_bytes()));
+    Ok(())
 }
 
 /// Name, arity, flags, first key, last key, step, and what Torc has nothing to say about.

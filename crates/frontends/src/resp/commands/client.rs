@@ -9,7 +9,7 @@ use crate::resp::channels::Kind;
 use crate::resp::commands::info::{REDIS_VERSION, mode};
 use crate::resp::commands::{auth, other_clients, tracking};
 use crate::resp::refused::Refused;
-use crate::resp::session::Choice;
+use crate::resp::session::{Choice, Replying};
 use crate::resp::writer::Protocol;
 
 /// Longest name of a client or its library.
@@ -110,7 +110,7 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let expected = match subcommand.as_slice() {
         b"id" | b"info" | b"getname" | b"getredir" | b"trackinginfo" | b"help" => 2..=2,
-        b"setname" | b"caching" | b"no-evict" | b"no-touch" => 3..=3,
+        b"setname" | b"reply" | b"caching" | b"no-evict" | b"no-touch" => 3..=3,
         b"setinfo" => 4..=4,
         b"list" => 2..=usize::MAX,
         b"unblock" => 3..=4,
@@ -122,6 +122,18 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     match subcommand.as_slice() {
         b"kill" => return other_clients::kill(call),
+        b"reply" => {
+            let choices = [
+                ("on", Replying::On),
+                ("off", Replying::Off),
+                ("skip", Replying::SkipsNext),
+            ];
+            let wanted = choices
+                .into_iter()
+                .find(|choice| call.args.is(2, choice.0))
+                .ok_or(Refused::SYNTAX)?;
+            return Ok(Plan::Replying(wanted.1));
+        }
         b"unblock" => other_clients::unblock(call)?,
         b"tracking" => return tracking::tracking(call),
         b"caching" => tracking::caching(call)?,
@@ -173,6 +185,7 @@ pub(crate) fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 "CLIENT LIST",
                 "CLIENT NO-EVICT (ON|OFF)",
                 "CLIENT NO-TOUCH (ON|OFF)",
+                "CLIENT REPLY (ON|OFF|SKIP)",
                 "CLIENT SETINFO (LIB-NAME|LIB-VER) <value>",
                 "CLIENT SETNAME <name>",
                 "CLIENT TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix>] [OPTIN] [OPTOUT] [NOLOOP]",

@@ -102,7 +102,7 @@ pub(crate) fn migrate(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     args.integer(4)?;
     first.push(vec!["SELECT".into(), args.bytes(4)]);
-    // The second deletion of a key would look as if somebody had written it.
+    // The other server would refuse a key the second time.
     keys.sort();
     keys.dedup();
     let sending = Sending {

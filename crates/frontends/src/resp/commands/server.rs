@@ -1,5 +1,7 @@
 //! Server commands: PING, ECHO, TIME, WAIT and the like.
 
+use torc_core::model::bucket::Durability;
+
 use crate::resp::answer::Answer;
 use crate::resp::call::{Call, Plan};
 use crate::resp::refused::Refused;
@@ -41,14 +43,21 @@ pub(crate) fn time(call: &mut Call<'_>) -> Result<Plan, Refused> {
 }
 
 /// `WAIT numreplicas timeout`: every write before it has been acknowledged by its quorum, or failed; the answer is how
-/// many nodes beside one hold the last that was acknowledged.
+/// many nodes beside one hold the last that was acknowledged. `WAITAOF` answers 1 before that.
 pub(crate) fn wait(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let is_of_disks = call.spec.name == "waitaof";
     call.args.integer(1)?;
-    let timeout = call.args.integer(2);
+    let timeout = call.args.integer(call.args.len() - 1);
     if timeout.map_err(|_| Refused::of("ERR timeout is not an integer or out of range"))? < 0 {
         return Err(Refused::of("ERR timeout is negative"));
     }
-    Ok(Plan::Pause(Answer::Holders))
+    if is_of_disks {
+        call.args.integer(2)?;
+        if call.bucket()?.durability != Durability::Synced {
+            return Err(Refused::of("ERR WAITAOF needs a bucket whose durability is synced"));
+        }
+    }
+    Ok(Plan::Pause(Answer::Holders { is_of_disks }))
 }
 
 /// `DEBUG …`

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::access::Need;
 use torc_core::base::features;
 use torc_redis::Reply;
 
@@ -36,7 +37,8 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
         None => Some(Arc::clone(&session.mailbox)),
     };
     let mailbox = mailbox.ok_or(Refused::of(
-        "ERR The client ID you want redirect to does not exist. It must be connected to the same node, as the same user",
+        "ERR The client ID you want redirect to does not exist. It must be connected to the same node, as the same \
+         user",
     ))?;
     if let Some(before) = session.tracking.as_ref().map(|tracking| &tracking.options) {
         if before.prefixes.is_some() != options.prefixes.is_some()
@@ -57,15 +59,21 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     options.prefixes.as_mut().map(check_prefixes).transpose()?;
     let bucket = call.consistent_bucket().filter(|_| options.prefixes.is_some());
+    if options.prefixes.is_some() && bucket.is_none() {
+        // It would wait for invalidations that never come.
+        let name = call.session.bucket_name(call.host.catalog()).to_owned();
+        call.need(Need::Read(&name))?;
+        return Err(call.needs_agreement("client tracking bcast"));
+    }
     let session = &mut *call.session;
     let tracking = session.tracking.get_or_insert_with(|| {
         Box::new(Tracking::new(
-            session.id,
             TrackingOptions::default(),
             Arc::clone(&mailbox),
             Arc::clone(&session.shared),
         ))
     });
+    tracking.see(call.host.catalog());
     tracking.change(options, mailbox);
     if let Some(bucket) = bucket
         && let Some(first) = tracking.follow(bucket)
@@ -120,7 +128,8 @@ fn check_prefixes(prefixes: &mut Vec<Bytes>) -> Result<(), Refused> {
     }
     match prefixes.windows(2).find(|pair| pair[1].starts_with(&pair[0])) {
         Some(pair) => Err(Refused::of(format!(
-            "ERR Prefix '{}' overlaps with another provided prefix '{}'. Prefixes for a single client must not overlap.",
+            "ERR Prefix '{}' overlaps with another provided prefix '{}'. Prefixes for a single client must not \
+             overlap.",
             pair[1].escape_ascii(),
             pair[0].escape_ascii()
         ))),
@@ -138,7 +147,8 @@ pub(super) fn caching(call: &mut Call<'_>) -> Result<(), Refused> {
         .filter(|tracking| tracking.options.by_default.is_some())
     else {
         return Err(Refused::of(
-            "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
+            "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode \
+             enabled",
         ));
     };
     if !wanted && !call.args.is(2, "no") {

@@ -93,7 +93,9 @@ pub(crate) fn queue(
 ) -> Result<(), Refused> {
     let catalog = host.catalog();
     let bucket = session.readable_consistent_bucket(host);
-    if spec.has(NO_MULTI) || (may_change_user(spec, args) && !access::is_open(host)) {
+    // They would run after the transaction's reads.
+    let is_about_tracking = spec.name == "client" && (args.is(1, "tracking") || args.is(1, "caching"));
+    if spec.has(NO_MULTI) || is_about_tracking || (may_change_user(spec, args) && !access::is_open(host)) {
         return Err(Refused::of("ERR Command not allowed inside a transaction"));
     }
     let choice = choice_of(spec, args);

@@ -29,6 +29,8 @@ pub(crate) enum Step {
     Wait,
     /// As `Wait`; then the reply to EXEC is whole.
     EndOfTransaction,
+    /// As `Wait`; then replies are sent again.
+    EndOfSkip,
 }
 
 impl Step {
@@ -37,7 +39,7 @@ impl Step {
             Self::Command(command) => command.weight(),
             Self::Queued(transaction) => transaction.bytes,
             Self::Reply(reply) => size_of::<Self>() + reply.len(),
-            Self::Wait | Self::EndOfTransaction => 0,
+            Self::Wait | Self::EndOfTransaction | Self::EndOfSkip => 0,
         }
     }
 }
@@ -50,7 +52,10 @@ impl Backlog {
 
     /// True if the next step needs all commands before it answered.
     pub(crate) fn waits(&self) -> bool {
-        matches!(self.steps.front(), Some(Step::Wait | Step::EndOfTransaction))
+        matches!(
+            self.steps.front(),
+            Some(Step::Wait | Step::EndOfTransaction | Step::EndOfSkip)
+        )
     }
 
     /// True while the reply to EXEC is written in part.
@@ -121,7 +126,7 @@ mod tests {
             match step {
                 Step::Queued(transaction) => backlog.unpack_first(transaction),
                 Step::Command(_) => left -= 1,
-                Step::Reply(_) | Step::Wait | Step::EndOfTransaction => {}
+                Step::Reply(_) | Step::Wait | Step::EndOfTransaction | Step::EndOfSkip => {}
             }
             assert!(backlog.steps.len() <= 3);
             assert_eq!(backlog.bytes(), left * command.weight());

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
+use torc_core::base::id::BucketId;
 use torc_redis::{RedisJob, Reply};
 
 use super::Connection;
@@ -23,18 +24,20 @@ impl Session {
         time_us: u64,
         verdict: Verdict<'_>,
         host: &dyn Host,
-        words: impl FnOnce() -> Vec<Vec<u8>>,
+        shown: impl FnOnce() -> (Option<BucketId>, Vec<Vec<u8>>),
     ) {
         let statistics = &self.shared.statistics;
         self.tally.note(statistics, spec, time_us, verdict);
-        if statistics.slow_log.wants(time_us) && spec.name != "slowlog" {
+        if statistics.slow_log.wants(time_us) {
             // They may hold a key or a password.
             let is_secret = spec.needs == Needs::Nothing || matches!(spec.name, "config" | "migrate" | "acl");
+            let (bucket, words) = shown();
+            let bucket = bucket.and_then(|bucket| host.catalog().bucket(bucket));
             statistics.slow_log.add(SlowCommand {
                 at_seconds: host.now().0 / 1_000,
                 time_us,
-                words: if is_secret { vec![spec.name.into()] } else { words() },
-                bucket: self.bucket_name(host.catalog()).to_owned(),
+                words: if is_secret { vec![spec.name.into()] } else { words },
+                bucket: bucket.map(|bucket| bucket.name.to_string()).unwrap_or_default(),
                 address: self.address.clone(),
                 client_name: self.name.clone(),
             });
@@ -45,6 +48,7 @@ impl Session {
     pub(super) fn count_begun(&mut self, begun: Option<Begun>, reply: &[u8], host: &dyn Host) {
         let Some(Begun {
             spec,
+            bucket,
             since_us,
             key,
             words,
@@ -52,7 +56,12 @@ impl Session {
         else {
             return;
         };
-        let shown = || SlowCommand::shown([spec.name.as_bytes(), &key].into_iter().take(words), words);
+        let shown = || {
+            (
+                bucket,
+                SlowCommand::shown([spec.name.as_bytes(), &key].into_iter().take(words), words),
+            )
+        };
         self.count(
             spec,
             host.time_us().saturating_sub(since_us),
@@ -90,10 +99,8 @@ impl Session {
                 } else {
                     name
                 };
-                SlowCommand::shown(
-                    [first].into_iter().chain(words[1..].iter().map(|word| &word[..])),
-                    words.len(),
-                )
+                let all = [first].into_iter().chain(words[1..].iter().map(|word| &word[..]));
+                (Some(run.bucket), SlowCommand::shown(all, words.len()))
             });
         }
     }
@@ -110,6 +117,7 @@ impl Connection {
         before: (u64, usize),
         host: &dyn Host,
     ) {
+        let bucket = self.session.last_bucket();
         let has_slot = self.slots.next_ticket() > before.0;
         let reply = match self.slots.last() {
             None => self.output.get(before.1..).unwrap_or_default(),
@@ -119,6 +127,7 @@ impl Connection {
                     let key = if args.len() > 1 { args.bytes(1) } else { Bytes::new() };
                     slot.begun = Some(Begun {
                         spec,
+                        bucket,
                         since_us: host.time_us(),
                         key,
                         words: args.len(),
@@ -129,7 +138,7 @@ impl Connection {
             // It runs together with the command before it.
             Some(_) => &[],
         };
-        let shown = || SlowCommand::shown(args.words(), args.len());
+        let shown = || (bucket, SlowCommand::shown(args.words(), args.len()));
         self.session.count(spec, 0, Verdict::of_bytes(spec, reply), host, shown);
     }
 

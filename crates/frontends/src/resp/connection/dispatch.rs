@@ -15,7 +15,8 @@ use crate::resp::commands::{databases, transactions};
 use crate::resp::host::Host;
 use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
 use crate::resp::refused::Refused;
-use crate::resp::table::{ACROSS, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI};
+use crate::resp::session::Replying;
+use crate::resp::table::{ACROSS, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
 use crate::resp::writer::Writer;
 
 /// After this many steps of work, a pipeline pauses until it is resumed, so that other clients get a turn.
@@ -48,6 +49,9 @@ impl Connection {
     pub(super) fn dispatch(&mut self, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
         if self.must_pause() {
             return self.backlog.push_front(Step::Command(args.to_owned()));
+        }
+        if self.session.replying == Replying::SkipsNext {
+            self.skip_this();
         }
         self.session.steps += COMMAND_STEPS + WORD_STEPS * args.len();
         let (spec, permit) = match self.admit(args, bytes, host) {
@@ -91,11 +95,20 @@ impl Connection {
         self.seal();
         // A revocation finds a connection by its current key, so nothing of an earlier user may be left running.
         let may_change_user = || spec.needs == Needs::Nothing && !spec.has(AT_ONCE) && !access::is_open(host);
-        if (spec.has(IN_TURN) || may_change_user()) && !self.slots.is_empty() {
+        let may_mute = || spec.name == "client" && args.is(1, "reply");
+        if !self.slots.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {
             self.backlog.push_front(Step::Command(args.to_owned()));
             return self.backlog.push_front(Step::Wait);
         }
+        // The confirmations of subscriptions are messages, and RESET ends CLIENT REPLY.
+        let is_heard = self.muted_from.is_some() && spec.has(SUBSCRIBED | IN_TURN);
+        if is_heard {
+            self.drop_muted();
+        }
         self.handle(permit, spec, args, bytes, host);
+        if is_heard {
+            self.begin_muted();
+        }
     }
 
     fn handle(&mut self, _: Permit, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {

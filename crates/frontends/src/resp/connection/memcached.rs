@@ -73,13 +73,6 @@ impl Connection {
             (b"stats", Some(b"settings" | b"items" | b"slabs" | b"sizes" | b"conns"), None) => return say("END\r\n"),
             _ if let Err(refused) = self.check_memcached_bucket(host) => return self.refuse(&refused),
             (b"stats", None, _) => data = self.memcached_statistics(host).into(),
-            (b"flush_all", ..) => {
-                let catalog = host.catalog().clone();
-                let bucket = self.session.bucket_name(&catalog);
-                if crate::resp::access::has(host, torc_core::access::Need::Write(bucket)) {
-                    host.audit("flush_all", bucket);
-                }
-            }
             _ => {}
         }
         let name: &[u8] = if memcached::writes(line) {

@@ -27,6 +27,7 @@ impl Connection {
         let Some(tracking) = &mut self.session.tracking else {
             return;
         };
+        tracking.see(host.catalog());
         let is_read = (spec.has(READ) || spec.has(SCRIPT)) && tracking.tracks_next_read();
         let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
         let places = is_noted.then(|| key_places(spec, args)).flatten().unwrap_or_default();

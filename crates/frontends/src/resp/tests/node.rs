@@ -23,7 +23,7 @@ use crate::resp::{Connection, Discovery, Errand, HashCursors, Host, Scope, Serve
 /// A node by itself: n is 1, every command ends in the step that begins it or in the next.
 pub(crate) struct World {
     node: Node,
-    catalog: Arc<Catalog>,
+    pub catalog: Arc<Catalog>,
     seals: Seals,
     records: BTreeMap<RecordKey, Arc<Record>>,
     pub now: Now,

@@ -362,3 +362,24 @@ fn hsets_that_ran_together_share_a_timeout() {
         assert_eq!(client.world.waiting(), 0, "they must not run again");
     }
 }
+
+#[test]
+fn client_reply_drops_exactly_the_replies_that_it_names() {
+    for database in 0..2 {
+        let mut client = Client::new();
+        client.ask(&format!("SELECT {database}"));
+        client.give(
+            b"SET k 1\r\nCLIENT REPLY SKIP\r\nSET k 2\r\nGET k\r\nCLIENT REPLY OFF\r\nAPPEND k 3\r\nNONSENSE\r\n",
+        );
+        client.give(b"SUBSCRIBE c\r\nRESET\r\n");
+        client.give(
+            format!("SELECT {database}\r\nCLIENT REPLY OFF\r\nCLIENT REPLY SKIP\r\nGET k\r\nGET k\r\n").as_bytes(),
+        );
+        client.give(b"CLIENT REPLY ON\r\nGET k\r\nWAITAOF 1 0 0\r\n");
+        client.settle();
+        assert_eq!(
+            client.taken().replace("\r\n", "|"),
+            "+OK|$1|2|*3|$9|subscribe|$1|c|:1|+RESET|+OK|+OK|$2|23|*2|:1|:0|"
+        );
+    }
+}

@@ -287,7 +287,11 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
 #[test]
 fn keys_that_follow_a_word_are_found() {
     Client::new().script(
-        "COMMAND GETKEYS XREAD COUNT 1 STREAMS a b 0 0 => *2|$1|a|$1|b
+        "COMMAND LIST FILTERBY PATTERN PFC* => *1|$7|pfcount
+         COMMAND LIST FILTERBY MODULE json => *0
+         COMMAND LIST FILTERBY ACLCAT nothing => *0
+         COMMAND LIST FILTERBY SIZE 1 => -ERR syntax error
+         COMMAND GETKEYS XREAD COUNT 1 STREAMS a b 0 0 => *2|$1|a|$1|b
          COMMAND GETKEYS XREAD STREAMS a b 0 => -ERR Invalid arguments specified for command
          COMMAND GETKEYS SORT a BY store LIMIT 0 1 STORE b STORE c ALPHA => *2|$1|a|$1|c
          COMMAND GETKEYS SORT a GET store DESC => *1|$1|a",

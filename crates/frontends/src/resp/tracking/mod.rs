@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
+use torc_core::model::bucket::Catalog;
 use torc_core::model::command::Command;
 
 use crate::resp::mailbox::Mailbox;
@@ -35,10 +36,13 @@ pub(crate) struct Tracking {
     pub options: TrackingOptions,
     /// CLIENT CACHING, for the next command or transaction.
     pub caching: Option<bool>,
+    /// Its number in the tracker, which may still have keys of the connection's earlier tracking.
     id: u64,
     shared: Arc<Shared>,
     mailbox: Arc<Mailbox>,
     buckets: Vec<BucketId>,
+    /// By which its last command chose its bucket.
+    catalog: Arc<Catalog>,
     /// Keys of commands without a reply, each with the ticket before which all must be answered.
     running: VecDeque<(u64, Named)>,
     /// Those of the command or transaction that is being taken.
@@ -58,14 +62,15 @@ struct Named {
 }
 
 impl Tracking {
-    pub(crate) fn new(id: u64, options: TrackingOptions, mailbox: Arc<Mailbox>, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(options: TrackingOptions, mailbox: Arc<Mailbox>, shared: Arc<Shared>) -> Self {
         Self {
             options,
             caching: None,
-            id,
+            id: shared.tracker.draw_id(),
             shared,
             mailbox,
             buckets: Vec::new(),
+            catalog: Arc::default(),
             running: VecDeque::new(),
             queued: Vec::new(),
             bytes: 0,
@@ -76,9 +81,21 @@ impl Tracking {
     pub(crate) fn change(&mut self, options: TrackingOptions, mailbox: Arc<Mailbox>) {
         (self.options, self.mailbox) = (options, mailbox);
         for bucket in &self.buckets {
-            self.shared
-                .tracker
-                .join(*bucket, self.id, &self.mailbox, self.options.prefixes.clone());
+            self.shared.tracker.join(
+                *bucket,
+                self.id,
+                &self.mailbox,
+                self.options.prefixes.clone(),
+                &self.catalog,
+            );
+        }
+    }
+
+    /// The next command chooses its bucket by this catalog.
+    pub(crate) fn see(&mut self, catalog: &Arc<Catalog>) {
+        if !Arc::ptr_eq(&self.catalog, catalog) {
+            self.catalog = Arc::clone(catalog);
+            self.shared.tracker.see(catalog);
         }
     }
 
@@ -97,9 +114,13 @@ impl Tracking {
             return None;
         }
         self.buckets.push(bucket);
-        self.shared
-            .tracker
-            .join(bucket, self.id, &self.mailbox, self.options.prefixes.clone())
+        self.shared.tracker.join(
+            bucket,
+            self.id,
+            &self.mailbox,
+            self.options.prefixes.clone(),
+            &self.catalog,
+        )
     }
 
     /// The connection has another user, who may not be allowed to hear of its buckets.

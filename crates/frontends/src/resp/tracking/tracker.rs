@@ -19,7 +19,7 @@ use torc_core::model::outcome::Outcome;
 use torc_redis::operations::{self, Changes, Operation};
 use torc_txn::ChangeCursor;
 
-use crate::resp::mailbox::Mailbox;
+use crate::resp::mailbox::{ClientOrder, Mailbox};
 use crate::resp::shared::lock;
 
 /// A node that is cut off invalidates after the sum of these, in milliseconds.
@@ -36,6 +36,7 @@ const CLASSES: usize = 1 << 14;
 pub struct Tracker {
     /// Counts the answers of leaders.
     clock: AtomicU64,
+    last_id: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -55,6 +56,8 @@ struct Followed {
     cursor: Option<ChangeCursor>,
     /// The clients' caches go by the numbers of databases.
     databases: Databases,
+    /// Some command has gone by other numbers since, even if they have been changed back.
+    is_remapped: bool,
     members: BTreeMap<u64, Member>,
     readers: BTreeMap<Bytes, Vec<u64>>,
     bytes: usize,
@@ -70,6 +73,10 @@ struct Member {
 }
 
 impl Tracker {
+    pub(super) fn draw_id(&self) -> u64 {
+        self.last_id.fetch_add(1, SeqCst)
+    }
+
     pub(super) fn clock(&self) -> u64 {
         self.clock.load(SeqCst)
     }
@@ -81,9 +88,13 @@ impl Tracker {
         id: u64,
         mailbox: &Arc<Mailbox>,
         prefixes: Option<Vec<Bytes>>,
+        catalog: &Catalog,
     ) -> Option<Command> {
         let mut state = lock(&self.state);
-        let followed = state.buckets.entry(bucket).or_default();
+        let followed = state.buckets.entry(bucket).or_insert_with(|| Followed {
+            databases: catalog.databases().clone(),
+            ..Followed::default()
+        });
         followed.members.insert(
             id,
             Member {
@@ -92,6 +103,12 @@ impl Tracker {
             },
         );
         (!followed.has_begun).then(|| call(bucket, None))
+    }
+
+    pub(super) fn see(&self, catalog: &Catalog) {
+        for followed in lock(&self.state).buckets.values_mut() {
+            followed.is_remapped |= followed.databases != *catalog.databases();
+        }
     }
 
     pub(super) fn leave(&self, bucket: BucketId, id: u64) {
@@ -159,17 +176,16 @@ impl Tracker {
     }
 
     /// Takes the outcome of a first call. Of several, the one that comes first counts: each read starts after its own.
-    pub(crate) fn begin(&self, bucket: BucketId, outcome: &Outcome, catalog: &Catalog) {
+    pub(crate) fn begin(&self, bucket: BucketId, outcome: &Outcome) {
         let state = &mut *lock(&self.state);
         if let Some(followed) = state.buckets.get_mut(&bucket).filter(|followed| !followed.has_begun) {
             (followed.has_begun, followed.cursor) = (true, changes_in(outcome).map(|changes| changes.next));
-            followed.databases = catalog.databases().clone();
             state.begun.push(bucket);
             state.waker.take().inspect(|waker| waker.wake_by_ref());
         }
     }
 
-    /// The next bucket for which the driver must make calls, until [`Self::next_call`] gives none. One task may wait here.
+    /// The next bucket for which the driver must make calls, until [`Self::next_call`] gives none. One task waits.
     pub fn poll_begun(&self, context: &Context<'_>) -> Poll<BucketId> {
         let mut state = lock(&self.state);
         state.waker = Some(context.waker().clone());
@@ -196,8 +212,14 @@ impl Tracker {
         };
         let now = self.clock.fetch_add(1, SeqCst) + 1;
         let before = std::mem::replace(&mut followed.cursor, changes.as_ref().map(|changes| changes.next));
+        let is_remapped = std::mem::take(&mut followed.is_remapped) || followed.databases != *catalog.databases();
+        if is_remapped || catalog.bucket(bucket).is_none() {
+            // A client that only listens would never turn to its database's new bucket.
+            let listeners = followed.members.values().filter(|member| member.prefixes.is_some());
+            listeners.for_each(|member| _ = member.mailbox.order(ClientOrder::Kill));
+        }
         match changes.and_then(|changes| changes.keys) {
-            Some(keys) if followed.databases == *catalog.databases() => followed.invalidate(&keys, now),
+            Some(keys) if !is_remapped => followed.invalidate(&keys, now),
             _ => {
                 (followed.readers, followed.bytes, followed.all_changed_at) = (BTreeMap::new(), 0, now);
                 followed.databases = catalog.databases().clone();

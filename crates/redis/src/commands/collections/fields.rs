@@ -1,7 +1,6 @@
 //! The commands that set, read and end the expiry of a hash's fields. Each ends with `FIELDS count field…`.
 
 use bytes::Bytes;
-use torc_txn::Kind::Hash;
 
 use crate::collection::Collection;
 use crate::commands::expiry::{Deadline, Unit, conditions, invalid_time, is_refused};
@@ -15,7 +14,7 @@ use crate::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
-    spec!("hexpire", -6, WRITE | FAST, ONE, "hash", expire, "Sets the expiry of fields, in seconds from now: NX XX GT LT"),
+    spec!("hexpire", -6, WRITE | FAST, ONE, "hash", expire, "Lets fields expire in some seconds: NX XX GT LT"),
     spec!("hexpireat", -6, WRITE | FAST, ONE, "hash", expire, "Sets the expiry of fields, in seconds since 1970"),
     spec!("hpexpire", -6, WRITE | FAST, ONE, "hash", expire, "Sets the expiry of fields, in milliseconds from now"),
     spec!("hpexpireat", -6, WRITE | FAST, ONE, "hash", expire, "Sets the expiry of fields, in milliseconds since 1970"),
@@ -88,7 +87,7 @@ async fn apply(hash: &mut Collection<'_>, field: &Bytes, change: Change) -> Resu
 }
 
 async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let unit = Unit::of_command(&words[0][1..]);
     let (ms, deadline) = time_at(tx, unit, words, 2)?;
     let (options @ ([] | [_]), fields) = split(&words[3..], 1)? else {
@@ -115,7 +114,7 @@ async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let (unit, mut replies) = (Unit::of_command(&words[0][1..]), Vec::new());
     for field in only_fields(words)? {
         tx.hold(0)?;
@@ -129,7 +128,7 @@ async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn persist(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (mut hash, mut replies) = (Collection::open(tx, &words[1], Hash).await?, Vec::new());
+    let (mut hash, mut replies) = (Collection::open_hash(tx, words).await?, Vec::new());
     for field in only_fields(words)? {
         tx.hold(0)?;
         replies.push(match hash.expiry_of(field).await? {
@@ -142,12 +141,12 @@ async fn persist(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn hgetdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let hash = Collection::open(tx, &words[1], Hash).await?;
+    let hash = Collection::open_hash(tx, words).await?;
     read_and_change(hash, only_fields(words)?, Change::Set(Deadline::Past)).await
 }
 
 async fn hgetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let hash = Collection::open(tx, &words[1], Hash).await?;
+    let hash = Collection::open_hash(tx, words).await?;
     let (options, fields) = split(&words[2..], 1)?;
     let change = match (options, options.first().and_then(|option| Unit::of_option(option))) {
         ([], _) => Change::Keep,
@@ -184,7 +183,7 @@ async fn hsetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             change = Some(Change::Set(time_at(tx, unit, words, at)?.1));
         }
     }
-    let (mut hash, pairs) = (Collection::open(tx, &words[1], Hash).await?, pairs.as_chunks::<2>().0);
+    let (mut hash, pairs) = (Collection::open_hash(tx, words).await?, pairs.as_chunks::<2>().0);
     for [field, _] in pairs.iter().filter(|_| must_exist.is_some()) {
         if Some(hash.contains(field).await?) != must_exist {
             return Ok(Reply::flag(false));

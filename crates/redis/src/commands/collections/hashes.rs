@@ -31,7 +31,7 @@ pub(crate) const SPECS: &[Spec] = &[
 
 async fn hset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let pairs = pairs_of(words)?;
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let reply = hset_to(&mut hash, pairs).await?;
     hash.save().await.map(|_| reply)
 }
@@ -56,7 +56,7 @@ async fn hmset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn hsetnx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let is_set = !hash.contains(&words[2]).await? && hash.put(&words[2], &words[3]).await?;
     hash.save().await?;
     Ok(Reply::flag(is_set))
@@ -64,7 +64,7 @@ async fn hsetnx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn hincrby(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let step = words[3].integer()?;
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let old = hash
         .value(&words[2])
         .await?
@@ -82,7 +82,7 @@ async fn hincrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if words[3].float()?.is_infinite() {
         return Err(Error::fixed("ERR value is NaN or Infinity"));
     }
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let old = hash.value(&words[2]).await?.unwrap_or(Bytes::from_static(b"0"));
     number::float(&old).ok_or(Error::fixed("ERR hash value is not a float"))?;
     let sum = number::float_sum(&old, &words[3]).map(Bytes::from);
@@ -93,12 +93,12 @@ async fn hincrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn hget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     Ok(Reply::optional(hash.value(&words[2]).await?))
 }
 
 async fn hmget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let mut values = Vec::new();
     for field in &words[2..] {
         values.push(Reply::optional(hash.value(field).await?));
@@ -107,7 +107,7 @@ async fn hmget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn hstrlen(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut hash = Collection::open_hash(tx, words).await?;
     let entry = hash.find(&words[2]).await?.entry;
     Ok(Reply::count(entry.map_or(0, |entry| entry.value.len())))
 }

@@ -116,6 +116,10 @@ impl Node {
         format!("127.0.0.1:{}", self.base_port + 4)
     }
 
+    pub fn memcached_address(&self) -> String {
+        format!("127.0.0.1:{}", self.base_port + 5)
+    }
+
     pub fn peer_address(&self) -> String {
         format!("127.0.0.1:{}", self.base_port + 1)
     }

@@ -252,7 +252,7 @@ fn a_script_publishes_only_where_its_caller_may_whichever_node_leads() {
                  EVAL return{{redis.acl_check_cmd('publish','news'),redis.acl_check_cmd('publish','shop.')}} 0 => nil 1
                  EVAL redis.call('select',0) 0 => ERR
                  EVAL redis.call('torc.use','redis') 0 => ERR
-                 COPY k l DB 0 => ERR
+                 COPY k l DB 0 => NOPERM
                  MULTI => OK
                  FCALL f 0 news => QUEUED
                  EXEC => NOPERM
@@ -369,14 +369,15 @@ fn lists_show_only_what_is_granted() {
 }
 
 #[test]
-fn config_changes_nothing_and_so_needs_no_grant() {
+fn config_needs_a_grant_only_where_it_changes_something() {
     let cluster = Secured::start(1);
     tell(
         &mut cluster.client(0, &cluster.user(""), 0),
         "CONFIG SET hash-max-listpack-entries 3 => OK
          CONFIG GET hash-max-listpack-entries => hash-max-listpack-entries 512
          CONFIG SET maxclients 1 => ERR CONFIG SET failed
-         CONFIG RESETSTAT => OK",
+         CONFIG SET slowlog-max-len 1 => NOPERM
+         CONFIG RESETSTAT => NOPERM",
     );
 }
 

@@ -6,31 +6,33 @@ use crate::harness::{Reply, Resp};
 
 const OF_THE_CONNECTION: &str = "acl asking auth client cluster command config discard echo exec hello info multi ping \
     pubsub punsubscribe quit readonly readwrite reset role select sentinel sunsubscribe time torc.quorum torc.ready \
-    unsubscribe unwatch wait";
+    unsubscribe unwatch wait waitaof";
 const FOR_STRANGERS: &str = "auth hello quit";
-const READS: &str = "bitcount bitfield_ro bitpos dbsize eval_ro evalsha_ro exists expiretime fcall_ro get getbit \
-    getrange hexists hget hgetall hkeys hlen hmget hrandfield hscan hstrlen hvals keys lcs lindex llen lpos lrange \
-    mget object pexpiretime pttl randomkey scan scard sdiff sinter sintercard sismember smembers smismember sort_ro \
-    srandmember sscan strlen substr sunion torc.export torc.get torc.keyspace torc.kvget torc.kvkeys torc.revision \
-    torc.use torc.watch torc.xlast touch ttl type watch xlen xrange xread xrevrange zcard zcount zdiff zinter \
-    zintercard zlexcount zmscore zrandmember zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex \
-    zrevrangebyscore zrevrank zscan zscore zunion";
-/// A consistent bucket says of these that they are not supported.
-const STUBS: &str = "xack xautoclaim xclaim xgroup xinfo xpending xreadgroup xsetid";
+const READS: &str = "bitcount bitfield_ro bitpos dbsize digest dump eval_ro evalsha_ro exists expiretime fcall_ro \
+    geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hexpiretime hget \
+    hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan hstrlen httl hvals keys lcs lindex llen lpos lrange \
+    memory mget object pexpiretime pfcount pttl randomkey scan scard sdiff sinter sintercard sismember smembers \
+    smismember sort_ro srandmember sscan strlen substr sunion torc.changed torc.export torc.get torc.keyspace \
+    torc.kvget torc.kvkeys torc.mcread torc.revision torc.use torc.watch torc.xlast touch ttl type watch xinfo xlen \
+    xpending xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember zrange \
+    zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion";
+const WATCHING: &str = "latency slowlog";
 const WRITES: &str = "append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr \
-    decrby del eval evalsha expire expireat fcall flushall flushdb function getdel getex getset hdel hincrby \
-    hincrbyfloat hmset hset hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop lpush lpushx lrem lset ltrim mset \
-    msetnx persist pexpire pexpireat psetex rename renamenx rpop rpoplpush rpush rpushx sadd script sdiffstore set \
-    setbit setex setnx setrange sinterstore smove sort spop srem sunionstore torc.kvdel torc.kvput torc.lock torc.put \
-    torc.renew torc.unlock unlink xadd xdel xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin \
-    zrangestore zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore";
-const IMPORTS: &str = "torc.import";
+    decrby del delex delifeq eval evalsha expire expireat fcall flushall flushdb function geoadd georadius \
+    georadiusbymember geosearchstore getdel getex getset hdel hexpire hexpireat hgetdel hgetex hincrby hincrbyfloat \
+    hmset hpersist hpexpire hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop lpush \
+    lpushx lrem lset ltrim move mset msetnx persist pexpire pexpireat pfadd pfmerge psetex rename renamenx restore \
+    restore-asking rpop rpoplpush rpush rpushx sadd script sdiffstore set setbit setex setnx setrange sinterstore \
+    smove sort spop srem sunionstore torc.kvdel torc.kvput torc.lock torc.mcwrite torc.put torc.renew torc.unlock \
+    unlink xack xadd xautoclaim xclaim xdel xgroup xreadgroup xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop \
+    zpopmax zpopmin zrangestore zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore";
+const IMPORTS: &str = "torc.holdexpiry torc.import";
 const ON_CHANNELS: &str = "psubscribe publish spublish ssubscribe subscribe";
-const OF_THE_NODE: &str = "debug";
+const OF_THE_NODE: &str = "debug migrate swapdb";
 const ALL: &[&str] = &[
     OF_THE_CONNECTION,
     READS,
-    STUBS,
+    WATCHING,
     WRITES,
     IMPORTS,
     ON_CHANNELS,
@@ -41,11 +43,11 @@ const ALL: &[&str] = &[
 /// `k`.
 const USERS: &[(&str, &[&str])] = &[
     ("", &[]),
-    ("monitor", &[]),
+    ("monitor", &[WATCHING]),
     ("admin:default admin:redi admin:strong.* channels:kk", &[]),
-    ("read:redis read:str*", &[READS, STUBS]),
-    ("write:redis write:strong", &[READS, STUBS, WRITES]),
-    ("admin:*", &[READS, STUBS, WRITES, IMPORTS]),
+    ("read:redis read:str*", &[READS]),
+    ("write:redis write:strong", &[READS, WRITES]),
+    ("admin:*", &[READS, WRITES, IMPORTS]),
     ("channels:k", &[ON_CHANNELS]),
     ("admin", ALL),
 ];

@@ -65,7 +65,8 @@ pub(crate) async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             b"+" => stream.len().saturating_sub(1),
             b">" => {
                 return Err(Error::fixed(
-                    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+                    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> \
+                     option.",
                 ));
             }
             id => stream.sequence.rank(&Id::parse(id, 0)?.after()).await?,

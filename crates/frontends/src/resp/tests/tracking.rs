@@ -1,0 +1,126 @@
+//! CLIENT TRACKING, with the tracker's calls made by hand.
+
+use std::sync::Arc;
+use std::task::Waker;
+
+use torc_core::base::id::BucketId;
+use torc_core::cluster::{self, Cluster, Member};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::command::{Call, Command};
+use torc_core::model::outcome::{Cause, Failure, Outcome};
+use torc_redis::{Job, RedisJob};
+
+use super::node::Client;
+use crate::resp::{Channels, Connection, Host, Shared, Ticket};
+
+const STRONG: BucketId = BucketId(3);
+
+struct Caching(Client, Arc<Shared>);
+
+impl Caching {
+    fn new(options: &str) -> Self {
+        let (mut client, shared) = (
+            Client::new(),
+            Arc::new(Shared::new(Arc::new(Channels::new(usize::MAX)))),
+        );
+        client.connection = Connection::among(Arc::clone(&shared), 1, String::new());
+        client.ask("HELLO 3");
+        client.script(&format!("SELECT 1 => +OK\nCLIENT TRACKING ON{options} => +OK"));
+        Self(client, shared)
+    }
+
+    fn run(&mut self, command: Command) -> Outcome {
+        self.0.world.submit(Ticket(u64::MAX), command);
+        self.0
+            .world
+            .run_nth(self.0.world.waiting() - 1)
+            .expect("it was submitted")
+            .1
+    }
+
+    /// Another client writes, and the tracker learns of it.
+    fn write(&mut self, words: &[&[u8]]) {
+        self.run(Command::Call(Call {
+            bucket: STRONG,
+            job: Job::of(words),
+            wait_ms: 0,
+            options: Default::default(),
+        }));
+        let outcome = self.run(self.1.tracker.next_call(STRONG).expect("it has a client"));
+        assert!(self.1.tracker.on_outcome(STRONG, &outcome, self.0.world.catalog()));
+    }
+
+    fn pushed(&mut self) -> String {
+        assert!(self.0.connection.take_messages(Waker::noop()));
+        self.0.taken().replace("\r\n", "|").replace(">2|$10|invalidate|", "!")
+    }
+}
+
+#[test]
+fn a_key_is_invalidated_once_after_each_read_that_was_opted_in() {
+    let mut caching = Caching::new(" OPTIN");
+    caching
+        .0
+        .script("GET a => _\nCLIENT CACHING YES => +OK\nMULTI => +OK\nGET b => +QUEUED\nEXEC => *1|_\nGET c => _");
+    caching.write(&[b"MSET", b"a", b"1", b"b", b"1", b"c", b"1"]);
+    caching.write(&[b"DEL", b"b"]);
+    assert_eq!(caching.pushed(), "!*1|$1|b|");
+    caching.write(&[b"FLUSHDB"]);
+    assert_eq!(caching.pushed(), "!_|");
+    caching.0.ask("CLIENT TRACKING OFF");
+    assert!(caching.1.tracker.next_call(STRONG).is_none());
+}
+
+#[test]
+fn an_invalidation_that_overtakes_the_reply_of_a_read_comes_after_it() {
+    for options in ["", " BCAST PREFIX k"] {
+        let mut caching = Caching::new(options);
+        caching.0.ask("GET other");
+        caching.0.give(b"GET k\r\n");
+        let (ticket, old_value) = caching.0.world.run_one().expect("the read");
+        caching.write(&[b"SET", b"k", b"new"]);
+        caching.pushed();
+        caching.0.connection.on_outcome(ticket, old_value, &mut caching.0.world);
+        assert_eq!(caching.pushed(), "_|!*1|$1|k|", "{options}");
+    }
+}
+
+#[test]
+fn nothing_stays_cached_while_changes_would_go_unnoticed() {
+    let mut caching = Caching::new("");
+    caching.0.script("GET k => _\nSET k 1 => +OK");
+    assert_eq!(caching.pushed(), "!*1|$1|k|", "its own write");
+    let failed = Outcome::Failed(Failure::refused(Cause::NoMemory));
+    assert!(!caching.1.tracker.on_outcome(STRONG, &failed, caching.0.world.catalog()));
+    assert_eq!(caching.pushed(), "!_|");
+    caching.0.script("GET cut => _\nSELECT 0 => +OK\nGET available => _");
+    assert_eq!(caching.pushed(), "!*1|$3|cut|!*1|$9|available|");
+}
+
+#[test]
+fn what_could_not_be_tracked_is_refused() {
+    let mut caching = Caching::new(" OPTIN");
+    caching
+        .0
+        .script("MULTI => +OK\nCLIENT CACHING YES => -ERR Command not allowed inside a transaction\nDISCARD => +OK");
+    caching.0.script("CLIENT TRACKING OFF => +OK\nSELECT 0 => +OK");
+    assert!(caching.0.ask("CLIENT TRACKING ON BCAST").starts_with("-WRONGMODE"));
+}
+
+#[test]
+fn a_swap_of_databases_invalidates_all_and_closes_a_listener_even_if_it_is_undone() {
+    let mut caching = Caching::new(" BCAST");
+    let mut cluster = Cluster::found(1, 4, vec![Member::named("n1")], Bucket::initial());
+    let databases = [(0, "strong".into())].into();
+    cluster
+        .apply(2, cluster::Command::SetDatabases { expected: 1, databases })
+        .expect("it is sound");
+    let usual = std::mem::replace(&mut caching.0.world.catalog, Arc::new(cluster.catalog()));
+    caching.0.ask("GET k");
+    caching.0.world.catalog = usual;
+    caching.write(&[b"SET", b"other", b"1"]);
+    assert_eq!(
+        (caching.pushed().as_str(), caching.0.connection.may_live()),
+        ("!_|", false)
+    );
+}

@@ -1,0 +1,81 @@
+//! What memcached's commands store. `xtask/frameworks/like_memcached.py` compares their answers with memcached's.
+
+use proptest::prelude::proptest;
+use torc_redis::memcached::{Answer, writes};
+use torc_redis::{Memory, Reply};
+
+use crate::lines::{ask, shown};
+
+fn say(memory: &mut Memory, line: &str, data: &str) -> String {
+    let reply = memory.run(&[
+        if writes(line.as_bytes()) {
+            "TORC.MCWRITE"
+        } else {
+            "TORC.MCREAD"
+        },
+        line,
+        data,
+    ]);
+    match Answer::read(&reply) {
+        Some((bytes, _)) => String::from_utf8_lossy(bytes).replace("\r\n", "|"),
+        None => shown(&[reply]),
+    }
+}
+
+#[test]
+fn an_item_is_a_string_whose_content_type_has_these_words_for_ever() {
+    let mut memory = Memory::new(None);
+    assert_eq!(say(&mut memory, "set k 5 0 1", "7"), "STORED|");
+    assert_eq!(
+        ask(&mut memory, "INCR k; TORC.KVGET k"),
+        "8 [2 0 application/x-memcached; flags=5 8]"
+    );
+    assert_eq!(
+        say(&mut memory, "md k I E99", "") + &say(&mut memory, "mg k c f", ""),
+        "HD|HD c99 f5 X W|"
+    );
+    assert_eq!(
+        ask(&mut memory, "TORC.KVGET k"),
+        "[3 0 application/x-memcached; flags=5; cas=99; revision=3; stale=1; claimed=1 8]"
+    );
+    ask(&mut memory, "APPEND k 0; RPUSH l a");
+    assert_eq!(
+        say(&mut memory, "cas k 0 0 1 99", "x"),
+        "EXISTS|",
+        "a write of any port changes the CAS value"
+    );
+    assert_eq!(say(&mut memory, "get l k", ""), "VALUE k 5 2|80|END|");
+    assert_eq!(
+        say(&mut memory, "add l 0 0 1", "x") + &say(&mut memory, "incr l 1 noreply", ""),
+        "NOT_STORED|"
+    );
+    assert_eq!(memory.run(&["TORC.MCREAD", "delete k", ""]), Reply::error("ERROR"));
+}
+
+#[test]
+fn times_are_seconds_up_to_thirty_days_and_dates_beyond() {
+    let mut memory = Memory::new(None);
+    for (time, answer) in [
+        ("0", "HD t-1|"),
+        ("2592000", "HD t2592000|"),
+        ("1700000009", "HD t9|"),
+        ("2592001", "EN|"),
+        ("-1", "EN|"),
+    ] {
+        say(&mut memory, &format!("set k 0 {time} 1"), "v");
+        assert_eq!(say(&mut memory, "mg k t", ""), answer, "{time}");
+    }
+}
+
+const LINE: &str =
+    "(m[gsdae]|gats?|set|cas|incr|touch|delete)( [k1]| -?[0-9]{1,20}| [a-zA-Z](-?[0-9]{0,19}|[AEP])| noreply){0,6}";
+
+proptest! {
+    #[test]
+    fn no_line_panics(lines in proptest::collection::vec(LINE, 1..20)) {
+        let mut memory = Memory::new(None);
+        for line in lines {
+            say(&mut memory, &line, "1");
+        }
+    }
+}
