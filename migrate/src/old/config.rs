@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Deserialize;
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_64;
 
@@ -175,5 +175,6 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
         ttl_seconds: None,
         value_bytes_max: 1 << 20,
         siblings_max: 100,
+        size: Size::default(),
     }
 }
