@@ -86,6 +86,8 @@ def write(url, must_stop):
     clients, draw = [Plain(url, database) for database in DATABASES], Draw(2)
     while not must_stop.is_set():
         commands = [draw.command() for _ in range(20)]
+        # Redis does not tell its replicas that a consumer has read its pending entries again.
+        commands = [words for words in commands if words[0] != "XREADGROUP" or words[-1] == ">"]
         draw.choice(clients).pipeline([["MULTI"], *commands, ["EXEC"]] if draw.random() < 0.2 else commands)
         clients[0].pipeline([["PEXPIRE", f"session:{n}", 1500] for n in range(20)])
         time.sleep(0.01)
