@@ -21,14 +21,14 @@ const DRIVER: &str = include_str!("driver.tcl");
 
 /// Runs `unit` from the Redis source at `source` against the server at `address` (`HOST:PORT`); `folder` is for the
 /// driver's own files.
-pub fn unit(source: &Path, folder: &Path, unit: &str, address: &str) -> anyhow::Result<UnitReport> {
+pub fn unit(source: &Path, folder: &Path, unit: &str, address: &str, skipped: &[String]) -> anyhow::Result<UnitReport> {
     let (host, port) = address.rsplit_once(':').context("an address has a port")?;
     let driver = folder.join("driver.tcl");
     let skip_file = folder.join("skip.txt");
     std::fs::write(&driver, DRIVER)?;
     let mut hung: Vec<String> = Vec::new();
     loop {
-        std::fs::write(&skip_file, hung.join("\n"))?;
+        std::fs::write(&skip_file, [skipped, &hung].concat().join("\n"))?;
         let mut command = Command::new("tclsh");
         command.arg(&driver).args([unit, host, port]).arg(&skip_file);
         let (report, stopped_in) = pass(command.current_dir(source), unit)?;

@@ -11,7 +11,7 @@
 
 lassign $argv unit host port skipfile
 set argv [list --host $host --port $port --singledb --durable --skipfile $skipfile]
-# `consistent/NAME` is `unit/NAME` in database 1. There the tests are not stopped by how Redis lays values out.
+# `consistent/NAME` is `unit/NAME` in a consistent bucket. There the tests are not stopped by how Redis lays values out.
 set ::is_consistent [regsub {^consistent/} $unit {unit/} unit]
 if {$::is_consistent} {lappend argv --ignore-encoding --ignore-digest}
 set argc [llength $argv]
@@ -35,14 +35,14 @@ proc send_data_packet {fd status data {elapsed 0}} {
     puts "suite $status $elapsed [binary encode hex [encoding convertto utf-8 $data]]"
 }
 
+# With --singledb the suite uses database 0, so that gets the bucket of the wanted mode.
+set probe [redis $host $port]
+if {[catch {$probe llen probe}] == $::is_consistent} {$probe swapdb 0 1}
+$probe close
+
 rename redis suite_redis
 proc redis {args} {
     set client [suite_redis {*}$args]
-    if {$::is_consistent} {
-        $client write "SELECT 1\r\n"
-        $client flush
-        $client read
-    }
     lappend ::opened $client
     return $client
 }
@@ -63,8 +63,6 @@ proc ::redis::__dispatch__raw__ {id method argv} {
         # The suite itself logs the name of every test with DEBUG LOG.
         if {$name ni $::sent && $name ne {DEBUG LOG}} {lappend ::sent $name}
     }
-    # With --singledb the suite takes its database for number 0.
-    if {$::is_consistent && [string tolower "$method [lindex $argv 0]"] eq "select 0"} {set argv 1}
     uplevel 1 [list ::redis::torc_dispatch $id $method $argv]
 }
 

@@ -67,6 +67,9 @@ pub struct Exception {
     pub category: Category,
     /// The reason.
     pub reason: String,
+    /// They are not run, because they would wait for ever, or leave messages that the next tests take for their own.
+    #[serde(default)]
+    pub skip: bool,
 }
 
 /// The file.
@@ -103,6 +106,15 @@ impl Expectations {
     pub fn read(file: &Path) -> anyhow::Result<Expectations> {
         let text = std::fs::read_to_string(file).with_context(|| file.display().to_string())?;
         toml::from_str(&text).with_context(|| file.display().to_string())
+    }
+
+    /// The tests of a unit that are not to run.
+    pub fn skipped(&self, unit: &str) -> Vec<String> {
+        let skipping = self
+            .exception
+            .iter()
+            .filter(|exception| exception.skip && exception.unit == unit);
+        skipping.flat_map(|exception| exception.tests.clone()).collect()
     }
 
     /// Judges one result.

@@ -8,7 +8,7 @@ mod expectations;
 mod report;
 mod table;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
@@ -33,6 +33,9 @@ pub struct Options {
     /// Torc).
     #[arg(long)]
     no_page: bool,
+    /// A `torc` to use in place of this tree's.
+    #[arg(long, value_name = "BIN")]
+    torc: Option<PathBuf>,
 }
 
 /// Runs all of the suite on three nodes, and writes no page.
@@ -71,7 +74,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             // What an earlier run has left.
             let _ = std::fs::remove_dir_all(&data);
             std::fs::create_dir_all(&data)?;
-            let cluster = Server::start(Kind::TorcDev, &server::build(root)?, &data, Durability::Always)?;
+            let torc = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
+            let cluster = Server::start(Kind::TorcDev, &torc, &data, Durability::Always)?;
             let address = cluster.addresses[0].clone();
             (Some(cluster), address)
         }
@@ -79,7 +83,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let mut judged: Vec<(TestResult, Judgement)> = Vec::new();
     let mut complaints = Vec::new();
     for unit in units {
-        let report = drive::unit(&source, &folder, unit, &address)?;
+        let report = drive::unit(&source, &folder, unit, &address, &expectations.skipped(unit))?;
         for failure in &report.setup_failures {
             println!("  {unit}: preparation failed: {failure}");
         }

@@ -90,7 +90,7 @@ impl UnitReport {
                 };
                 self.push(name, Verdict::NotRun(reason));
             }
-            // Only what hung in an earlier pass is skipped; its verdict is known.
+            // Only what hung in an earlier pass is skipped, or what is known to hang.
             "skip" => self.push(&line.text, Verdict::Hung),
             "setup" => self.setup_failures.push(line.text),
             "commands" => {
