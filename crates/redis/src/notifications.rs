@@ -90,12 +90,18 @@ pub(crate) fn notify(tx: &Tx, command: &str, words: &[Bytes]) {
                 for (class, name) in write.into_iter().chain(removal_of(command, words, &key)) {
                     send(class, name);
                 }
-                if has_new_expiry && write == Some((b'$', "set")) {
+                if (has_new_expiry || names_expiry(command, words)) && write == Some((b'$', "set")) {
                     send(b'g', "expire");
                 }
             }
         }
     }
+}
+
+/// True for a SET with an expiry, which may be the very one that the key had.
+fn names_expiry(command: &str, words: &[Bytes]) -> bool {
+    let is_expiry = |word: &Bytes| ["ex", "px", "exat", "pxat"].iter().any(|option| word.is(option));
+    matches!(command, "setex" | "psetex") || (command == "set" && words[3..].iter().any(is_expiry))
 }
 
 /// One event for several writes of a key in a row.

@@ -57,6 +57,16 @@ fn commands_publish_the_events_of_redis_and_failed_ones_none() {
 }
 
 #[test]
+fn a_set_with_the_expiry_that_the_key_has_still_tells_of_it() {
+    let mut memory = notifying("EA");
+    let first = told(&memory.call(&pipeline("SET k 1 EX 9")));
+    assert!(first.contains("expire"), "{first}");
+    for again in ["SET k 2 EX 9", "SETEX k 9 3"] {
+        assert_eq!(told(&memory.call(&pipeline(again))), first);
+    }
+}
+
+#[test]
 fn expiry_and_eviction_are_published_once_whoever_deletes_the_key() {
     let mut memory = notifying("Exeh");
     ask(

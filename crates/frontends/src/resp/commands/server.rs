@@ -1,6 +1,6 @@
 //! Server commands: PING, ECHO, TIME, WAIT and the like.
 
-use torc_core::model::bucket::Durability;
+use torc_core::model::bucket::{Durability, StorageClass};
 
 use crate::resp::answer::Answer;
 use crate::resp::call::{Call, Plan};
@@ -53,8 +53,11 @@ pub(crate) fn wait(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     if is_of_disks {
         call.args.integer(2)?;
-        if call.bucket()?.durability != Durability::Synced {
-            return Err(Refused::of("ERR WAITAOF needs a bucket whose durability is synced"));
+        let bucket = call.bucket()?;
+        if (bucket.storage, bucket.durability) != (StorageClass::Disk, Durability::Synced) {
+            return Err(Refused::of(
+                "ERR WAITAOF needs a bucket on disk whose durability is synced",
+            ));
         }
     }
     Ok(Plan::Pause(Answer::Holders { is_of_disks }))

@@ -268,6 +268,10 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
     let mut buckets = Bucket::initial();
     buckets.extend([loose, cache]);
     let mut client = Client::of(World::of(buckets));
+    for (bucket, reply) in [("loose", "-ERR WAITAOF"), ("cache", "-ERR WAITAOF"), ("redis", "*2")] {
+        client.ask(&format!("TORC.USE {bucket}"));
+        assert!(client.ask("WAITAOF 1 0 0").starts_with(reply), "{bucket}");
+    }
     client.script(
         "CONFIG GET appendfsync => *2|$11|appendfsync|$6|always
          CONFIG SET appendfsync always => +OK
