@@ -65,14 +65,14 @@ impl Resp {
         self.try_call(&words).unwrap_or_else(|error| panic!("{line}: {error}"))
     }
 
-    /// For an update that may run twice: repeats it while it ends in doubt, as it does when the replica of its key is
-    /// starved.
+    /// For an update that may run twice: repeats it while it ends in doubt or finds no majority, as it does when the
+    /// replica of its key is starved or an election is slow.
     pub fn insist(&mut self, words: &[&[u8]]) {
         eventually("the update is done", Duration::from_secs(30), || {
             let Reply::Error(told) = self.try_call(words).expect("a reply") else {
                 return true;
             };
-            assert!(told.starts_with("UNKNOWN"), "{told}");
+            assert!(told.starts_with("UNKNOWN") || told.starts_with("NOREPLICAS"), "{told}");
             false
         });
     }
