@@ -15,5 +15,6 @@ mod notifications;
 mod operations;
 mod places;
 mod sizes;
+mod stored;
 mod strings;
 mod sweep;
