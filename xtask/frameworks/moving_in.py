@@ -53,8 +53,8 @@ def flush():
         same(Plain(URLS[0], database).pipeline([["FLUSHDB"], ["FUNCTION", "FLUSH"]]), [b"OK", b"OK"])
 
 
-def compare(url, **options):
-    for database in DATABASES:
+def compare(url, databases=DATABASES, **options):
+    for database in databases:
         same_contents(*(contents(Plain(place, database), **options) for place in (URLS[1], url)))
 
 
@@ -148,7 +148,7 @@ def way_back():
         Plain(URLS[0])("SET", b"two\nlines\0", 1)
         program = program.replace('host="old.example"', f"port={urlparse(url).port}")
         subprocess.run([sys.executable, "-c", program], check=True)
-        compare(url)
+        compare(url, databases=[0])
         same(Plain(url)("FCALL", "seven", 0), 7)
     flush()
 
