@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use torc_redis::operations::result;
+use torc_redis::operations::{result, result_at_revision};
 use torc_redis::{Job, Memory, Redis, RedisJob, RedisReplies, Replies, Reply, commands};
 use torc_txn::kv::{Found, Listing, Written};
 use torc_txn::{Language, Languages};
@@ -16,6 +16,7 @@ fuzz_target!(|data: &[u8]| {
     let replies = Replies(bytes.clone());
     replies.decode();
     result::<Option<Found>>(&replies);
+    result_at_revision::<Option<Found>>(&replies);
     result::<Written>(&replies);
     result::<Listing<(Bytes, Bytes)>>(&replies);
     let sent = Job::from_bytes(bytes).and_then(|job| Languages::from(Redis::default()).check(job));

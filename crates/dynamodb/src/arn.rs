@@ -36,7 +36,7 @@ pub(crate) fn resource(arn: &str) -> Option<&str> {
 }
 
 /// True if a table or an index can have this name.
-pub(crate) fn is_name(text: &str) -> bool {
+pub fn is_name(text: &str) -> bool {
     (3..=crate::limits::TABLE_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_name_byte)
 }
 

@@ -53,6 +53,14 @@ pub struct TableNames {
     pub is_prefix: bool,
 }
 
+impl TableNames {
+    /// `None` stands for all tables.
+    pub(crate) fn are_covering(all: Option<&[Self]>, table: &str) -> bool {
+        let covers = |names: &Self| table == names.text || (names.is_prefix && table.starts_with(&names.text));
+        all.is_none_or(|all| all.iter().any(covers))
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
     /// Any grant on the table will do.

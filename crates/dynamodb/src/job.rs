@@ -72,6 +72,7 @@ tasks! {
         Items(crate::items::Request),
         Pages(crate::pages::Request),
         PartiQl(crate::partiql::Request),
+        Streams(crate::streams::Request),
     }
 }
 

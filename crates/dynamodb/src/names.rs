@@ -49,6 +49,12 @@ pub(crate) const CHORES: u8 = b'W';
 pub(crate) const SCHEMAS: u8 = b'T';
 /// Of the pool: the replies to writes that may be sent again.
 pub(crate) const REPLIES: u8 = b'A';
+/// Of the pool: the description of each stream.
+pub(crate) const STREAMS: u8 = b'S';
+/// Of the pool: which of those have ended.
+pub(crate) const ENDED_STREAMS: u8 = b'Z';
+/// Of the pool: the tables that are being restored.
+pub(crate) const RESTORE: u8 = b'R';
 
 /// The hash of a partition key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -24,6 +24,7 @@ const PARTS: &[&[(&str, Compile)]] = &[
     items::OPERATIONS,
     crate::pages::OPERATIONS,
     crate::partiql::OPERATIONS,
+    crate::streams::OPERATIONS,
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +47,9 @@ impl Operation {
 
     /// The operation that an `X-Amz-Target` names. The error for a refused one says what to use instead.
     pub fn of_target(target: &str) -> Result<Self> {
-        let name = target.strip_prefix("DynamoDB_20120810.");
+        let of_streams = target.strip_prefix("DynamoDBStreams_20120810.");
+        let of_streams = of_streams.filter(|name| crate::streams::OPERATIONS.iter().any(|known| known.0 == *name));
+        let name = of_streams.or(target.strip_prefix("DynamoDB_20120810."));
         let found = Self::all().find(|operation| Some(operation.name) == name);
         found.ok_or_else(|| refused::error(target))
     }

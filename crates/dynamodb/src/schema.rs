@@ -13,6 +13,7 @@ use torc_txn::Name;
 
 use crate::caller::fingerprint;
 use crate::names::{self, Hash, Number};
+use crate::streams::Latest;
 use crate::value::{Item, Scalar, Value};
 
 /// It is stored as JSON, so that later releases can add fields.
@@ -34,6 +35,8 @@ pub(crate) struct Table {
     /// Against deletion. It is not among the settings, since a table whose settings are damaged can be deleted.
     #[serde(default)]
     pub is_protected: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<Latest>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +100,11 @@ impl Keys {
 impl Table {
     pub(crate) fn index(&self, name: &str) -> Option<&Index> {
         self.indexes.iter().find(|index| index.name == name)
+    }
+
+    /// The topic of its stream, while that is enabled.
+    pub(crate) fn stream_topic(&self) -> Option<u64> {
+        self.stream.as_ref()?.topic
     }
 
     pub(crate) fn global_indexes(&self) -> impl Iterator<Item = (Number, &Index)> {

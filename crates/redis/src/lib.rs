@@ -33,6 +33,7 @@ pub use backup::Piece;
 pub use caller::Caller;
 pub use channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, refusal_of_channel};
 pub use commands::collections::streams::{pin_job, pinned};
+pub use commands::keys::type_name;
 pub use job::{JobBuilder, RedisJob};
 pub use language::Redis;
 pub use memory::Memory;

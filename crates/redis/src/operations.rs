@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_txn::kv::{Found, Listing, Value, Write, Written};
 use torc_txn::{ChangeCursor, Job, Replies};
 
-use crate::job::RedisJob;
+use crate::job::JobBuilder;
 use crate::reply::{RedisReplies, Reply};
 
 /// An operation, with the type of its result.
@@ -71,10 +71,26 @@ pub trait Output: Sized {
 impl Operation<'_> {
     /// The job for the leader.
     pub fn job(self) -> Job {
+        self.added_to(&JobBuilder::pipeline()).finish()
+    }
+
+    /// The same for a read that is to tell the bucket's revision too. See [`result_at_revision`].
+    pub fn job_at_revision(self) -> Job {
+        let mut builder = self.added_to(&JobBuilder::transaction(&[]));
+        builder.push([&b"TORC.WATCH"[..], if let Self::Get(key) = self { key } else { b"" }]);
+        builder.finish()
+    }
+
+    fn added_to(self, empty: &JobBuilder) -> JobBuilder {
+        let of = |words: &[&[u8]]| {
+            let mut builder = empty.clone();
+            builder.push(words);
+            builder
+        };
         let digits = |number: u64| number.to_string().into_bytes();
         let page = |name: &[u8], count: u32, from: Option<&[u8]>| match from {
-            Some(from) => Job::of(&[name, &digits(count.into()), from]),
-            None => Job::of(&[name, &digits(count.into())]),
+            Some(from) => of(&[name, &digits(count.into()), from]),
+            None => of(&[name, &digits(count.into())]),
         };
         let change = |name: &[u8], write: Write<'_>, rest: &[&[u8]]| {
             let first = [
@@ -84,10 +100,10 @@ impl Operation<'_> {
                 write.if_none_match.0,
                 write.request_id,
             ];
-            Job::of(&[&first[..], rest].concat())
+            of(&[&first[..], rest].concat())
         };
         match self {
-            Self::Get(key) => Job::of(&[b"TORC.KVGET", key]),
+            Self::Get(key) => of(&[b"TORC.KVGET", key]),
             Self::Put(write, value) => change(
                 b"TORC.KVPUT",
                 write,
@@ -95,19 +111,31 @@ impl Operation<'_> {
             ),
             Self::Delete(write) => change(b"TORC.KVDEL", write, &[]),
             Self::List(count, from) => page(b"TORC.KVKEYS", count, from),
-            Self::Lock { name, owner, ttl_ms } => Job::of(&[b"TORC.LOCK", name, &digits(ttl_ms), owner]),
-            Self::Renew { name, token, ttl_ms } => Job::of(&[b"TORC.RENEW", name, &digits(token), &digits(ttl_ms)]),
-            Self::Unlock { name, token } => Job::of(&[b"TORC.UNLOCK", name, &digits(token)]),
+            Self::Lock { name, owner, ttl_ms } => of(&[b"TORC.LOCK", name, &digits(ttl_ms), owner]),
+            Self::Renew { name, token, ttl_ms } => of(&[b"TORC.RENEW", name, &digits(token), &digits(ttl_ms)]),
+            Self::Unlock { name, token } => of(&[b"TORC.UNLOCK", name, &digits(token)]),
             Self::Export(count, from) => page(b"TORC.EXPORT", count, from),
-            Self::Changed(cursor) => Job::of(&[b"TORC.CHANGED", &digits(cursor.list), &digits(cursor.number)]),
-            Self::Import(key, piece) => Job::of(&[b"TORC.IMPORT", key, piece]),
+            Self::Changed(cursor) => of(&[b"TORC.CHANGED", &digits(cursor.list), &digits(cursor.number)]),
+            Self::Import(key, piece) => of(&[b"TORC.IMPORT", key, piece]),
         }
     }
 }
 
 /// What came of an operation. The replies may come from another node: `None` if they have an unknown form.
 pub fn result<T: Output>(replies: &Replies) -> Option<Result<T, Refusal>> {
+    result_of(replies.decode()?.into_iter().next()?)
+}
+
+/// The same with the bucket's revision, unless the whole job was refused.
+pub fn result_at_revision<T: Output>(replies: &Replies) -> Option<(Result<T, Refusal>, Option<u64>)> {
     match replies.decode()?.into_iter().next()? {
+        error @ Reply::Error(_) => Some((result_of(error)?, None)),
+        both => parts(both).and_then(|[reply, revision]| Some((result_of(reply)?, u64::of_reply(revision)))),
+    }
+}
+
+fn result_of<T: Output>(reply: Reply) -> Option<Result<T, Refusal>> {
+    match reply {
         Reply::Error(text) => Some(Err(refusal(&String::from_utf8_lossy(&text)))),
         reply => T::of_reply(reply).map(Ok),
     }

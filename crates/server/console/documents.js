@@ -128,3 +128,41 @@
 /** @typedef {{nodes: LabNode[], load: boolean}} Lab */
 
 export {};
+
+/**
+ * @typedef {object} BackupJob
+ * @property {number} number
+ * @property {string} kind
+ * @property {string} backup
+ * @property {string} state
+ * @property {string | null} error
+ * @property {string} began_at
+ * @property {number} seconds
+ * @property {number} records
+ * @property {number} bytes
+ * @property {number | null} records_per_second
+ * @property {number | null} share_done
+ * @property {number | null} seconds_left
+ * @property {string[]} nodes
+ */
+
+/**
+ * @typedef {object} BackupStatus
+ * @property {string | null} target
+ * @property {boolean} encrypted
+ * @property {number} every_hours
+ * @property {number} keep_days
+ * @property {string | null} last_good
+ * @property {string | null} last_good_at
+ * @property {BackupJob[]} jobs
+ */
+
+/**
+ * @typedef {object} Backup
+ * @property {string} id
+ * @property {string} cluster_id
+ * @property {boolean} own
+ * @property {boolean} verified
+ * @property {{base: string | null, bytes: number, missing: Record<string, string>} | null} content
+ * @property {string | null} error
+ */

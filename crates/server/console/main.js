@@ -8,6 +8,7 @@ import { button, notice } from "./parts/widgets.js";
 import { href, place } from "./place.js";
 import { isOld, refresh, startPolling, withSources } from "./poll.js";
 import { activity } from "./screens/activity.js";
+import { backups } from "./screens/backups.js";
 import { buckets } from "./screens/buckets.js";
 import { keys } from "./screens/keys.js";
 import { nodes } from "./screens/nodes.js";
@@ -30,6 +31,7 @@ const SCREENS = [
   },
   { name: "keys", title: "Keys", view: keys, icon: "M9 11a3.5 3.5 0 1 0-5 5 3.5 3.5 0 0 0 5-5l7.5-7.5M14 6l2.5 2.5" },
   { name: "activity", title: "Activity", view: activity, icon: "M4 17v-6m4 6V3m4 14V8m4 9v-4" },
+  { name: "backups", title: "Backups", view: backups, icon: "M3 4h14v4H3zM4.5 8v8h11V8M8 11.5h4" },
   { name: "lab", title: "Lab", view: lab, icon: "M7 3h6M8 3v5l-4.5 8 .7 1h11.6l.7-1L12 8V3M6 12.5h8" },
 ];
 const THEMES = ["auto", "light", "dark"];

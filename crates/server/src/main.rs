@@ -1,5 +1,6 @@
 //! The `torc` program.
 
+mod archive;
 mod cli;
 mod config;
 mod console;

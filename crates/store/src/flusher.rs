@@ -177,7 +177,7 @@ fn find_damage(shared: &Shared) -> bool {
 }
 
 /// Lowers this thread's priority, so that it yields to those that serve clients when processors are short.
-pub(crate) fn give_way() {
+pub fn give_way() {
     // Elsewhere it would concern the whole process, and not the calling thread alone.
     if cfg!(target_os = "linux") {
         let _ = rustix::process::setpriority_process(None, NICENESS);

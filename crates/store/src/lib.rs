@@ -38,6 +38,7 @@ mod wal;
 
 pub use directory::{FORMAT, check, format_of, set_aside};
 pub use error::OpenError;
+pub use flusher::give_way;
 pub use options::{Budget, FsyncFault, StoreOptions};
 pub use salvage::salvage;
 pub use stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};

@@ -18,7 +18,7 @@ use crate::names;
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
 use crate::tx::Tx;
-use crate::{changed, eviction, size, sweep};
+use crate::{changed, eviction, feed, size, sweep};
 
 /// A lane that is forgotten costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
@@ -42,7 +42,7 @@ impl Database {
     /// It reads the root with its first job.
     pub fn new(languages: Languages) -> Self {
         Self {
-            languages,
+            languages: languages.with_feed(),
             tx: Rc::new(Tx::new()),
             running: None,
             call: None,
@@ -133,11 +133,17 @@ impl Database {
     fn finish(&mut self, ending: Option<Ending>) -> Done {
         let mut state = self.tx.state();
         let mut signals = state.take_signals();
+        if state.draft.fed.is_on {
+            state.keep_all();
+        }
         state.update_size();
         let draft = std::mem::take(&mut state.draft);
         let mut writes = draft.writes.finish();
         if state.list_changes(&writes) {
             signals.push(changed::SIGNAL);
+        }
+        if state.write_feed(draft.fed, &mut writes) {
+            signals.push(feed::SIGNAL);
         }
         if state.stored_root.is_some_and(|stored| stored != state.root) {
             state.stored_root = Some(state.root);
@@ -187,9 +193,14 @@ impl fmt::Debug for Database {
 
 async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
+    if tx.state().root.restored.is_loading() {
+        return Ok(None);
+    }
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
     is_more |= !eviction::make_room(&tx).await;
     is_more |= languages.sweep(&tx).await;
+    tx.settle();
+    is_more |= feed::trim(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }
 
@@ -206,7 +217,7 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         tx.state().draft.is_new = true;
     }
     open(&tx).await?;
-    if job.may_write() && tx.state().has_size() {
+    if job.may_write() && tx.state().has_size() && job.language() != feed::FEED_LANGUAGE {
         let has_room = Box::pin(eviction::make_room(&tx)).await;
         let mut state = tx.state();
         state.settle();
@@ -236,7 +247,9 @@ async fn open(tx: &Tx) -> Result<()> {
         state.deletions.any = root.revision;
     }
     let mut state = tx.state();
-    state.root.revision = state.root.revision.max(state.moment.revision_min);
+    state.root.revision = state.root.revision.max(state.revision_min());
+    state.moment.time_ms = state.moment.time_ms.wrapping_add(state.root.restored.time_shift_ms);
+    (state.draft.fed.is_on, state.draft.fed.revision) = (state.root.feed.is_on(), state.root.revision);
     state.stored_root = Some(state.root);
     state.settle();
     Ok(())

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use crate::answers::CallId;
 use crate::database::{self, Coroutine};
 use crate::error::{Error, Result};
+use crate::feed::{FEED_LANGUAGE, FeedLanguage};
 use crate::job::Job;
 use crate::tx::Tx;
 
@@ -53,6 +54,15 @@ impl Languages {
         assert!(self.find(L::ID).is_none(), "each language has an id of its own");
         self.0.push((L::ID, Rc::new(language)));
         self
+    }
+
+    /// Every database has the feed's.
+    pub(crate) fn with_feed(self) -> Self {
+        if self.has(FEED_LANGUAGE) {
+            self
+        } else {
+            self.with(FeedLanguage)
+        }
     }
 
     /// Takes a job from another node; `None` if it is malformed, or in an unknown language.

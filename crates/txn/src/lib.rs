@@ -17,6 +17,7 @@ mod database;
 mod error;
 mod events;
 mod eviction;
+pub mod feed;
 mod head;
 mod job;
 pub mod kv;

@@ -13,15 +13,33 @@ pub enum Mutant {
     WatchMissesDeletion,
     /// A new leader tells a node that no key has changed since an earlier leader's cursor.
     LostCursorUnnoticed,
+    /// The feed lacks what reads and the sweep delete.
+    FeedLacksExpiry,
+    /// Old records of the feed are deleted, and cursors before them stay valid.
+    FeedFloorStays,
+    /// A page of the feed that is cut short passes for the last one.
+    FeedPageSkipsRest,
+    /// A watch that resumes within a pipeline gets its earlier changes again.
+    WatchRepeatsEntries,
+    /// A backup is its pages, without the feed of the time that they took.
+    BackupEndsAtFirstMark,
+    /// A restore's batch is written again after later ones.
+    LateLoadApplies,
 }
 
 impl Mutant {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 11] = [
         Self::ForgottenRunsAgain,
         Self::OldTokenUnlocks,
         Self::SameTokenAgain,
         Self::WatchMissesDeletion,
         Self::LostCursorUnnoticed,
+        Self::FeedLacksExpiry,
+        Self::FeedFloorStays,
+        Self::FeedPageSkipsRest,
+        Self::WatchRepeatsEntries,
+        Self::BackupEndsAtFirstMark,
+        Self::LateLoadApplies,
     ];
 }
 

@@ -8,6 +8,8 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use crate::page::Range;
+
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
 
@@ -74,6 +76,44 @@ pub(crate) fn request(hash: u64, key: &[u8]) -> Name {
 /// A name that a flush leaves alone.
 pub fn lasting(space: u8, rest: &[u8]) -> Name {
     joined(&front(0, b'L', space.into()), &[rest])
+}
+
+pub(crate) fn topic(topic: u64) -> Name {
+    joined(&front(0, b'G', 0), &[&topic.to_be_bytes()])
+}
+
+pub(crate) fn split_topic(name: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(*name.get(8..)?.first_chunk()?))
+}
+
+pub(crate) fn feed_record(topic: u64, revision: u64, part: u32) -> Name {
+    let parts: [&[u8]; 3] = [&topic.to_be_bytes(), &revision.to_be_bytes(), &part.to_be_bytes()];
+    joined(&front(0, b'F', 0), &parts)
+}
+
+/// The revision and the part of the first record that can have this name, or a higher one.
+pub(crate) fn split_feed_record(name: &[u8]) -> Option<(u64, u32)> {
+    let (revision, rest) = name.get(16..)?.split_first_chunk()?;
+    let (part, rest) = rest.split_first_chunk()?;
+    let part = u32::from_be_bytes(*part).checked_add((!rest.is_empty()).into())?;
+    Some((u64::from_be_bytes(*revision), part))
+}
+
+/// True for a name that the feed and backups have: any but those of root, answers and the feed itself.
+#[inline]
+pub fn is_data(name: &[u8]) -> bool {
+    (8..=4096).contains(&name.len()) && !matches!(name, [0, 0, ..b'L' | b'R', ..] | [0xff, ..])
+}
+
+/// The next range of such names, and where the one after it begins.
+pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
+    let (first, second) = (start_of(b"\0\0L"), start_of(b"\0\0S"));
+    let from = start_of(&from[..from.len().min(4097)]);
+    if from < ROOT {
+        (Range::forwards(from.max(first), ROOT, records_max), Some(second))
+    } else {
+        (Range::forwards(from.max(second), start_of(&[0xff]), records_max), None)
+    }
 }
 
 /// The lowest name that begins with `prefix`.

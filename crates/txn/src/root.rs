@@ -7,7 +7,7 @@ use twox_hash::XxHash3_64;
 use crate::codec::{Reader, put_number};
 use crate::names;
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 /// Generations are used in turn. The expiry sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
 
@@ -30,6 +30,47 @@ pub(crate) struct Root {
     pub expiry_held_until_ms: u64,
     /// The size of a bucket that has a limit, once it is counted.
     pub bytes: Option<u64>,
+    /// In version 2, this and `restored` stand before the two fields above.
+    pub feed: Feed,
+    pub restored: Restored,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Feed {
+    /// How many topics have a record.
+    pub topics: u64,
+    /// How long the bucket's topic keeps its records; 0 while it is off.
+    pub kept_ms: u64,
+    /// The sweep turns it off after this time of the group.
+    pub until_ms: u64,
+}
+
+/// All zero in a bucket that does not come from a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Restored {
+    /// The highest stage that was loaded.
+    pub stage: u64,
+    /// Rescues raise revisions from here.
+    pub revision_min: u64,
+    /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from.
+    pub time_shift_ms: u64,
+}
+
+impl Feed {
+    #[inline]
+    pub(crate) fn is_on(self) -> bool {
+        self.kept_ms > 0
+    }
+}
+
+impl Restored {
+    pub(crate) const FINISHED: u64 = u64::MAX;
+
+    /// True while the records don't fit the root, so that nothing may be swept or evicted.
+    #[inline]
+    pub(crate) fn is_loading(self) -> bool {
+        (1..Self::FINISHED).contains(&self.stage)
+    }
 }
 
 impl Root {
@@ -47,32 +88,32 @@ impl Root {
 
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(48);
-        out.push(VERSION);
-        for number in [
-            self.salt,
-            self.revision,
-            self.keys,
-            self.id,
-            self.flushes,
-            self.flushes_swept,
-            self.notes,
-            self.notes_swept,
-        ] {
-            put_number(&mut out, number);
+        self.encode_into(&mut out);
+        out.into()
+    }
+
+    /// It is written in the oldest version that holds it.
+    pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
+        let (feed, restored) = (self.feed, self.restored);
+        let is_first = (feed, restored) == Default::default();
+        out.push(if is_first { 1 } else { VERSION });
+        let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_number(out, *number));
+        put(&[self.salt, self.revision, self.keys, self.id]);
+        put(&[self.flushes, self.flushes_swept, self.notes, self.notes_swept]);
+        if !is_first {
+            put(&[feed.topics, feed.kept_ms, feed.until_ms]);
+            put(&[restored.stage, restored.revision_min, restored.time_shift_ms]);
         }
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
-            put_number(&mut out, self.expiry_held_until_ms);
+            put(&[self.expiry_held_until_ms]);
         }
-        if let Some(bytes) = self.bytes {
-            put_number(&mut out, bytes);
-        }
-        out.into()
+        put(self.bytes.as_slice());
     }
 
     pub(crate) fn decode(record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
-        reader.byte().filter(|&version| version == VERSION)?;
-        Some(Self {
+        let version = reader.byte().filter(|version| (1..=VERSION).contains(version))?;
+        let mut root = Self {
             salt: reader.number()?,
             revision: reader.counter()?,
             keys: reader.counter()?,
@@ -81,12 +122,26 @@ impl Root {
             flushes_swept: reader.counter()?,
             notes: reader.counter()?,
             notes_swept: reader.counter()?,
-            expiry_held_until_ms: if reader.is_empty() { 0 } else { reader.number()? },
-            bytes: if reader.is_empty() {
-                None
-            } else {
-                Some(reader.counter()?)
-            },
-        })
+            ..Self::default()
+        };
+        if version > 1 {
+            root.feed = Feed {
+                topics: reader.counter()?,
+                kept_ms: reader.number()?,
+                until_ms: reader.number()?,
+            };
+            root.restored = Restored {
+                stage: reader.number()?,
+                revision_min: reader.counter()?,
+                time_shift_ms: reader.number()?,
+            };
+        }
+        if !reader.is_empty() {
+            root.expiry_held_until_ms = reader.number()?;
+        }
+        if !reader.is_empty() {
+            root.bytes = Some(reader.counter()?);
+        }
+        Some(root)
     }
 }

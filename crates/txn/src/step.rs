@@ -38,6 +38,8 @@ pub struct Moment {
     pub is_full: bool,
     /// Some member could not read a stream's consumer groups, or the expiry of a hash's fields.
     pub has_old_members: bool,
+    /// Some member would not keep the feed, so no topic may be opened.
+    pub lacks_feed: bool,
     /// A job that finds nothing may wait.
     pub may_wait: bool,
     /// A key whose ttl has ended stays. For a reader that can't log its deletion.

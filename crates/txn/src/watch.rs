@@ -39,7 +39,7 @@ impl Tx {
             None if active(Mutant::WatchMissesDeletion) => 0,
             None => state.deletions.last(state.root.hash(key)),
         };
-        // A rescue may have lost what the client has read.
-        Ok((changed.max(state.moment.revision_min)..=state.root.revision).contains(&revision))
+        // A rescue or a restore may have lost what the client has read.
+        Ok((changed.max(state.revision_min())..=state.root.revision).contains(&revision))
     }
 }

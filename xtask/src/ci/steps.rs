@@ -73,6 +73,7 @@ pub const PLAN: &[Round] = &[
         lanes: &[&[
             step("frameworks", &[], frameworks),
             step("prometheus", &[], prometheus),
+            step("s3", &[], s3),
             step("redis-suite", &[], redis_suite),
             step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
             step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
@@ -162,6 +163,12 @@ fn prometheus(root: &Path) -> anyhow::Result<String> {
     packages::ensure(&[packages::Program { command, package }])?;
     let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
     process_tests(root, "prometheus", &["--ignored", name], 1)
+}
+
+fn s3(root: &Path) -> anyhow::Result<String> {
+    // The test finds it there.
+    packages::from_conda_forge(root, "seaweedfs=4.18", "bin/weed")?;
+    process_tests(root, "s3", &["--ignored", "backups::s3::"], 1)
 }
 
 /// The process tests that drive Chromium. It would starve the nodes of the other tests.

@@ -23,6 +23,9 @@ type Prepare = fn(&Tools) -> anyhow::Result<Command>;
 
 const PROGRAMS: &[(&str, Prepare)] = &[
     ("boto3", |tools| Ok(tools.python("clients/with_boto3.py"))),
+    ("boto3-streams", |tools| {
+        Ok(tools.python("clients/with_boto3_streams.py"))
+    }),
     ("aws-cli", aws_cli),
     ("pynamodb", |tools| Ok(tools.python("clients/with_pynamodb.py"))),
     ("python-lock", |tools| Ok(tools.python("clients/with_python_lock.py"))),
@@ -30,6 +33,7 @@ const PROGRAMS: &[(&str, Prepare)] = &[
     ("go", Tools::go),
     ("java", |tools| tools.java("WithJava")),
     ("java-lock", |tools| tools.java("WithJavaLock")),
+    ("java-streams", |tools| tools.java("WithJavaStreams")),
     ("opentofu", opentofu),
 ];
 const AWS_CLI: &str = "awscli=2.36.47";

@@ -10,6 +10,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("torc-scripts", &["torc-redis"]),
     ("torc-core", &["torc-txn"]),
     ("torc-store", &["torc-core"]),
+    ("torc-backup", &["torc-txn", "torc-dynamodb", "torc-core"]),
     (
         "torc-frontends",
         &["torc-txn", "torc-redis", "torc-dynamodb", "torc-core"],
@@ -30,6 +31,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-store",
             "torc-frontends",
             "torc-bench",
+            "torc-backup",
         ],
     ),
     (

@@ -1,10 +1,13 @@
 //! Encoding of users and authorities, as a part of the cluster state and of its commands.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use crate::access::{Access, Authority, Change, Grant, Key, KeyHash, KeyId, Rights, Secret, User};
 use crate::base::cursor::{Cursor, Malformed, push_bytes};
-use crate::base::packed::{Packed, enums, structs};
+use crate::base::packed::{Packed, enums, from_bytes, structs, to_bytes};
 
 structs! {
     Access { revision authorities secret users }
@@ -98,5 +101,19 @@ impl Packed for Secret {
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let length = from.count(1)?;
         from.take(length).map(Self::new)
+    }
+}
+
+impl Access {
+    /// Its users with their keys and grants, as a backup holds them.
+    #[must_use]
+    pub fn saved_users(&self) -> Bytes {
+        to_bytes(1, &self.users)
+    }
+
+    /// Reads what [`Access::saved_users`] gave; `None` if it is malformed, or of a later release.
+    #[must_use]
+    pub fn users_from_saved(bytes: &[u8]) -> Option<BTreeMap<Arc<str>, User>> {
+        from_bytes(1, bytes)
     }
 }

@@ -21,5 +21,9 @@ pub const STREAM_GROUPS: u64 = 1 << 6;
 /// Buckets may have a size, keyspace notifications can be set, and nodes serve CLIENT TRACKING, KILL and memcached.
 pub const KEYSPACE: u64 = 1 << 7;
 
+/// Consistent buckets may have a change feed, and the cluster group keeps backups and restores.
+pub const FEED: u64 = 1 << 8;
+
 /// The features of this release.
-pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE;
+pub const ALL: u64 =
+    DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE | FEED;

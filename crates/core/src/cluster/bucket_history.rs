@@ -84,7 +84,7 @@ impl BucketHistory {
     /// Only with [`NameUse::Never`] may a listed bucket be created, by a command that is made on this very cluster.
     #[must_use]
     pub fn use_of(&self, name: &str, cluster: &Cluster) -> NameUse {
-        if cluster.buckets().any(|(bucket, _)| *bucket.name == *name) {
+        if cluster.bucket_named(name).is_some() {
             NameUse::Current
         } else if self.names.contains(name) {
             NameUse::Dropped

@@ -149,6 +149,7 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
         ("conflict", old.conflict == new.conflict),
         ("storage", old.storage == new.storage),
         ("durability", old.durability == new.durability),
+        ("name", (old.restore, old.is_hidden) == (new.restore, new.is_hidden)),
     ];
     let changed = settings.into_iter().find(|(_, is_same)| !is_same);
     changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))
@@ -158,6 +159,13 @@ impl Cluster {
     /// All buckets, each with its placement.
     pub fn buckets(&self) -> impl Iterator<Item = &(Bucket, PlacementId)> {
         self.buckets.values()
+    }
+
+    /// The bucket that requests find by this name.
+    #[must_use]
+    pub fn bucket_named(&self, name: &str) -> Option<&Bucket> {
+        let mut buckets = self.buckets().map(|(bucket, _)| bucket);
+        buckets.find(|bucket| *bucket.name == *name && !bucket.is_hidden)
     }
 
     /// The buckets as requests look them up.
@@ -242,9 +250,9 @@ impl Cluster {
     }
 
     fn check_counts(&self) -> Result<(), Flaw> {
-        let counted = self
-            .buckets()
-            .filter(|(bucket, _)| Bucket::database_in(&bucket.name).is_none() && bucket.id != POOL_ID);
+        let counted = self.buckets().filter(|(bucket, _)| {
+            Bucket::database_in(&bucket.name).is_none() && bucket.id != POOL_ID && !bucket.is_hidden
+        });
         if counted.count() > BUCKETS_MAX {
             Err(Flaw::TooMany)
         } else if self.placements.len() > PLACEMENTS_MAX {
@@ -269,7 +277,7 @@ impl Cluster {
         if *bucket.name == *POOL && !self.has_feature(features::TABLES) {
             return Err(Flaw::PoolNotUpgraded.into());
         }
-        if self.buckets().any(|(other, _)| other.name == bucket.name) {
+        if self.bucket_named(&bucket.name).is_some() && !bucket.is_hidden {
             return Err(Refusal::NameTaken);
         }
         if !self.has_nodes_for(&wanted) {
@@ -281,7 +289,8 @@ impl Cluster {
             None => self.place(index, wanted, replicas)?,
         };
         // Never one that was dropped: somebody may still hold its records.
-        bucket.id = self.take_reserved_id(&bucket.name).unwrap_or_else(|| {
+        let reserved = (!bucket.is_hidden).then(|| self.take_reserved_id(&bucket.name));
+        bucket.id = reserved.flatten().unwrap_or_else(|| {
             self.last_bucket += 1;
             BucketId(self.last_bucket)
         });
@@ -302,6 +311,20 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
+    /// Gives the hidden bucket of this one's name that name, and this one's limits.
+    pub(super) fn publish(&mut self, limits: &Bucket, replaces: bool) -> Result<(), Refusal> {
+        let id = self.hidden(&limits.name).ok_or(Refusal::Unknown)?.id;
+        match self.bucket_named(&limits.name).map(|old| old.id) {
+            Some(old) if replaces => drop(self.drop_bucket(old)?),
+            Some(_) => return Err(Refusal::NameTaken),
+            None => {}
+        }
+        let (bucket, _) = self.buckets.get_mut(&id).ok_or(Refusal::Unknown)?;
+        (bucket.value_bytes_max, bucket.siblings_max) = (limits.value_bytes_max, limits.siblings_max);
+        bucket.is_hidden = false;
+        Ok(self.check_counts()?)
+    }
+
     pub(super) fn set_databases(&mut self, index: u64, databases: Databases) -> Result<Answer, Refusal> {
         for name in databases.values() {
             if **name == *POOL {
@@ -315,7 +338,7 @@ impl Cluster {
             if number >= DATABASES_MAX {
                 return Err(Refusal::Unsound);
             }
-            if !self.buckets().any(|(bucket, _)| bucket.name == name) {
+            if self.bucket_named(&name).is_none() {
                 return Err(Refusal::Unknown);
             }
             self.databases.insert(number, name);

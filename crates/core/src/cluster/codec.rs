@@ -17,11 +17,13 @@ use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
 const COMMAND_VERSION: u8 = 1;
-const CLUSTER_VERSION: u8 = 4;
-/// The bytes of the fields that versions 2, 3 and 4 have added at the end of a cluster. An empty field is one zero.
-const ADDED_BYTES: [usize; 3] = [2, 1, 1];
+const CLUSTER_VERSION: u8 = 5;
+/// The bytes of the fields that versions 2 to 5 have added at the end of a cluster. An empty field is one zero.
+const ADDED_BYTES: [usize; 4] = [2, 1, 1, 1];
 /// Added to the id of a bucket whose size follows its other settings.
 const WITH_SIZE: u64 = 1 << 32;
+/// The same for one that comes from a backup, which says so last.
+const RESTORED: u64 = 1 << 33;
 
 impl Command {
     #[must_use]
@@ -41,9 +43,10 @@ impl Cluster {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let version = match (self.events, self.is_secured()) {
+            _ if self.backups.is_some() => CLUSTER_VERSION,
             (0, false) => 2,
             (0, true) => 3,
-            _ => CLUSTER_VERSION,
+            _ => 4,
         };
         let bytes = to_bytes(version, self);
         bytes.slice(..bytes.len() - added_after(version))
@@ -59,6 +62,20 @@ impl Cluster {
     }
 }
 
+impl Bucket {
+    /// Its settings and replication, as a backup holds them.
+    #[must_use]
+    pub fn to_saved(&self, wanted: &Wanted) -> Bytes {
+        to_bytes(COMMAND_VERSION, &(self.clone(), wanted.clone()))
+    }
+
+    /// Reads what [`Bucket::to_saved`] gave; `None` if it is malformed, or of a later release.
+    #[must_use]
+    pub fn from_saved(bytes: &[u8]) -> Option<(Self, Wanted)> {
+        from_bytes(COMMAND_VERSION, bytes)
+    }
+}
+
 fn added_after(version: u8) -> usize {
     ADDED_BYTES[usize::from(version) - 1..].iter().sum()
 }
@@ -67,7 +84,8 @@ fn added_after(version: u8) -> usize {
 impl Packed for Bucket {
     fn pack(&self, out: &mut Vec<u8>) {
         let has_size = self.size != Size::default();
-        (u64::from(self.id.0) + if has_size { WITH_SIZE } else { 0 }).pack(out);
+        let is_restored = self.restore != 0 || self.is_hidden;
+        (u64::from(self.id.0) + WITH_SIZE * u64::from(has_size) + RESTORED * u64::from(is_restored)).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
         (self.r, self.w, self.conflict).pack(out);
         (self.durability, self.storage, self.ttl_seconds).pack(out);
@@ -75,11 +93,14 @@ impl Packed for Bucket {
         if has_size {
             (self.size.bytes_max, self.size.eviction as u8).pack(out);
         }
+        if is_restored {
+            (self.restore, self.is_hidden).pack(out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
-        let id = BucketId((first & !WITH_SIZE).try_into().map_err(|_| Malformed)?);
+        let id = BucketId((first & !(WITH_SIZE | RESTORED)).try_into().map_err(|_| Malformed)?);
         let (name, mode, n) = Packed::unpack(from)?;
         let (r, w, conflict) = Packed::unpack(from)?;
         let (durability, storage, ttl_seconds) = Packed::unpack(from)?;
@@ -91,6 +112,11 @@ impl Packed for Bucket {
         };
         let eviction = *Eviction::ALL.get(usize::from(policy)).ok_or(Malformed)?;
         let size = Size { bytes_max, eviction };
+        let (restore, is_hidden) = if first & RESTORED == 0 {
+            (0, false)
+        } else {
+            Packed::unpack(from)?
+        };
         Ok(Self {
             id,
             name,
@@ -105,6 +131,8 @@ impl Packed for Bucket {
             value_bytes_max,
             siblings_max,
             size,
+            restore,
+            is_hidden,
         })
     }
 }
@@ -126,7 +154,7 @@ structs! {
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases descriptors access events
+        databases descriptors access events backups
     }
 }
 
@@ -149,6 +177,7 @@ enums! {
         15 Secure { expected expected authority authority }
         16 Access { expected expected change change }
         17 SetEvents { expected expected events events }
+        18 Job { number number change change }
     }
     Step {
         1 Join { source source target target }

@@ -2,6 +2,7 @@
 
 use crate::access::{self, Authority};
 use crate::base::id::{BucketId, GroupId, NodeId};
+use crate::cluster::backups::JobChange;
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Flaw, Member, Obstacle, PartId, Replicas};
 use crate::model::bucket::{Bucket, Databases};
@@ -121,6 +122,12 @@ pub enum Command {
         /// Their revision on which this was decided.
         expected: u64,
         change: access::Change,
+    },
+    /// A step of a backup or a restore.
+    Job {
+        /// The last job that has begun, as far as the proposer knows.
+        number: u64,
+        change: JobChange,
     },
 }
 

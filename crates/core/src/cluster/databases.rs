@@ -60,7 +60,7 @@ impl Cluster {
             return None;
         }
         let name = Bucket::name_of_database(number);
-        let is_free = self.buckets().all(|(bucket, _)| *bucket.name != name);
+        let is_free = self.bucket_named(&name).is_none();
         is_free.then(|| Bucket {
             n: self.wanted_by_unused().copies(),
             value_bytes_max: VALUE_BYTES_MAX_MAX,

@@ -9,6 +9,9 @@ use crate::cluster::{Answer, Cluster, PartId, Refusal};
 use crate::model::bucket::Mode;
 use crate::raft::MemberId;
 
+/// Each rescue raises the lowest new revision by this. Revisions stay exact as Lua and JavaScript numbers.
+const RESCUE_STEP: u64 = 1 << 44;
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupDescriptor {
     /// The metadata log entry that created it. Members of different eras ignore one another.
@@ -17,6 +20,19 @@ pub struct GroupDescriptor {
     pub rescues: u16,
     /// The first voters.
     pub voters: Vec<MemberId>,
+}
+
+impl GroupDescriptor {
+    /// The group's new revisions are above this.
+    #[must_use]
+    pub fn revision_min(&self) -> u64 {
+        u64::from(self.rescues) * RESCUE_STEP
+    }
+
+    #[must_use]
+    pub fn revision_min_after_rescue(&self) -> u64 {
+        self.revision_min() + RESCUE_STEP
+    }
 }
 
 impl Cluster {

@@ -3,6 +3,7 @@
 //! state, and a repeated command does nothing twice. The proposer has made sure that a step is safe to take; this
 //! module checks only that it is the next one.
 
+pub mod backups;
 mod bucket_history;
 mod buckets;
 mod change_request;
@@ -91,6 +92,8 @@ pub struct Cluster {
     access: Option<Arc<Access>>,
     /// Redis's `notify-keyspace-events`, as bits.
     events: u16,
+    /// `None` until the first backup or restore.
+    backups: Option<Box<backups::Backups>>,
 }
 
 impl Cluster {
@@ -150,11 +153,15 @@ impl Cluster {
         }
         // A clone takes less than a millisecond, and no refusal can leave half a command behind.
         let mut next = self.clone();
+        let is_of_job = matches!(command, Command::Job { .. });
         let answer = next.judge(index, command)?;
         next.forget_gone(index);
         if next != *self {
             next.epoch = index;
-            next.decided = index;
+            // The progress of a backup must not make an operator's plan stale either.
+            if !is_of_job || (&next.buckets, &next.databases) != (&self.buckets, &self.databases) {
+                next.decided = index;
+            }
             *self = next;
         }
         Ok(answer)
@@ -226,6 +233,7 @@ impl Cluster {
                 self.conclude(obstacle)
             }
             Command::Steps(steps) => self.steps(index, steps),
+            Command::Job { number, change } => self.change_job(index, number, change),
             Command::Found { group, after, voters } => self.found_group(index, group, after, voters),
             Command::Secure { expected, authority } => self.secure(index, expected, authority),
             Command::Access { expected, change } => self.change_access(index, expected, change),

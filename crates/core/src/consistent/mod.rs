@@ -29,8 +29,10 @@ mod view;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use torc_txn::feed::FEED_LANGUAGE;
 use torc_txn::{JobLimits, LanguageId, Languages};
 
+use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, Place, RequestId, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -269,7 +271,7 @@ impl Groups {
 
     pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let cause = match site.catalog.bucket(call.bucket) {
-            Some(bucket) if let Some(cause) = self.misunderstanding(bucket, call.job.language()) => cause,
+            Some(bucket) if let Some(cause) = self.misunderstanding(bucket, call.job.language(), site) => cause,
             Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
                 let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
                 Cause::NotEnoughReplicas { needed, answered, n }
@@ -294,8 +296,13 @@ impl Groups {
     }
 
     /// Why a job in this language can't run in the bucket.
-    fn misunderstanding(&self, bucket: &Bucket, language: LanguageId) -> Option<Cause> {
+    fn misunderstanding(&self, bucket: &Bucket, language: LanguageId, site: &Site) -> Option<Cause> {
         let name = &bucket.name;
+        if language == FEED_LANGUAGE {
+            let text = "watches and backups can be used once all nodes are upgraded";
+            let has_feed = site.routing.ring().cluster().has_feature(features::FEED);
+            return (!has_feed).then(|| Cause::Unavailable(text.into()));
+        }
         if language == language_of(bucket.id) {
             let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));
             return (!self.settings.languages.has(language)).then(lacks);

@@ -37,8 +37,6 @@ const LOOK_AHEAD: usize = 64;
 const LONG_JOB_MS: u64 = 100;
 /// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
 const LONG_LOG_GAP_MS: u64 = 10;
-/// Each rescue raises the lowest new revision by 2 to this power. Revisions stay exact as Lua and JavaScript numbers.
-const RESCUE_SHIFT: u32 = 44;
 
 /// Answers that leave together.
 #[derive(Debug, Default)]
@@ -504,12 +502,13 @@ pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
         wall_ms: site.agreed_wall().0,
         is_wall_unsound: !site.is_clock_sound(),
         seed: site.random.next_u64(),
-        revision_min: u64::from(descriptor.rescues) << RESCUE_SHIFT,
+        revision_min: descriptor.revision_min(),
         value_bytes_max: bucket.value_bytes_max,
         limits: journal.share.budget.job_limits(site.routing.ring().cluster()),
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
         is_full: site.health.space != DiskSpace::Enough,
         has_old_members: !site.routing.ring().cluster().has_feature(features::STREAM_GROUPS),
+        lacks_feed: !site.routing.ring().cluster().has_feature(features::FEED),
         may_wait: false,
         keeps_expired: false,
     })

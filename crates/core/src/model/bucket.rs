@@ -1,5 +1,6 @@
 //! Buckets: named sets of keys, each with one mode and one set of defaults. The catalog is the set of all buckets.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -90,6 +91,10 @@ pub struct Bucket {
     pub siblings_max: u32,
     /// Only a consistent bucket has a limit.
     pub size: Size,
+    /// Drawn by the restore that made it, else 0. Seals cover it, so the contexts of its original are refused.
+    pub restore: u64,
+    /// A restore fills it, and no request finds it by its name, which another bucket may have.
+    pub is_hidden: bool,
 }
 
 impl Bucket {
@@ -97,6 +102,21 @@ impl Bucket {
     #[must_use]
     pub(crate) fn siblings_bytes_max(&self) -> u64 {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
+    }
+
+    /// Its name in status and metrics, which no other bucket has.
+    #[must_use]
+    pub fn label(&self) -> String {
+        [&*self.name, if self.is_hidden { " (restoring)" } else { "" }].concat()
+    }
+
+    /// The name that its seals cover.
+    #[must_use]
+    pub fn sealed_name(&self) -> Cow<'_, str> {
+        match self.restore {
+            0 => Cow::Borrowed(&self.name),
+            restore => format!("{}/{restore}", self.name).into(),
+        }
     }
 
     /// An available bucket with the defaults of `docs/reference/configuration.md`.
@@ -116,6 +136,8 @@ impl Bucket {
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),
+            restore: 0,
+            is_hidden: false,
         }
     }
 
@@ -180,7 +202,9 @@ impl Catalog {
     pub fn new(buckets: impl IntoIterator<Item = Bucket>) -> Self {
         let mut catalog = Self::default().with_databases(&[(0, "redis".into()), (1, "strong".into())].into());
         for bucket in buckets {
-            catalog.by_name.insert(bucket.name.clone(), bucket.id);
+            if !bucket.is_hidden {
+                catalog.by_name.insert(bucket.name.clone(), bucket.id);
+            }
             catalog.by_id.insert(bucket.id, Arc::new(bucket));
         }
         catalog
@@ -228,7 +252,10 @@ impl Catalog {
     /// A bit for each database that has this bucket.
     #[must_use]
     pub(crate) fn databases_of(&self, bucket: &Bucket) -> u16 {
-        let own = self.databases.iter().filter(|(_, name)| **name == bucket.name);
+        let own = self
+            .databases
+            .iter()
+            .filter(|(_, name)| **name == bucket.name && !bucket.is_hidden);
         own.fold(0, |bits, (number, _)| {
             bits | 1_u16.checked_shl((*number).into()).unwrap_or(0)
         })

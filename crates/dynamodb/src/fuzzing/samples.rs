@@ -19,6 +19,9 @@ pub(super) const CALLER: Caller<'static> = Caller {
     visible: None,
 };
 
+/// What the names of the database's answers to the last calls begin with.
+const ANSWERS: &[u8] = b"\0\0A";
+
 #[derive(Deserialize)]
 pub(super) struct Sample {
     pub operation: String,
@@ -65,7 +68,9 @@ pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
         jobs,
         texts,
         parts,
-        records: records(&pool),
+        records: (pool.0.records.into_iter())
+            .filter(|(name, _)| !name.starts_with(ANSWERS))
+            .collect(),
     }
 });
 

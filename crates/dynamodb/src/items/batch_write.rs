@@ -150,7 +150,7 @@ impl BatchWrite {
             };
             let (old, new) = (Image::of(&old, Some(&before)), Image::of(&new, Some(&attributes)));
             let change = Change::new(pool, &write.table, &write.name, old, new, Source::Item).await?;
-            let (with_it, without_it) = (written + change.bytes(), echoed - echo_bytes(write));
+            let (with_it, without_it) = (written + pool.tx.weight_of(change.bytes()), echoed - echo_bytes(write));
             let fits = with_it <= moment.limits.writes_bytes && with_it + without_it <= moment.limits.done_bytes;
             if !(fits || is_first) {
                 unprocessed.0 |= 1 << position;

@@ -11,9 +11,13 @@ use crate::messages::{items as messages, values};
 use crate::mutants::{Mutant, active};
 use crate::pool::Pool;
 use crate::schema::{Index, Projected, Scope, Table};
+use crate::streams::{self, Cause};
 use crate::ttl;
 use crate::value::{Item, StoredItem};
 use crate::work::{PASSED_BYTE_NS, VISIT_NS};
+
+/// More than the names and values of an item's keys.
+const KEYS_BYTES_MAX: usize = 4 << 10;
 
 type Entry = (Name, StoredItem);
 
@@ -33,9 +37,10 @@ pub(super) struct Change<'a> {
     new: Option<Image<'a>>,
     /// The old and the new entry in each index where they differ.
     entries: Vec<(&'a Index, Option<Entry>, Option<Entry>)>,
+    cause: Cause,
 }
 
-/// Deletes the item of this name, which the caller has read. It works on a full disk.
+/// Deletes the expired item of this name, which the caller has read. It works on a full disk.
 pub(crate) async fn delete(
     pool: &Pool,
     table: &Table,
@@ -52,7 +57,8 @@ pub(crate) async fn delete(
         Source::Item,
     )
     .await?;
-    change.apply(pool, &mut Consumed::default()).await;
+    let cause = Cause::Expiry;
+    Change { cause, ..change }.apply(pool, &mut Consumed::default()).await;
     Ok(())
 }
 
@@ -74,7 +80,7 @@ fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Op
 }
 
 pub(super) fn needs_old_attributes(table: &Table) -> bool {
-    !table.indexes.is_empty() || table.ttl_attributes().next().is_some()
+    !table.indexes.is_empty() || table.ttl_attributes().next().is_some() || table.stream_topic().is_some()
 }
 
 impl<'a> Image<'a> {
@@ -125,10 +131,11 @@ impl<'a> Change<'a> {
             old,
             new,
             entries,
+            cause: Cause::Request,
         })
     }
 
-    /// What the item and its entries add to the job's writes, at most.
+    /// What the item, its entries and its stream record add to the job's writes, at most.
     pub(super) fn bytes(&self) -> usize {
         let record =
             |name: &Name, value: Option<&StoredItem>| ITEM_BYTES + name.len() + value.map_or(0, |value| value.0.len());
@@ -136,7 +143,13 @@ impl<'a> Change<'a> {
             old.as_ref().map_or(0, |(name, _)| record(name, None))
                 + new.as_ref().map_or(0, |(name, entry)| record(name, Some(entry)))
         });
-        record(self.name, self.new.map(|new| new.stored)) + entries.sum::<usize>()
+        let [old, new] = [self.old, self.new].map(|image| record(self.name, image.map(|image| image.stored)));
+        // The keys of a stream record are no longer than its item.
+        let of_stream = self
+            .table
+            .stream_topic()
+            .map_or(0, |_| old + new + old.max(new).min(KEYS_BYTES_MAX));
+        new + entries.sum::<usize>() + of_stream
     }
 
     pub(super) async fn apply(self, pool: &Pool, consumed: &mut Consumed) {
@@ -152,6 +165,9 @@ impl<'a> Change<'a> {
         }
         let [old_item, new_item] = [self.old, self.new].map(|image| Some(image?.attributes));
         ttl::on_write(pool, table, self.name, old_item, new_item);
+        if let Some(attributes) = new_item.or(old_item) {
+            streams::append(pool, table, attributes, [old, new], self.cause);
+        }
         let mut sizes = Vec::from_iter((old_size != new_size).then_some((None, old_size, new_size)));
         for (index, old, new) in self.entries {
             let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|(_, entry)| entry.size()));

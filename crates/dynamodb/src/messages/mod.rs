@@ -6,6 +6,7 @@ pub(crate) mod jobs;
 pub(crate) mod model;
 pub(crate) mod pages;
 pub(crate) mod partiql;
+pub(crate) mod streams;
 pub(crate) mod tables;
 pub(crate) mod values;
 

@@ -72,12 +72,11 @@ fixed! {
     too_many_tags: Error::validation = "Number of Tags exceed the current limit for the provided ResourceArn";
     policy_not_json: invalid_parameter = "Invalid policy document: This policy contains invalid Json";
 
-    streams_refused: Error::validation = "Torc's tables have no streams; leave StreamSpecification out, and to find \
-        changes, Query an index on the time of the change";
+    restore_is_over: Error::validation = "A later restore has begun";
     encryption_refused: Error::validation = "Torc does not encrypt tables; encrypt the nodes' disks and leave \
         SSESpecification out, or set dynamodb.lenient to have it stored without effect";
-    recovery_refused: Error::validation = "Torc has no point-in-time recovery; use `torc export`, or set \
-        dynamodb.lenient to have the setting stored without effect";
+    recovery_refused: Error::validation = "Torc has no such setting; use `torc backup` and `torc restore --until`, or \
+        set dynamodb.lenient to have the setting stored without effect";
     policy_refused: Error::validation = POLICIES_REFUSED;
     policy_operation_refused: unknown_operation = POLICIES_REFUSED;
     numbers_used_up: limit_exceeded = "Too many deleted tables and indexes are still being cleared; try again later";

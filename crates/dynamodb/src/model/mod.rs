@@ -6,6 +6,7 @@ mod echo;
 mod items;
 mod report;
 mod shapes;
+mod streams;
 mod tables;
 mod types;
 
@@ -24,7 +25,7 @@ pub(crate) fn check(operation: &str, request: &Json<'_>) -> Result<()> {
 }
 
 fn input(operation: &str) -> Option<&'static Input> {
-    let mut all = items::INPUTS.iter().chain(tables::INPUTS);
+    let mut all = items::INPUTS.iter().chain(tables::INPUTS).chain(streams::INPUTS);
     all.find(|input| input.operation == operation)
 }
 

@@ -261,11 +261,11 @@ fn a_refused_operation_says_what_to_use_and_an_unknown_one_says_nothing() {
     for (target, advice) in [
         (
             "DynamoDB_20120810.CreateBackup",
-            "Torc does not serve CreateBackup. Use `torc export`",
+            "Torc does not serve CreateBackup. Use `torc backup`",
         ),
         (
-            "DynamoDBStreams_20120810.GetRecords",
-            "Torc does not serve GetRecords. Tables have no streams",
+            "DynamoDB_20120810.ImportTable",
+            "Torc does not serve ImportTable. Use `torc restore`",
         ),
     ] {
         assert_eq!(error(target).kind, ErrorKind::UnknownOperation);

@@ -14,6 +14,7 @@ use crate::operations::Compiled;
 use crate::pool::{Counts, Pool};
 use crate::reply::Reply;
 use crate::schema::{Keys, Scope, Table};
+use crate::streams::{self, View};
 use crate::tables::definition::{Definitions, NewIndex, check_schema};
 use crate::tables::describe::Description;
 use crate::tables::policy::{self, Policy};
@@ -36,6 +37,9 @@ pub(crate) struct CreateTable {
     policy: Option<String>,
 }
 
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CreateWithStream(CreateTable, View);
+
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
     let table = table_name(request)?;
     let (billing, throughput) = (Billing::of(request).unwrap_or_default(), Asked::of(request));
@@ -53,7 +57,8 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
     let local_indexes = local_indexes(request, &definitions, &keys, &mut names)?;
     let global_indexes = global_indexes(request, &definitions, billing, &mut names)?;
     let options = Options::of(request, caller)?;
-    if (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType")) {
+    let view = View::of(request)?;
+    if view.is_none() && (request.get("StreamSpecification")).is_some_and(|stream| stream.has("StreamViewType")) {
         return Err(messages::view_without_stream());
     }
     let policy = request.text("ResourcePolicy");
@@ -72,7 +77,10 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         tags: Tags::of(request)?,
         policy: policy.map(policy::checked).transpose()?,
     };
-    Request::Create(create).compiled()
+    match view {
+        Some(view) => Request::CreateWithStream(CreateWithStream(create, view)).compiled(),
+        None => Request::Create(create).compiled(),
+    }
 }
 
 fn listed<'a>(request: &'a Json<'a>, member: &str) -> Result<&'a [Json<'a>]> {
@@ -182,6 +190,26 @@ impl Task for CreateTable {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
+        self.create(pool, None).await
+    }
+}
+
+impl Task for CreateWithStream {
+    fn needs(&self) -> Vec<Need> {
+        self.0.needs()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        self.0.create(pool, Some(self.1)).await
+    }
+}
+
+impl CreateTable {
+    async fn create(&self, pool: &Pool, view: Option<View>) -> Result<Reply> {
         if self.local_indexes.len() > LOCAL_INDEXES_MAX || self.global_indexes.len() > GLOBAL_INDEXES_MAX {
             return Err(messages::malformed());
         }
@@ -200,12 +228,16 @@ impl Task for CreateTable {
             ttl: None,
             former_ttls: Vec::new(),
             is_protected: self.options.is_protected == Some(true),
+            stream: None,
         };
         for index in &self.global_indexes {
             let number = numbers::take(pool, &self.table).await?;
             table.indexes.push(index.in_scope(Scope::Global(number)));
         }
         check_schema(&table)?;
+        if let Some(view) = view {
+            streams::enable(pool, &mut table, view, &self.region).await?;
+        }
         pool.put_schema(&table);
         settings.write(pool, &table)?;
         let description = Description::new(pool, &table, &settings, Counts::default());

@@ -16,6 +16,7 @@ use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::Table;
+use crate::streams;
 use crate::tables::describe::Description;
 use crate::tables::settings::Settings;
 use crate::tables::{Request, existing, need, numbers, table_name};
@@ -40,22 +41,27 @@ impl Task for DeleteTable {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let table = existing(pool, &self.table).await?;
+        let mut table = existing(pool, &self.table).await?;
         if table.is_protected {
             return Err(messages::protected());
         }
-        pool.delete_schema(&table.name);
-        if active(Mutant::DroppedItemsKept) {
-            numbers::free(pool, table.number);
-        } else {
-            numbers::give_up(pool, table.number, table.ttl_attributes().cloned().collect()).await?;
-        }
-        for (number, _) in table.global_indexes() {
-            numbers::give_up(pool, number, Vec::new()).await?;
-        }
+        remove(pool, &mut table).await?;
         let brief = || (Reply::new().with("TableName", &table.name)).with("TableStatus", "DELETING");
         Ok(Reply::new().with("TableDescription", describe(pool, &table).await.unwrap_or_else(brief)))
     }
+}
+
+pub(super) async fn remove(pool: &Pool, table: &mut Table) -> Result<()> {
+    pool.delete_schema(&table.name);
+    if active(Mutant::DroppedItemsKept) {
+        numbers::free(pool, table.number);
+    } else {
+        numbers::give_up(pool, table.number, table.ttl_attributes().cloned().collect()).await?;
+    }
+    for (number, _) in table.global_indexes() {
+        numbers::give_up(pool, number, Vec::new()).await?;
+    }
+    streams::disable(pool, table).await
 }
 
 /// The tables whose DeleteTable was aborted while it read their settings and counts.

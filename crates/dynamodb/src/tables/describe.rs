@@ -102,7 +102,7 @@ impl Task for Describe {
 }
 
 /// Seconds since 1970.
-pub(super) fn date(ms: u64) -> f64 {
+pub(crate) fn date(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }
 
@@ -174,6 +174,7 @@ impl<'a> Description<'a> {
             .with_some("TableThroughputModeSummary", billing("TableThroughputMode"))
             .with_some("TableClassSummary", class)
             .with_some("SSEDescription", encryption)
+            .and(&(self.table.stream.as_ref()).map_or_else(Reply::new, |stream| stream.describe(&self.arn())))
     }
 
     fn index(&self, index: &Index) -> Reply {
@@ -214,7 +215,7 @@ impl<'a> Description<'a> {
     }
 }
 
-fn key_schema(keys: &Keys) -> Vec<Reply> {
+pub(crate) fn key_schema(keys: &Keys) -> Vec<Reply> {
     let partition = keys.partition.iter().map(|key| (key, "HASH"));
     let all = partition.chain(keys.sort.iter().map(|key| (key, "RANGE")));
     all.map(|(key, kind)| Reply::new().with("AttributeName", &key.name).with("KeyType", kind))

@@ -69,10 +69,8 @@ impl<'a> Listing<'a> {
     async fn next(&mut self, pool: &Pool) -> Result<Option<(String, Bytes)>> {
         while let Some((name, record)) = self.schemas.next(&pool.tx).await {
             let table = str::from_utf8(names::rest(&name)).map_err(|_| damaged())?;
-            let covers =
-                |names: &TableNames| table == names.text || (names.is_prefix && table.starts_with(&names.text));
             pool.tx.work(self.visible.map_or(0, |visible| visible.len() / 64)).await;
-            if self.visible.is_none_or(|visible| visible.iter().any(covers)) {
+            if TableNames::are_covering(self.visible, table) {
                 return Ok(Some((table.into(), record)));
             }
         }

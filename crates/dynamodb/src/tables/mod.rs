@@ -9,13 +9,16 @@ mod inert;
 mod list;
 pub(crate) mod numbers;
 mod policy;
+mod restore;
 mod settings;
 mod tags;
 mod throughput;
 mod time_to_live;
 mod update;
 
+pub(crate) use describe::{date, key_schema};
 pub use list::inventory;
+pub use restore::{Restore, RestoreStep, Schemas};
 
 use crate::arn;
 use crate::caller::{Access, Need};
@@ -69,6 +72,9 @@ tasks! {
         Tags(tags::UpdateTags),
         Policy(policy::UpdatePolicy),
         Backups(inert::UpdateBackups),
+        CreateWithStream(create::CreateWithStream),
+        UpdateWithStream(update::UpdateWithStream),
+        Restore(restore::Restore),
     }
 }
 

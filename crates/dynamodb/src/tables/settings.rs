@@ -146,8 +146,5 @@ fn refuse_missing_features(request: &Json<'_>) -> Result<()> {
     if let Some(member) = ["VectorIndexes", "VectorIndexUpdates"].into_iter().find(is_asked_for) {
         return Err(messages::vectors_refused(member));
     }
-    match request.get("StreamSpecification") {
-        Some(stream) if stream.bool("StreamEnabled") == Some(true) => Err(messages::streams_refused()),
-        _ => Ok(()),
-    }
+    Ok(())
 }

@@ -13,6 +13,7 @@ use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::{Index, Scope, Table};
+use crate::streams::{self, View};
 use crate::sweep::chores;
 use crate::tables::definition::{Definitions, NewIndex, check_schema, index_name, repeated};
 use crate::tables::describe::Description;
@@ -32,12 +33,16 @@ pub(crate) struct UpdateTable {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct UpdateWithStream(UpdateTable, View);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum IndexChange {
     Create(NewIndex),
     Delete(String),
 }
 
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
+    let view = View::of(request)?;
     let mut update = UpdateTable {
         table: table_name(request)?,
         billing: Billing::of(request),
@@ -45,9 +50,9 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
         index_throughputs: Vec::new(),
         index_change: None,
         options: Options::of(request, caller)?,
-        disables_stream: request.has("StreamSpecification"),
+        disables_stream: request.has("StreamSpecification") && view.is_none(),
     };
-    check_members(request)?;
+    check_members(request, update.disables_stream)?;
     if update.billing == Some(Billing::Provisioned) && update.throughput.provisioned.is_none() {
         return Err(messages::update_not_provisioned());
     }
@@ -56,11 +61,14 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compile
     if update.index_change.is_some() && update.throughput.provisioned.is_some() && update.billing.is_none() {
         return Err(messages::index_with_throughput());
     }
-    Request::Update(update).compiled()
+    match view {
+        Some(view) => Request::UpdateWithStream(UpdateWithStream(update, view)).compiled(),
+        None => Request::Update(update).compiled(),
+    }
 }
 
 /// Something must change, and some settings only alone.
-fn check_members(request: &Json<'_>) -> Result<()> {
+fn check_members(request: &Json<'_>, disables_stream: bool) -> Result<()> {
     let alone = [
         ("SSESpecification", "Server-Side Encryption"),
         ("TableClass", "TableClass"),
@@ -81,7 +89,7 @@ fn check_members(request: &Json<'_>) -> Result<()> {
         (0, _) => Err(messages::nothing_to_update()),
         _ if index_updates == Some(0) => Err(messages::empty_list("GlobalSecondaryIndexUpdates")),
         (2.., Some((_, setting))) => Err(messages::not_alone(setting)),
-        _ if has_view => Err(messages::view_of_disabled_stream()),
+        _ if has_view && disables_stream => Err(messages::view_of_disabled_stream()),
         _ => Ok(()),
     }
 }
@@ -183,11 +191,34 @@ impl Task for UpdateTable {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
+        self.update(pool, None).await
+    }
+}
+
+impl Task for UpdateWithStream {
+    fn needs(&self) -> Vec<Need> {
+        self.0.needs()
+    }
+
+    fn mode(&self) -> Mode {
+        Mode::Write
+    }
+
+    async fn run(&self, pool: &Pool) -> Result<Reply> {
+        self.0.update(pool, Some(self.1)).await
+    }
+}
+
+impl UpdateTable {
+    async fn update(&self, pool: &Pool, view: Option<View>) -> Result<Reply> {
         let (mut table, now_ms) = (existing(pool, &self.table).await?, pool.tx.moment().wall_ms);
-        if self.disables_stream {
-            return Err(messages::no_stream(&table.name));
-        }
         let mut settings = Settings::read(pool, &table).await?;
+        match (view, self.disables_stream) {
+            (Some(view), _) => streams::enable(pool, &mut table, view, &settings.region).await?,
+            (None, true) if table.stream_topic().is_none() => return Err(messages::no_stream(&table.name)),
+            (None, true) => streams::disable(pool, &mut table).await?,
+            (None, false) => {}
+        }
         if self.options.ends_encryption() && settings.encryption_key.is_none() {
             return Err(messages::already_unencrypted());
         }

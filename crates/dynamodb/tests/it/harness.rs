@@ -20,7 +20,11 @@ pub struct Db {
 impl Db {
     /// The status and the body; null if that is empty.
     pub fn send(&mut self, operation: &str, request: &Value, caller: &Caller<'_>) -> (u16, Value) {
-        let target = format!("DynamoDB_20120810.{operation}");
+        let is_of_streams = ["ListStreams", "DescribeStream", "GetShardIterator", "GetRecords"].contains(&operation);
+        let target = format!(
+            "DynamoDB{}_20120810.{operation}",
+            if is_of_streams { "Streams" } else { "" }
+        );
         let response = self.pool.request(&target, request.to_string().as_bytes(), caller);
         let body = (!response.body.is_empty()).then(|| serde_json::from_slice(&response.body).expect("JSON"));
         (response.status, body.unwrap_or_default())

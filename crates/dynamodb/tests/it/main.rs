@@ -15,6 +15,7 @@ mod partiql;
 mod partiql_batches;
 mod partiql_errors;
 mod retries;
+mod streams;
 mod tables;
 mod tables_model;
 mod tables_settings;

@@ -146,7 +146,7 @@ fn a_wrong_definition_gets_the_error_of_aws_and_creates_nothing() {
         (json!({"OnDemandThroughput": {"MaxWriteRequestUnits": -1}}), "for table is outside of valid range"),
         (json!({"WarmThroughput": {"ReadUnitsPerSecond": 1}}), "#on-demand-capacity-mode-initial"),
         (with(provisioned, json!({"OnDemandThroughput": {"MaxReadRequestUnits": 1}})), "BillingMode is PROVISIONED."),
-        (json!({"StreamSpecification": {"StreamEnabled": true}}), "Query an index on the time of the change"),
+        (json!({"StreamSpecification": {"StreamEnabled": true}}), "must be specified when StreamEnabled is true"),
         (json!({"GlobalTableSourceArn": ARN}), "add nodes to the cluster for more replicas"),
     ];
     let mut db = Db::default();

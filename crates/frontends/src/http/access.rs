@@ -122,13 +122,17 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::ShowBucket if allows(rights, Need::Monitor).is_ok() => Need::Monitor,
         // An index has the grants of its table.
         E::ShowBucket => Need::Read(bucket.split_once('/').map_or(bucket, |(table, _)| table)),
-        E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect => Need::Read(bucket),
+        E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect | E::Watch => Need::Read(bucket),
         E::ExportRecords | E::ExportRecord => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
         E::ImportRecord | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
-        E::Cluster | E::MayStop | E::Ring | E::Partitions | E::Stats | E::Slow => Need::Monitor,
+        E::Cluster | E::MayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => Need::Monitor,
         E::SetDatabases | E::Plan | E::Change | E::Abort | E::PlanRescue | E::Rescue => Need::Admin,
+        // A restore of users is checked once its body is read.
+        E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {
+            Need::Admin
+        }
         E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,
         E::Rotate | E::PlanSecure | E::Secure => Need::Security,

@@ -18,7 +18,8 @@ impl BucketsView {
     /// All buckets of a catalog, which does not know the tables.
     #[must_use]
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
-        let mut buckets = Vec::from_iter(catalog.iter().map(|bucket| BucketView::of(bucket, ring)));
+        let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
+        let mut buckets = Vec::from_iter(shown.map(|bucket| BucketView::of(bucket, ring)));
         let pool = buckets.extract_if(.., |bucket| bucket.name == POOL).next();
         Self {
             buckets,

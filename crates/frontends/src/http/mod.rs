@@ -5,6 +5,7 @@
 mod access;
 mod admin;
 pub mod api;
+mod backups;
 mod batch;
 mod cluster;
 mod consistent;
@@ -28,6 +29,7 @@ mod route;
 mod security;
 mod table;
 mod warnings;
+pub mod watch;
 
 #[cfg(test)]
 mod tests;
@@ -39,6 +41,7 @@ pub use api::{
     QueuesView, RescueRequest, RescueView, RingView, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView,
     TransferView, WaitView,
 };
+pub use backups::BackupRequest;
 pub use cluster::{BucketChange, Order, may_stop};
 pub use dates::rfc3339;
 pub use inspect::inspect_context;

@@ -92,7 +92,7 @@ pub(crate) fn list(bucket: &str, query: Query, request: &Request<'_>) -> Result<
     let bucket = request.bucket(bucket)?;
     let options = query.options()?;
     let limit = query.limit();
-    let seal = request.seals.of_key(&bucket.name, &query.key);
+    let seal = request.seals.of_key(&bucket.sealed_name(), &query.key);
     let command = Command::List(List {
         bucket: bucket.id,
         key: query.key,
@@ -117,7 +117,7 @@ pub(crate) fn keys(
     let bucket = request.bucket(bucket)?;
     let options = query.options()?;
     let want = want(query.limit());
-    let seal = request.seals.of_bucket(&bucket.name);
+    let seal = request.seals.of_bucket(&bucket.sealed_name());
     let start = if query.start.is_empty() {
         KeysStart::Beginning
     } else {
@@ -249,7 +249,7 @@ pub(crate) fn target(bucket: &Bucket, key: &str, sort: Bytes) -> Result<Target, 
 }
 
 /// The one value of a header.
-fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a HeaderValue>, Problem> {
+pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a HeaderValue>, Problem> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();
     if values.next().is_some() {

@@ -48,6 +48,8 @@ pub enum Code {
     ChangeRefused,
     /// Another owner holds the lock.
     LockHeld,
+    /// The change feed does not have all changes after a revision.
+    RevisionGone,
     /// A condition does not hold, or a token does not hold its lock.
     PreconditionFailed,
     /// The value is longer than its bucket allows.
@@ -71,7 +73,7 @@ pub enum Code {
 }
 
 impl Code {
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::BadRequest,
         Self::BadContext,
         Self::Unauthenticated,
@@ -88,6 +90,7 @@ impl Code {
         Self::RingChanged,
         Self::ChangeRefused,
         Self::LockHeld,
+        Self::RevisionGone,
         Self::PreconditionFailed,
         Self::ValueTooLarge,
         Self::KeyTooLarge,
@@ -120,6 +123,7 @@ impl Code {
             Self::RingChanged => "ring_changed",
             Self::ChangeRefused => "change_refused",
             Self::LockHeld => "lock_held",
+            Self::RevisionGone => "revision_gone",
             Self::PreconditionFailed => "precondition_failed",
             Self::ValueTooLarge => "value_too_large",
             Self::KeyTooLarge => "key_too_large",
@@ -147,6 +151,7 @@ impl Code {
             | Self::RingChanged
             | Self::LockHeld
             | Self::ChangeRefused => StatusCode::CONFLICT,
+            Self::RevisionGone => StatusCode::GONE,
             Self::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
             Self::ValueTooLarge | Self::KeyTooLarge | Self::BodyTooLarge | Self::ResultTooLarge => {
                 StatusCode::PAYLOAD_TOO_LARGE

@@ -60,6 +60,12 @@ pub enum Parameter {
     BucketOrDefault,
     /// `samples`: how many of the newest.
     Samples,
+    /// `key` of a watch.
+    WatchedKey,
+    /// `prefix` of a watch's keys.
+    WatchedPrefix,
+    /// `from`: a revision.
+    From,
 }
 
 impl Parameter {
@@ -75,8 +81,9 @@ impl Parameter {
             Self::Ttl => "ttl",
             Self::TimeoutMs => "timeout_ms",
             Self::Blind => "blind",
-            Self::Key => "key",
-            Self::Prefix => "prefix",
+            Self::Key | Self::WatchedKey => "key",
+            Self::From => "from",
+            Self::Prefix | Self::WatchedPrefix => "prefix",
             Self::StartSort | Self::StartCursor => "start",
             Self::Limit => "limit",
             Self::Bucket | Self::BucketOrDefault => "bucket",
@@ -109,6 +116,9 @@ impl Parameter {
             | Self::Node
             | Self::BucketOrDefault
             | Self::Samples
+            | Self::WatchedKey
+            | Self::WatchedPrefix
+            | Self::From
             | Self::Limit => false,
         }
     }
@@ -117,8 +127,9 @@ impl Parameter {
     #[must_use]
     pub fn shape(self) -> String {
         match self {
-            Self::Sort | Self::Prefix | Self::StartSort => "percent-encoded bytes".into(),
-            Self::Key => "percent-encoded bytes, 1 to 2,048 of them".into(),
+            Self::From => "the revision of a read, a listing or an event".into(),
+            Self::Sort | Self::Prefix | Self::WatchedPrefix | Self::StartSort => "percent-encoded bytes".into(),
+            Self::Key | Self::WatchedKey => "percent-encoded bytes, 1 to 2,048 of them".into(),
             Self::R | Self::W => "1 to 9, or one, quorum, all, local_one, local_quorum, each_quorum".into(),
             Self::Strict | Self::Stale | Self::Blind => "true or false".into(),
             Self::Consistency => "eventual, quorum or strong".into(),
@@ -173,6 +184,7 @@ pub(crate) struct Query {
     pub owner: Bytes,
     pub token: u64,
     pub node: Option<String>,
+    pub from: Option<u64>,
 }
 
 impl Query {
@@ -273,13 +285,14 @@ impl Query {
         };
         match parameter {
             Parameter::Sort => self.sort = bytes()?,
-            Parameter::Prefix => self.prefix = bytes()?,
+            Parameter::From => self.from = Some(revision(value).ok_or_else(bad)?),
+            Parameter::Prefix | Parameter::WatchedPrefix => self.prefix = bytes()?,
             Parameter::StartSort => self.start = bytes()?,
             Parameter::StartCursor => {
                 self.start = URL_SAFE_NO_PAD.decode(value).map_err(|_| bad())?.into();
             }
-            Parameter::Key | Parameter::Owner if value.is_empty() => return Err(bad()),
-            Parameter::Key => self.key = bytes()?,
+            Parameter::Key | Parameter::WatchedKey | Parameter::Owner if value.is_empty() => return Err(bad()),
+            Parameter::Key | Parameter::WatchedKey => self.key = bytes()?,
             Parameter::Owner => self.owner = bytes()?,
             Parameter::TtlMs => self.ttl_ms = number(value, TTL_SECONDS_MAX * 1_000).ok_or_else(bad)?,
             Parameter::Token => self.token = number(value, i64::MAX as u64).ok_or_else(bad)?,
@@ -321,6 +334,11 @@ fn number(text: &str, max: u64) -> Option<u64> {
     let is_digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let number = is_digits.then(|| text.parse::<u64>().ok())??;
     (1..=max).contains(&number).then_some(number)
+}
+
+/// That of an empty bucket is 0.
+pub(crate) fn revision(text: &str) -> Option<u64> {
+    number(text, i64::MAX as u64).or((text == "0").then_some(0))
 }
 
 fn boolean(text: &str) -> Option<bool> {

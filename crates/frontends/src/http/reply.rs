@@ -30,6 +30,8 @@ pub(crate) mod names {
     pub(crate) static TORC_EXPIRES: HeaderName = HeaderName::from_static("torc-expires");
     /// The client's id of a put or delete, answered back.
     pub(crate) static TORC_REQUEST_ID: HeaderName = HeaderName::from_static("torc-request-id");
+    /// The revision of a consistent bucket at a read.
+    pub(crate) static TORC_REVISION: HeaderName = HeaderName::from_static("torc-revision");
     /// The request may not mean what its sender meant.
     pub(crate) static TORC_WARNING: HeaderName = HeaderName::from_static("torc-warning");
 }

@@ -18,6 +18,7 @@ use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::http::admin::parse_pace;
 use crate::http::api::{FaultSet, SAMPLES_MAX};
+use crate::http::backups::BackupRequest;
 use crate::http::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
 use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
@@ -25,7 +26,8 @@ use crate::http::rendering::Rendering;
 use crate::http::reply::{HttpReply, names};
 use crate::http::security::SecurityRequest;
 use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
-use crate::http::{access, batch, consistent, object, openapi, percent, plan};
+use crate::http::watch::Watch;
+use crate::http::{access, backups, batch, consistent, object, openapi, percent, plan};
 
 /// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
@@ -43,6 +45,8 @@ pub enum Route {
     Buckets,
     /// The `BucketView` of a table or a global index, by its name as a bucket.
     Table(String),
+    /// A stream of changes.
+    Watch(Watch),
     /// An answer at once.
     Answer(HttpReply),
 }
@@ -60,6 +64,8 @@ pub enum NodeRequest {
     Order(Box<Order>),
     /// Something about users, certificate authorities or securing the cluster.
     Security(Box<SecurityRequest>),
+    /// Something about backups.
+    Backup(Box<BackupRequest>),
     /// A GET of this target, at the member of this name.
     Relay { node: String, target: String },
     /// `RingView::of`.
@@ -227,7 +233,7 @@ impl Request<'_> {
 
     /// The seal of contexts of a record.
     pub(crate) fn seal(&self, bucket: &Bucket, target: &Target) -> Seal {
-        self.seals.of_key(&bucket.name, &target.key).over(&target.sort)
+        self.seals.of_key(&bucket.sealed_name(), &target.key).over(&target.sort)
     }
 }
 
@@ -288,6 +294,7 @@ fn dispatch(
     let (user, body) = (bucket, &request.body[..]);
     let security = |request| Route::Node(NodeRequest::Security(Box::new(request)));
     let order = |order| Route::Node(NodeRequest::Order(Box::new(order)));
+    let backup = |request| Route::Node(NodeRequest::Backup(Box::new(request)));
     Ok(match operation.endpoint {
         Endpoint::GetValue => Route::Command(plan::get(bucket, key, query, &request)?),
         Endpoint::PutValue => Route::Command(plan::put(bucket, key, query, &request)?),
@@ -301,6 +308,7 @@ fn dispatch(
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
             return Err(plan::needs_agreement("a lock", &*request.bucket(bucket)?));
         }
+        Endpoint::Watch => Watch::route(bucket, query, &request)?,
         Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {
@@ -331,6 +339,13 @@ fn dispatch(
         Endpoint::PlanSecure => security(SecurityRequest::PlanSecure),
         Endpoint::Secure => security(SecurityRequest::Secure(object::read(body, "a request to secure")?)),
         Endpoint::ShowSecurity => security(SecurityRequest::ShowNode),
+        Endpoint::ShowBackup => backup(BackupRequest::Show),
+        Endpoint::BeginBackup => backup(BackupRequest::Begin(object::read(body, "a request for a backup")?)),
+        Endpoint::CancelBackup => backup(BackupRequest::Cancel),
+        Endpoint::ListBackups => backup(BackupRequest::List),
+        Endpoint::VerifyBackup => backup(BackupRequest::Verify(object::read(body, "a request to verify")?)),
+        Endpoint::PlanRestore => backup(BackupRequest::PlanRestore(backups::restore(&request)?)),
+        Endpoint::Restore => backup(BackupRequest::Restore(backups::restore(&request)?)),
         Endpoint::MayStop => Route::Node(NodeRequest::MayStop),
         Endpoint::Cluster => Route::Node(NodeRequest::Cluster),
         Endpoint::Ring => {

@@ -124,7 +124,11 @@ impl Call<'_> {
     /// NOBUCKET.
     pub(crate) fn seal(&mut self) -> Result<Seal, Refused> {
         let bucket = Arc::clone(self.bucket()?);
-        Ok(self.host.seals().of_key(&bucket.name, self.args.at(1)).over(b""))
+        Ok(self
+            .host
+            .seals()
+            .of_key(&bucket.sealed_name(), self.args.at(1))
+            .over(b""))
     }
 
     /// Where and how the command runs.

@@ -30,7 +30,7 @@ pub(crate) const SPECS: &[Spec] = &[
 ];
 
 /// What TYPE answers.
-pub(crate) fn type_name(kind: Kind) -> &'static str {
+pub fn type_name(kind: Kind) -> &'static str {
     ["string", "hash", "list", "set", "zset", "stream"][kind as usize]
 }
 

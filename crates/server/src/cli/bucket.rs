@@ -115,7 +115,7 @@ pub fn pair(text: &str) -> Result<(String, u32), String> {
     pair.ok_or_else(|| "write a name, `=` and a number".into())
 }
 
-fn placement(text: &str) -> Result<PlacementView, String> {
+pub fn placement(text: &str) -> Result<PlacementView, String> {
     if text == "spread" {
         return Ok(PlacementView::Named(text.into()));
     }

@@ -14,6 +14,8 @@ use crate::http_client::{Connection, Credentials, Endpoint, SendError};
 
 /// Longer than any deadline a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
+/// A watch gets an event every 5 s, and a failure within 20 s.
+const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
 /// The timeout of a liveness probe.
 const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -115,6 +117,14 @@ impl Client {
                 }
             }
         })
+    }
+
+    /// The next line of the events that the last answer has begun; `None` if they have ended, or the node is silent.
+    pub fn next_line(&mut self) -> Option<String> {
+        let line = self
+            .runtime
+            .block_on(self.connection.as_mut()?.next_line(EVENT_TIME_MAX))?;
+        Some(String::from_utf8_lossy(&line).into_owned())
     }
 
     /// One request without a key, on a connection of its own, inside a running program.

@@ -46,7 +46,7 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
     let bucket = percent::encode(args.bucket.as_bytes());
     let mut left = args.limit.unwrap_or(u64::MAX);
     let mut start = args.start.clone();
-    let mut gathered = Vec::new();
+    let (mut gathered, mut revision) = (Vec::new(), None);
     while left > 0 {
         let [strict, timeout] = args.sureness.pairs();
         let pairs = [
@@ -63,6 +63,8 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
         let what = if args.key.is_some() { "kv" } else { "keys" };
         let target = format!("/v1/{what}/{bucket}{}", percent::query(&pairs));
         let page = session.json_of(&target)?;
+        // A watch from that of the first page misses nothing that has changed during the listing.
+        revision = revision.or(page.get("revision").cloned());
         let items = page["items"].as_array().cloned().unwrap_or_default();
         left = left.saturating_sub(items.len() as u64);
         if session.json {
@@ -81,7 +83,9 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
         }
     }
     if session.json {
-        print_line(&json!({"items": gathered, "next": start}).to_string());
+        let mut all = json!({"items": gathered, "next": start});
+        revision.into_iter().for_each(|revision| all["revision"] = revision);
+        print_line(&all.to_string());
     }
     Ok(())
 }

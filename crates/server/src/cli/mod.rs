@@ -2,6 +2,7 @@
 
 mod address;
 mod admin;
+mod backup;
 #[cfg(target_os = "linux")]
 pub mod bench;
 mod bucket;
@@ -41,6 +42,7 @@ mod tls;
 pub mod token;
 mod user;
 mod values;
+mod watch;
 mod wrong_port;
 
 use std::path::PathBuf;
@@ -159,6 +161,8 @@ pub enum Command {
     Delete(delete::DeleteArgs),
     /// List the keys of a bucket, or the sort keys of one key
     List(list::ListArgs),
+    /// Print the changes of a consistent bucket as they happen
+    Watch(watch::WatchArgs),
     /// Show, create, change and drop buckets
     #[command(subcommand)]
     Bucket(bucket::BucketCommand),
@@ -179,7 +183,12 @@ pub enum Command {
     Admin(admin::AdminArgs),
     /// Show what each replica holds for a key, or what is inside a context
     Inspect(inspect::InspectArgs),
-    /// Write the records of a bucket or a table, or of all, as JSON lines: a backup
+    /// Make, list and verify backups
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
+    /// Bring buckets and tables back from a backup
+    Restore(backup::restore::RestoreArgs),
+    /// Write the records of a bucket or a table, or of all, as JSON lines
     Export(export::ExportArgs),
     /// Merge exported records into a bucket or a table
     Import(import::ImportArgs),
@@ -331,6 +340,9 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Command::Console(args) => console::run(&args, &mut session),
         Command::Admin(args) => admin::run(&args, &mut session),
         Command::Inspect(args) => inspect::run(&args, &mut session),
+        Command::Watch(args) => watch::run(&args, &mut session),
+        Command::Backup(command) => backup::run(command, &mut session),
+        Command::Restore(args) => backup::restore::run(args, &mut session),
         Command::Export(args) => export::run(&args, &mut session),
         Command::Import(args) => import::run(&args, &mut session),
         Command::Load(args) => load::run(&args, &mut session),

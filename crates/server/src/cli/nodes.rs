@@ -111,6 +111,12 @@ impl Nodes {
         Err(refusal.unwrap_or_else(|| none_answered(&silences, self.endpoint())))
     }
 
+    /// The next line of the events that the last call has begun.
+    pub fn next_line(&mut self) -> Result<String, Failure> {
+        let line = self.client.next_line();
+        line.ok_or_else(|| Failure::local("connection_lost", format!("{} has ended the watch", self.endpoint())))
+    }
+
     fn pass_over(&self, at: usize, why: &str) {
         let List { addresses, current, .. } = &*self.list;
         let next = (at + 1) % addresses.len();

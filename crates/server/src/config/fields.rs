@@ -5,65 +5,8 @@ use torc_core::base::limits::{PARTITIONS_MAX, PARTITIONS_MIN};
 use torc_core::cluster::handshake::BASE_PORT_MAX;
 
 use super::Allow;
-
-/// A field's type and range.
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Kind {
-    /// Any text.
-    Text,
-    /// An integer in this inclusive range.
-    Number(i64, i64),
-    /// A size in bytes, with or without a unit, in this range.
-    Size(u64, u64),
-    /// `true` or `false`.
-    Flag,
-    /// One of these words.
-    Choice(&'static [&'static str]),
-    /// A quorum, by number or by name.
-    Quorum,
-    /// A list of `host:port`.
-    Addresses,
-    /// A list of host names, without ports.
-    Hosts,
-    /// A list of plain words.
-    Names,
-    /// A list of some of these words.
-    Choices(&'static [&'static str]),
-    /// A list of what a certificate can name: host names, perhaps with a wildcard, and IP addresses.
-    Subjects,
-    /// A list of the origins of web pages.
-    Origins,
-}
-
-/// One field.
-#[derive(Clone, Copy, Debug)]
-pub struct Field {
-    /// Its path: `name`, `limits.connections_max`.
-    pub name: &'static str,
-    /// What it may hold.
-    pub kind: Kind,
-    /// Its default, as it would be written; empty if there is none.
-    #[cfg_attr(
-        not(test),
-        expect(dead_code, reason = "a test holds docs/reference/configuration.md against it")
-    )]
-    pub default: &'static str,
-    /// Its description in the manual, in Markdown.
-    #[cfg_attr(
-        not(test),
-        expect(dead_code, reason = "a test holds docs/reference/configuration.md against it")
-    )]
-    pub meaning: &'static str,
-}
-
-pub(super) const fn field(name: &'static str, kind: Kind, default: &'static str, meaning: &'static str) -> Field {
-    Field {
-        name,
-        kind,
-        default,
-        meaning,
-    }
-}
+pub(super) use super::field::field;
+pub use super::field::{Field, Kind};
 
 pub(super) const PORT: Kind = Kind::Number(1, BASE_PORT_MAX as i64);
 pub(super) const CAPACITY: Kind = Kind::Number(1, 1_000_000);
@@ -232,6 +175,13 @@ pub const FIELDS: &[Field] = &[
         "Log requests slower than this, with client, bucket and key, including Redis commands that run in parts \
          (`KEYS`, `DBSIZE`); 0 logs none",
     ),
+    field(
+        "feed_seconds",
+        Kind::Number(2, 31_536_000),
+        "86400",
+        "How long a consistent bucket keeps its [change feed](../guide/watch.md), and goes on writing it after the \
+         last watch or backup; at least twice `backup.every_hours`",
+    ),
     field("console", Kind::Flag, "true", "Serve the web console at `/console/`"),
     field(
         "allow_faults",
@@ -305,6 +255,68 @@ pub const FIELDS: &[Field] = &[
         Kind::Text,
         "",
         "The DNS name that both ends of such a link must have in their certificates",
+    ),
+    field(
+        "backup.to",
+        Kind::Text,
+        "",
+        "The target: a folder that all nodes share, or `s3://BUCKET/PREFIX`",
+    ),
+    field(
+        "backup.endpoint",
+        Kind::Text,
+        "",
+        "The URL of an S3 server other than AWS's",
+    ),
+    field("backup.region", Kind::Text, "us-east-1", "The region of the S3 bucket"),
+    field(
+        "backup.credentials",
+        Kind::Choice(&["file", "role"]),
+        "file",
+        "With `role`, S3's credentials are those of the machine, the pod, or the `AWS_` variables",
+    ),
+    field(
+        "backup.credentials_file",
+        Kind::Text,
+        "",
+        "A file with the lines `aws_access_key_id = …` and `aws_secret_access_key = …`",
+    ),
+    field(
+        "backup.key_file",
+        Kind::Text,
+        "",
+        "Keys, one a line: the first encrypts, all decrypt. `torc backup key FILE` makes one",
+    ),
+    field(
+        "backup.every_hours",
+        Kind::Number(0, 8_760),
+        "0",
+        "Begin a backup this often; 0: only on request",
+    ),
+    field(
+        "backup.full_every_days",
+        Kind::Number(0, 3_650),
+        "7",
+        "A backup is a full one when the last full one is this old",
+    ),
+    field(
+        "backup.keep_days",
+        Kind::Number(0, 36_500),
+        "0",
+        "Delete backups that are older, but for the last two full ones; 0 deletes nothing",
+    ),
+    field(
+        "backup.bytes_per_second",
+        Kind::Size(0, 1024 * GIB),
+        "16MiB",
+        "The pace of backups and verifications at each node; 0 for no limit",
+    ),
+    field(
+        "backup.patience_seconds",
+        Kind::Number(1, 86_400),
+        "600",
+        "How long a job waits for a bucket's quorum; it waits as long for the target, but at most two minutes a \
+         request",
     ),
     field(
         "memcached.bucket",

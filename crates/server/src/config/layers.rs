@@ -68,7 +68,7 @@ impl Layers {
         for (name, value) in table {
             match (name.as_str(), value) {
                 ("members" | "buckets", value) => self.set_list(&name, value, &origin),
-                ("clock" | "dynamodb" | "limits" | "memcached" | "scaling" | "tls", Value::Table(inner)) => {
+                ("backup" | "clock" | "dynamodb" | "limits" | "memcached" | "scaling" | "tls", Value::Table(inner)) => {
                     for (inner_name, value) in inner {
                         self.set(&format!("{name}.{inner_name}"), value, &origin);
                     }

@@ -1,10 +1,12 @@
 //! A node's configuration: `torc.toml`, the environment and flags, read into one struct and validated as a whole.
 
 mod alone;
+mod backup;
 mod buckets;
 mod cluster;
 mod directory;
 mod dynamodb;
+mod field;
 mod fields;
 pub mod home;
 mod layers;
@@ -36,6 +38,7 @@ use torc_core::model::seal::Seals;
 use torc_core::site::admission::AdmissionLimits;
 
 pub use alone::PEERS_FILE;
+pub use backup::{BackupConfig, CredentialSource};
 use buckets::BucketConfig;
 pub use cluster::peer_address;
 pub use directory::why_not_opened;
@@ -97,6 +100,7 @@ pub struct Config {
     pub log: LogTarget,
     pub log_level: String,
     pub slow_ms: u64,
+    pub feed_seconds: u64,
     pub console: bool,
     pub allow_faults: bool,
     pub insecure: bool,
@@ -105,6 +109,7 @@ pub struct Config {
     pub admin_socket: PathBuf,
     pub allow: Vec<Allow>,
     pub tls: TlsConfig,
+    pub backup: BackupConfig,
     pub dynamodb: DynamoDbConfig,
     pub memcached: MemcachedConfig,
     pub clock: ClockConfig,
@@ -203,6 +208,7 @@ impl Default for Config {
             log: LogTarget::Stderr,
             log_level: "info".into(),
             slow_ms: 1_000,
+            feed_seconds: 86_400,
             console: true,
             allow_faults: false,
             insecure: false,
@@ -211,6 +217,7 @@ impl Default for Config {
             admin_socket: PathBuf::new(),
             allow: Vec::new(),
             tls: TlsConfig::default(),
+            backup: BackupConfig::default(),
             dynamodb: DynamoDbConfig::default(),
             memcached: MemcachedConfig::default(),
             clock: ClockConfig::default(),
@@ -293,6 +300,7 @@ impl Config {
         config.resolve_security_files(&mut problems);
         config.adopt_members(&origins, &mut problems);
         config.resolve_dynamodb(&origins);
+        config.backup.resolve(&mut problems);
         config.validate(&mut problems);
         if problems.is_empty() {
             Ok(config)

@@ -22,6 +22,7 @@ const FILES: &[(&str, &[u8])] = files![
     "parts/widgets.js" "parts/table.js" "parts/chart.js" "parts/traffic.js" "parts/wheel.js" "parts/replicas.js"
     "screens/overview.js" "screens/ring.js" "screens/nodes.js" "screens/node.js" "screens/buckets.js"
     "screens/keys.js" "screens/key.js" "screens/items.js" "screens/activity.js" "screens/sign-in.js"
+    "screens/backups.js"
     "lab/screen.js" "lab/control.js" "lab/guide.js" "lab/experiments.js" "lab/watch.js"
 ];
 

@@ -7,10 +7,11 @@ mod endpoint;
 use std::io;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::header::{AUTHORIZATION, HOST};
+use bytes::{Bytes, BytesMut};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderMap, HeaderValue, Method, Request};
 use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,6 +25,9 @@ pub use endpoint::Endpoint;
 
 /// For the connection and its TLS handshake together.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// More than the event of the largest transaction.
+const LINE_BYTES_MAX: usize = 1 << 30;
 
 /// An answer, whatever its status.
 #[derive(Debug)]
@@ -68,6 +72,8 @@ pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
     host: String,
     authorization: Option<HeaderValue>,
+    /// The body of the last answer if that is a stream of events, and what has come of its next lines.
+    events: Option<(Incoming, BytesMut)>,
 }
 
 impl Connection {
@@ -113,14 +119,29 @@ impl Connection {
             sender,
             host: host.to_owned(),
             authorization,
+            events: None,
         })
     }
 
     pub fn is_closed(&self) -> bool {
-        self.sender.is_closed()
+        self.sender.is_closed() || self.events.is_some()
     }
 
-    /// Sends a request and reads its answer. A body is cut off after `answer_bytes_max`, which ends the connection.
+    /// The next line of a stream of events; `None` at its end. Waits for each part of it for up to `silence_max`.
+    pub async fn next_line(&mut self, silence_max: Duration) -> Option<BytesMut> {
+        let ((incoming, text), mut searched) = (self.events.as_mut()?, 0);
+        loop {
+            if let Some(length) = memchr::memchr(b'\n', &text[searched..]) {
+                return Some(text.split_to(searched + length + 1).split_to(searched + length));
+            }
+            searched = Some(text.len()).filter(|bytes| *bytes < LINE_BYTES_MAX)?;
+            let frame = timeout(silence_max, incoming.frame()).await.ok()??.ok()?;
+            text.extend_from_slice(&frame.into_data().unwrap_or_default());
+        }
+    }
+
+    /// Sends a request and reads its answer. A body is cut off after `answer_bytes_max`, which ends the connection. A
+    /// stream of events is left for [`Self::next_line`].
     ///
     /// # Errors
     /// [`SendError`].
@@ -141,13 +162,19 @@ impl Connection {
         }
         let request = request.body(Full::new(body))?;
         let (parts, mut incoming) = self.sender.send_request(request).await?.into_parts();
+        let is_stream = parts
+            .headers
+            .get(CONTENT_TYPE)
+            .is_some_and(|kind| kind == "text/event-stream");
         let mut body = Vec::new();
         while body.len() < answer_bytes_max
+            && !is_stream
             && let Some(frame) = incoming.frame().await
         {
             body.extend_from_slice(&frame?.into_data().unwrap_or_default());
         }
         body.truncate(answer_bytes_max);
+        self.events = is_stream.then(|| (incoming, BytesMut::new()));
         Ok(Answer {
             status: parts.status.as_u16(),
             headers: parts.headers,

@@ -58,7 +58,15 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     });
     let command = match routed {
         Ok(Route::Command(planned)) => Some(planned.command),
-        Ok(Route::Node(_) | Route::DynamoDb(..) | Route::Buckets | Route::Table(_) | Route::Answer(_)) | Err(_) => None,
+        Ok(
+            Route::Node(_)
+            | Route::DynamoDb(..)
+            | Route::Watch(_)
+            | Route::Buckets
+            | Route::Table(_)
+            | Route::Answer(_),
+        )
+        | Err(_) => None,
     };
     grants::check(access, secrets::key(number).hash, &operations, command.as_ref())
 }

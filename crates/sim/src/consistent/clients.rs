@@ -11,6 +11,7 @@ use torc_core::protocol::effect::Input;
 use crate::checkers::{Violation, bounds};
 use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate, Shape, Watch};
+use crate::consistent::feed::Readers;
 use crate::consistent::model::{KINDS, LOCK, Order, RENEW, UNLOCK};
 use crate::consistent::plan::GroupPlan;
 use crate::consistent::tracker::Tracker;
@@ -38,6 +39,7 @@ pub(crate) struct Clients {
     pub open: BTreeMap<RequestId, usize>,
     pub only_reads_at: Option<usize>,
     pub(super) tracker: Tracker,
+    pub(super) readers: Readers,
     clients: Vec<Client>,
     rng: Rng,
     reads: u64,
@@ -59,6 +61,7 @@ impl Clients {
             last_value: 0,
             only_reads_at: None,
             tracker: Tracker::new(plan.first_call_us, world),
+            readers: Readers::new(plan.first_call_us, world),
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod call;
 mod clients;
+mod feed;
 mod members;
 mod model;
 mod order;
@@ -150,7 +151,7 @@ impl<W: Workload> Run<W> {
                 Happening::Replied(request, outcome) => {
                     (self.clients).on_reply(request, &outcome, &mut self.members, &mut self.world)?;
                 }
-                Happening::HungUp(request) => self.clients.on_hung_up(request),
+                Happening::HungUp(request) => self.clients.on_hung_up(request, &self.members, &mut self.world)?,
                 Happening::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
                 _ => {}
             }

@@ -6,6 +6,7 @@ use torc_core::model::outcome::Outcome;
 use crate::checkers::Violation;
 use crate::consistent::call::{Call, Fate, JOURNAL, Shape};
 use crate::consistent::clients::Clients;
+use crate::consistent::feed::{COPIER, WATCHER};
 use crate::consistent::members::Members;
 use crate::consistent::model::{KINDS, Order};
 use crate::consistent::plan::GroupPlan;
@@ -32,7 +33,7 @@ pub(super) trait Workload: Sized {
         world: &mut World,
     ) -> Result<(), Violation>;
 
-    fn on_hung_up(&mut self, request: RequestId);
+    fn on_hung_up(&mut self, request: RequestId, members: &Members, world: &mut World) -> Result<(), Violation>;
 
     /// Makes a call, since none has founded the group so far.
     fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation>;
@@ -57,6 +58,7 @@ impl Workload for Clients {
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
         match client {
             TRACKER => self.tracker.go_on(world),
+            WATCHER | COPIER => self.readers.go_on(client, world),
             _ => self.go_on(client, wait, world),
         }
     }
@@ -71,14 +73,18 @@ impl Workload for Clients {
         if self.tracker.request == Some(request) {
             return self.tracker.end(outcome, world);
         }
+        if self.readers.end(request, Some(outcome), members, world)? {
+            return Ok(());
+        }
         let number = self.open[&request];
         self.end(request, outcome, world)?;
         shown::check_majority(&self.calls[number], members, &world.setup)?;
         shown::check_read(&self.calls[number], &mut members.records)
     }
 
-    fn on_hung_up(&mut self, request: RequestId) {
+    fn on_hung_up(&mut self, request: RequestId, members: &Members, world: &mut World) -> Result<(), Violation> {
         self.open.remove(&request);
+        self.readers.end(request, None, members, world).map(drop)
     }
 
     fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {

@@ -256,7 +256,9 @@ impl<'a> Play<'a> {
             Route::Answer(reply) => reply,
             Route::Node(NodeRequest::InspectContext(context)) => inspect_context(&context, &*self.calm.ring),
             Route::Node(request) => return Err(format!("{head} asks the shell for {request:?}")),
-            Route::DynamoDb(..) | Route::Buckets | Route::Table(_) => return Err(format!("{head} asks for a table")),
+            Route::DynamoDb(..) | Route::Watch(_) | Route::Buckets | Route::Table(_) => {
+                return Err(format!("{head} asks for a table"));
+            }
             Route::Command(planned) => {
                 let outcome = self.outcome(node, planned.command, head)?;
                 planned.rendering.reply(outcome, &*self.calm.ring)

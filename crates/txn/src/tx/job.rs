@@ -63,6 +63,11 @@ impl Tx {
         draft.replies.len() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK
     }
 
+    /// What so many bytes of writes count towards the job's limits.
+    pub fn weight_of(&self, bytes: usize) -> usize {
+        bytes << u8::from(self.state().draft.fed.is_on)
+    }
+
     /// Lets `encode` append to the job's replies. It is told how many bytes they may have, so that it can stop early,
     /// and answers false if it has. An error must end the job.
     pub fn reply(&self, encode: impl FnOnce(&mut Vec<u8>, usize) -> bool) -> Result<()> {

@@ -27,7 +27,7 @@ use crate::step::{Given, Moment, Step};
 pub use heads::Heads;
 use last_page::LastPage;
 use state::cost;
-pub(crate) use state::{State, Traces};
+pub(crate) use state::{Savepoint, State, Traces};
 pub use walk::Walk;
 
 /// The running job's access to records.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::changed::Changed;
 use crate::events::{Deleted, KeyChange, KeyEvent};
 use crate::eviction::Uses;
+use crate::feed::Fed;
 use crate::head::Head;
 use crate::limits::ITEM_BYTES;
 use crate::names::{self, Name};
@@ -32,6 +33,8 @@ pub(crate) struct State {
     pub count: Option<Count>,
     pub uses: Uses,
     pub changed: Option<Changed>,
+    /// The topic that the sweep trims next, and when it has begun to rest, or 0.
+    pub trimming: (u64, u64),
     pub memos: Vec<Rc<dyn Any>>,
     pub moment: Moment,
     pub draft: Draft,
@@ -49,6 +52,7 @@ pub(crate) struct Draft {
     /// The weight of `signals` and `published`.
     pub told_bytes: usize,
     pub events: Vec<KeyEvent>,
+    pub fed: Fed,
     pub deleted: Deleted,
     /// In a bucket with a size: the lengths of the records that it has found.
     pub lengths: BTreeMap<Name, usize>,
@@ -76,8 +80,8 @@ pub(crate) struct Draft {
 }
 
 pub(crate) struct Savepoint {
-    mark: Mark,
-    root: Root,
+    pub mark: Mark,
+    pub root: Root,
     replies_bytes: usize,
     signals: usize,
     published: usize,
@@ -106,7 +110,7 @@ impl Traces {
 impl Draft {
     #[inline]
     pub(crate) fn written_bytes(&self) -> usize {
-        self.writes.bytes() + self.told_bytes
+        (self.writes.bytes() << u8::from(self.fed.is_on)) + self.fed.bytes + self.told_bytes
     }
 
     pub(crate) fn write(&mut self, name: Name, value: Option<Bytes>) {
@@ -175,10 +179,38 @@ impl State {
 
     /// An abort will keep all that the job has done up to here.
     pub(crate) fn settle(&mut self) {
+        self.keep_all();
+        self.draft.fallback = Some(self.savepoint());
+    }
+
+    /// The same for a job that is over.
+    #[inline]
+    pub(crate) fn keep_all(&mut self) {
         if let Some(fallback) = self.draft.fallback.take() {
+            if self.draft.fed.is_on {
+                self.feed_since(&fallback);
+            }
             self.keep(fallback);
         }
-        self.draft.fallback = Some(self.savepoint());
+    }
+
+    /// New revisions are above this.
+    pub(crate) fn revision_min(&self) -> u64 {
+        self.moment.revision_min + self.root.restored.revision_min
+    }
+
+    /// Forgets all that it knew of the records: they are those of this root now.
+    pub(crate) fn begin_anew(&mut self, root: Root) {
+        let mut moment = self.moment;
+        moment.time_ms = moment.time_ms.wrapping_add(root.restored.time_shift_ms);
+        *self = Self {
+            root,
+            stored_root: self.stored_root,
+            moment,
+            draft: std::mem::take(&mut self.draft),
+            ..Self::default()
+        };
+        self.deletions.any = root.revision;
     }
 
     /// Takes back all that is not settled.

@@ -59,6 +59,12 @@ impl Writes {
         }
     }
 
+    /// What was written since the innermost open mark, each name once.
+    pub(crate) fn since(&self, mark: &Mark) -> impl Iterator<Item = (&Name, Option<&Bytes>)> + use<'_> {
+        let names = self.replaced[mark.replaced..].iter().map(|(name, _)| name);
+        names.map(|name| (name, self.get(name).flatten()))
+    }
+
     pub(crate) fn mark(&mut self) -> Mark {
         self.marks += 1;
         Mark {

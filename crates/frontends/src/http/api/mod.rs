@@ -5,6 +5,7 @@
 //! and has a default for each field that the previous release lacks. A request's type refuses unknown fields.
 
 mod activity;
+mod backups;
 mod buckets;
 mod changes;
 mod cluster;
@@ -14,6 +15,10 @@ mod status;
 mod words;
 
 pub use activity::{SAMPLES_MAX, SLOW_REQUESTS_MAX, Sample, SlowRequest, SlowView, StatsView};
+pub use backups::{
+    BackupContent, BackupJob, BackupJobKind, BackupJobState, BackupStatus, BackupView, BackupsView, NewBackup, Restore,
+    RestorePlan, Verification,
+};
 pub use buckets::{
     BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel, MoveStage, MoveView,
     PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,

@@ -82,12 +82,12 @@ impl BucketChange {
         if (settings.bytes_max > Some(0) || settings.eviction.is_some()) && !cluster.has_feature(features::KEYSPACE) {
             return Err(Problem::bad_request(Flaw::KeyspaceNotUpgraded.to_string()));
         }
-        match cluster.buckets().find(|(bucket, _)| *bucket.name == **name) {
+        match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,
                 format!("bucket '{name}' exists already; `torc bucket set` changes it"),
             )),
-            Some((old, _)) => {
+            Some(old) => {
                 let wanted = cluster.wanted_by(old.id).cloned().unwrap_or(Wanted::Copies(old.n));
                 Ok(cluster.to_adjust(self.settings.over(old)?, self.settings.wanted(wanted)?))
             }
@@ -156,7 +156,11 @@ impl BucketSettings {
         })
     }
 
-    fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
+    /// The replication that it asks for instead of this one.
+    ///
+    /// # Errors
+    /// 400 if `n` and `placement` disagree.
+    pub fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
         // Beside `n_wanted`, `n` is only what GET showed: the number of replicas at that time.
         let n = self.n_wanted.or(self.n);
         let spread = Wanted::Copies(n.unwrap_or(old.copies()));

@@ -34,7 +34,7 @@ impl BucketGroupView {
         missing.dedup();
         let (state, words) = state_of(&group, &missing, node.id(), cluster);
         Some(Self {
-            bucket: node.ring().catalog().bucket(group.bucket)?.name.to_string(),
+            bucket: node.ring().catalog().bucket(group.bucket)?.label(),
             message: format!("{state}: {words}"),
             state,
             leader: group.leader.map(|leader| name_of(cluster, leader)),

@@ -22,7 +22,7 @@ use crate::http::reply::names;
 use crate::http::route::{Planned, Request};
 use crate::http::table::Endpoint;
 pub(crate) use conditions::Conditions;
-pub(crate) use replies::{Awaited, push_result};
+pub(crate) use replies::{Awaited, failed, push_result};
 
 /// What the cursors of each listing are sealed over. Clients keep cursors across upgrades.
 const KEYS_CURSOR: &[u8] = b"TORC.KVKEYS";
@@ -60,7 +60,7 @@ impl<'a> Access<'a> {
 
     pub(crate) fn get(self, wants_json: bool) -> (Job, Awaited) {
         (
-            Operation::Get(&self.key).job(),
+            Operation::Get(&self.key).job_at_revision(),
             Awaited::Value {
                 wants_json,
                 conditions: self.conditions,
@@ -131,14 +131,14 @@ pub(crate) fn plan(
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => lock(endpoint, &access()?, query)?,
         Endpoint::ListSortKeys => return Err(no_sort_keys(bucket)),
         Endpoint::ListKeys => {
-            let seal = request.seals.of_bucket(&bucket.name).over(KEYS_CURSOR);
+            let seal = request.seals.of_bucket(&bucket.sealed_name()).over(KEYS_CURSOR);
             (
-                Operation::List(query.limit(), cursor(&seal, query)?).job(),
+                Operation::List(query.limit(), cursor(&seal, query)?).job_at_revision(),
                 Awaited::Keys(seal),
             )
         }
         Endpoint::ExportRecords => {
-            let seal = request.seals.of_bucket(&bucket.name).over(RECORDS_CURSOR);
+            let seal = request.seals.of_bucket(&bucket.sealed_name()).over(RECORDS_CURSOR);
             (
                 Operation::Export(query.limit(), cursor(&seal, query)?).job(),
                 Awaited::Records(seal),

@@ -62,10 +62,12 @@ impl Awaited {
     fn read(&self, replies: &Replies) -> Option<HttpReply> {
         let refusal = |code, text: &str| Problem::new(code, text).reply();
         match self {
-            Self::Value { wants_json, conditions } => render(replies, |found: Option<Found>| match found {
-                Some(found) => value(found, *wants_json, conditions),
-                None => refusal(Code::NotFound, "the key does not exist"),
-            }),
+            Self::Value { wants_json, conditions } => {
+                render_read(replies, |found: Option<Found>, revision| match found {
+                    Some(found) => value(found, revision, *wants_json, conditions),
+                    None => refusal(Code::NotFound, "the key does not exist"),
+                })
+            }
             Self::Write => render(replies, |Written { is_done, revision }| {
                 if is_done {
                     tagged(HttpReply::empty(StatusCode::NO_CONTENT), revision)
@@ -94,8 +96,14 @@ impl Awaited {
                 }
                 reply
             }),
-            Self::Keys(seal) => render(replies, |keys| page(keys, seal, |key: Bytes| key_item(&key))),
-            Self::Records(seal) => render(replies, |records| page(records, seal, record_item)),
+            Self::Keys(seal) => render_read(replies, |keys, revision| {
+                let mut page = page(keys, seal, |key: Bytes| key_item(&key));
+                page["revision"] = revision.to_string().into();
+                HttpReply::document(&page)
+            }),
+            Self::Records(seal) => render(replies, |records| {
+                HttpReply::document(&page(records, seal, record_item))
+            }),
         }
     }
 }
@@ -103,6 +111,17 @@ impl Awaited {
 /// `None` if the replies have an unknown form.
 fn render<T: Output>(replies: &Replies, show: impl FnOnce(T) -> HttpReply) -> Option<HttpReply> {
     Some(operations::result(replies)?.map_or_else(|refusal| refused(refusal).reply(), show))
+}
+
+/// The same for a read, which tells the revision that a watch goes on from.
+fn render_read<T: Output>(replies: &Replies, show: impl FnOnce(T, u64) -> HttpReply) -> Option<HttpReply> {
+    let (result, revision) = operations::result_at_revision(replies)?;
+    let mut reply = match result {
+        Ok(found) => show(found, revision?),
+        Err(refusal) => refused(refusal).reply(),
+    };
+    (reply.headers).extend(revision.map(|revision| (names::TORC_REVISION.clone(), revision.into())));
+    Some(reply)
 }
 
 /// Appends the result of an operation in a batch: the status and the fields that it would have by itself.
@@ -128,7 +147,7 @@ pub(crate) fn push_result(awaited: &Awaited, outcome: Outcome, bytes_max: usize,
     Some(answered)
 }
 
-fn value(found: Found, wants_json: bool, conditions: &Conditions) -> HttpReply {
+fn value(found: Found, bucket_revision: u64, wants_json: bool, conditions: &Conditions) -> HttpReply {
     let (revision, (if_match, if_none_match)) = (found.revision, conditions.revisions());
     if !if_match.is_empty() && !if_match.contains(revision) {
         return unmet(revision);
@@ -143,7 +162,9 @@ fn value(found: Found, wants_json: bool, conditions: &Conditions) -> HttpReply {
         json::push_content_type(&found.content_type, &mut body);
         body.push_str(r#","dot":null,"written_at":null"#);
         body.extend(expires.iter().map(|at| format!(r#","expires_at":"{at}""#)));
-        HttpReply::json(StatusCode::OK, body + r#"}],"tombstones":0}"#)
+        body.push_str(r#"}],"tombstones":0,"bucket_revision":""#);
+        json::push_number(bucket_revision, &mut body);
+        HttpReply::json(StatusCode::OK, body + r#""}"#)
     } else {
         HttpReply::stored(&found.content_type, found.data)
     };
@@ -175,12 +196,12 @@ fn unmet(revision: u64) -> HttpReply {
     }
 }
 
-fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Value) -> HttpReply {
+fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Value) -> Value {
     let next = listing
         .next
         .map(|cursor| URL_SAFE_NO_PAD.encode([&cursor[..], &seal.of(&cursor)[..]].concat()));
     let items: Vec<Value> = listing.items.into_iter().map(item).collect();
-    HttpReply::document(&json!({ "items": items, "next": next }))
+    json!({ "items": items, "next": next })
 }
 
 fn key_item(key: &[u8]) -> Value {
@@ -212,7 +233,7 @@ fn refused(refusal: Refusal) -> Problem {
 }
 
 /// The advice for available buckets, to ask for fewer answers, does not help here.
-fn failed(failure: Failure) -> Problem {
+pub(crate) fn failed(failure: Failure) -> Problem {
     let mut problem = Problem::from(failure);
     if let Some((needed, Answered { n, .. })) = problem.quorum {
         let advice = match problem.certainty {

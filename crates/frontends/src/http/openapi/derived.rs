@@ -10,6 +10,8 @@ use crate::http::api;
 /// The schemas by name, with those that they refer to.
 pub(super) fn all() -> Map<String, Value> {
     let mut answers = generator(SchemaSettings::draft2020_12().for_serialize());
+    answers.subschema_for::<api::BackupStatus>();
+    answers.subschema_for::<api::BackupsView>();
     answers.subschema_for::<api::BucketsView>();
     answers.subschema_for::<api::ClusterView>();
     answers.subschema_for::<api::NodeSecurity>();
@@ -17,6 +19,7 @@ pub(super) fn all() -> Map<String, Value> {
     answers.subschema_for::<api::PartitionsView>();
     answers.subschema_for::<api::PlanView>();
     answers.subschema_for::<api::RescueView>();
+    answers.subschema_for::<api::RestorePlan>();
     answers.subschema_for::<api::RingView>();
     answers.subschema_for::<api::Rotated>();
     answers.subschema_for::<api::SecurePlan>();
@@ -31,12 +34,15 @@ pub(super) fn all() -> Map<String, Value> {
     requests.subschema_for::<api::ChangeBody>();
     requests.subschema_for::<api::FaultSet>();
     requests.subschema_for::<api::GrantChange>();
+    requests.subschema_for::<api::NewBackup>();
     requests.subschema_for::<api::NewKey>();
     requests.subschema_for::<api::NewUser>();
     requests.subschema_for::<api::PaceBody>();
     requests.subschema_for::<api::RescueRequest>();
+    requests.subschema_for::<api::Restore>();
     requests.subschema_for::<api::Rotation>();
     requests.subschema_for::<api::SecureRequest>();
+    requests.subschema_for::<api::Verification>();
 
     let mut all = answers.take_definitions(true);
     // A map has no name of its own.

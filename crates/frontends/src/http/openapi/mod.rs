@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use crate::http::problem::Code;
 use crate::http::query::Parameter;
 use crate::http::reply::HttpReply;
-use crate::http::table::{Answer, Content, Operation, RESOURCES, ReplyHeader, RequestHeader, Resource, Tail};
+use crate::http::table::{Answer, Content, Endpoint, Operation, RESOURCES, ReplyHeader, RequestHeader, Resource, Tail};
 
 /// A secured node may answer any request so.
 const ACCESS_ERRORS: &[Code] = &[Code::Unauthenticated, Code::Forbidden, Code::TlsRequired];
@@ -156,7 +156,7 @@ fn of_answer(answer: &Answer) -> Value {
 fn usual_headers(content: Content) -> &'static [ReplyHeader] {
     match content {
         Content::Nothing => &[ReplyHeader::Warning],
-        Content::Json(_) | Content::Text | Content::Raw | Content::RawOr(_) => {
+        Content::Json(_) | Content::Text | Content::Events | Content::Raw | Content::RawOr(_) => {
             &[ReplyHeader::Warning, ReplyHeader::NoSniff, ReplyHeader::Sandbox]
         }
     }
@@ -167,6 +167,7 @@ fn error_headers(operation: &Operation, code: Code) -> Map<String, Value> {
     let mut headers: Map<String, Value> = usual.iter().map(|&header| reply_header(header)).collect();
     let is_about_data = operation.errors.contains(&Code::Deadline);
     headers.extend(is_about_data.then(|| reply_header(ReplyHeader::Answered)));
+    headers.extend((operation.endpoint == Endpoint::GetValue).then(|| reply_header(ReplyHeader::Revision)));
     match code {
         Code::NotFound if is_about_data => headers.extend([reply_header(ReplyHeader::Context)]),
         Code::PreconditionFailed if is_about_data => headers.extend([reply_header(ReplyHeader::ETag)]),
@@ -202,6 +203,7 @@ fn content(content: Content) -> Value {
         }),
         Content::Json(name) => json!({ "application/json": json_of(name) }),
         Content::Text => json!({ "text/*": text }),
+        Content::Events => json!({ "text/event-stream": text }),
     }
 }
 
@@ -232,6 +234,9 @@ fn about(parameter: Parameter) -> String {
         Parameter::TtlMs => "How long from now the lock holds.",
         Parameter::Owner => "Who takes the lock. The same owner gets it again, with a new token.",
         Parameter::Token => "The lock's token.",
+        Parameter::WatchedKey => "Only this key.",
+        Parameter::WatchedPrefix => "Only keys that start so.",
+        Parameter::From => "All changes after this revision; from now on if absent.",
         Parameter::Node => "The node that is to answer instead of this one, which relays the request.",
     };
     format!("{meaning} Form: {}.", parameter.shape())
@@ -251,6 +256,10 @@ fn request_header(header: RequestHeader) -> (&'static str, &'static str) {
         RequestHeader::Accept => (
             "Accept",
             "application/json alone for the JSON form; a charset may follow.",
+        ),
+        RequestHeader::LastEventId => (
+            "Last-Event-ID",
+            "The id of the last event received. It replaces `from`.",
         ),
         RequestHeader::IfExists => ("If-Match", "`*`: change the bucket, and never create it."),
         RequestHeader::IfNew => ("If-None-Match", "`*`: create the bucket, and never change it."),
@@ -273,6 +282,10 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
             "Distinct nodes whose answer counted, over n: for example 2/3.",
         ),
         ReplyHeader::ETag => ("ETag", "Consistent buckets: the key's revision, in quotes."),
+        ReplyHeader::Revision => (
+            "Torc-Revision",
+            "Consistent buckets: the bucket's revision, for a watch.",
+        ),
         ReplyHeader::Sloppy => ("Torc-Sloppy", "`true` where fallbacks counted."),
         ReplyHeader::Skipped => (
             "Torc-Skipped",
@@ -281,7 +294,7 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
         ReplyHeader::Expires => ("Torc-Expires", "When the value expires, RFC 3339."),
         ReplyHeader::RequestId => ("Torc-Request-Id", "The request's own."),
         ReplyHeader::Vary => ("Vary", "`Accept`: it chooses between the raw and the JSON form."),
-        ReplyHeader::CacheControl => ("Cache-Control", "`no-cache`, with status 300."),
+        ReplyHeader::CacheControl => ("Cache-Control", "`no-cache`, with status 300 and for a watch."),
         ReplyHeader::Sandbox => ("Content-Security-Policy", "A sandbox: browsers run no stored value."),
         ReplyHeader::NoSniff => ("X-Content-Type-Options", "`nosniff`."),
         ReplyHeader::Warning => (

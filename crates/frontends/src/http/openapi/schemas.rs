@@ -24,7 +24,10 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
         | Parameter::BucketOrDefault
         | Parameter::Owner
         | Parameter::Node
+        | Parameter::WatchedKey
+        | Parameter::WatchedPrefix
         | Parameter::Context => text(),
+        Parameter::From => json!({ "type": "integer", "minimum": 0 }),
         Parameter::TtlMs | Parameter::Token => json!({ "type": "integer", "minimum": 1 }),
         Parameter::R | Parameter::W => json!({
             "type": "string",
@@ -51,11 +54,14 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
 pub(crate) fn all() -> Map<String, Value> {
     let named = [
         ("Error", error()),
-        ("Siblings", object(&found_fields(), &[("revision", text())])),
+        (
+            "Siblings",
+            object(&found_fields(), &[("revision", text()), ("bucket_revision", text())]),
+        ),
         ("Lock", object(&[("token", whole())], &[])),
         ("Sibling", sibling()),
         ("SortKeysPage", page(&sort_key_item())),
-        ("KeysPage", page(&object(&[("key", text()), ("sort", text())], &[]))),
+        ("KeysPage", keys_page()),
         (
             "RecordsPage",
             page(&object(&[("key", text()), ("sort", text()), ("record", text())], &[])),
@@ -177,6 +183,12 @@ fn page(item: &Value) -> Value {
     object(&[("items", list(item)), ("next", text_or_null())], &[])
 }
 
+fn keys_page() -> Value {
+    let mut page = page(&object(&[("key", text()), ("sort", text())], &[]));
+    page["properties"]["revision"] = text();
+    page
+}
+
 fn batch_request() -> Value {
     let item = object(
         &[
@@ -203,7 +215,12 @@ fn batch_result() -> Value {
     let mut optional = found_fields();
     optional.extend(error_required());
     optional.extend(error_optional());
-    optional.extend([("n", whole()), ("sloppy", truth()), ("revision", text())]);
+    optional.extend([
+        ("n", whole()),
+        ("sloppy", truth()),
+        ("revision", text()),
+        ("bucket_revision", text()),
+    ]);
     object(&[("status", whole())], &optional)
 }
 

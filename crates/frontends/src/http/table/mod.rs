@@ -2,12 +2,14 @@
 //! OpenAPI document is generated from it, so the two can't disagree.
 
 mod activity;
+mod backups;
 mod cluster;
 mod dynamodb;
 mod errors;
 mod locks;
 mod resources;
 mod security;
+mod watch;
 
 use http::Method;
 use torc_core::protocol::work::Work;
@@ -30,6 +32,8 @@ pub(crate) enum Endpoint {
     ListSortKeys,
     /// The keys of a bucket.
     ListKeys,
+    /// The changes of a bucket, as they happen.
+    Watch,
     /// Several operations.
     Batch,
     /// Takes a lock.
@@ -96,6 +100,20 @@ pub(crate) enum Endpoint {
     Secure,
     /// How this node is protected.
     ShowSecurity,
+    /// The last backup, and the job that runs.
+    ShowBackup,
+    /// Begins a backup.
+    BeginBackup,
+    /// Calls the job off.
+    CancelBackup,
+    /// The backups at the target.
+    ListBackups,
+    /// Begins to verify one.
+    VerifyBackup,
+    /// What a restore would do.
+    PlanRestore,
+    /// Begins it.
+    Restore,
     /// Where a key lives.
     Ring,
     /// Where every partition of a bucket lives.
@@ -134,6 +152,14 @@ impl Endpoint {
             Self::DeleteValue => "deleteValue",
             Self::ListSortKeys => "listSortKeys",
             Self::ListKeys => "listKeys",
+            Self::Watch => "watch",
+            Self::ShowBackup => "showBackup",
+            Self::BeginBackup => "beginBackup",
+            Self::CancelBackup => "cancelBackup",
+            Self::ListBackups => "listBackups",
+            Self::VerifyBackup => "verifyBackup",
+            Self::PlanRestore => "planRestore",
+            Self::Restore => "restore",
             Self::Batch => "batch",
             Self::AcquireLock => "acquireLock",
             Self::RenewLock => "renewLock",
@@ -239,6 +265,8 @@ pub(crate) enum RequestHeader {
     IfExists,
     /// Only create a bucket.
     IfNew,
+    /// Where a watch goes on.
+    LastEventId,
 }
 
 /// A header that an answer may carry.
@@ -248,6 +276,8 @@ pub(crate) enum ReplyHeader {
     Context,
     /// The key's revision, in a consistent bucket.
     ETag,
+    /// The bucket's revision, likewise.
+    Revision,
     /// `answered/n`.
     Answered,
     /// Fallbacks counted.
@@ -282,6 +312,8 @@ pub(crate) enum Content {
     /// JSON of this schema (`openapi/schemas.rs`).
     Json(&'static str),
     Text,
+    /// Server-sent events.
+    Events,
 }
 
 /// One way to succeed.

@@ -7,8 +7,8 @@ use crate::http::problem::Code;
 use crate::http::query::Parameter as P;
 use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
 use crate::http::table::{
-    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, activity, cluster, locks,
-    security,
+    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, activity, backups, cluster,
+    locks, security, watch,
 };
 
 const WRITTEN: &[Answer] = &[Answer {
@@ -29,6 +29,7 @@ const FOUND_HEADERS: &[ReplyHeader] = &[
     ReplyHeader::ETag,
     ReplyHeader::Answered,
     ReplyHeader::Sloppy,
+    ReplyHeader::Revision,
     ReplyHeader::Expires,
     ReplyHeader::Vary,
     ReplyHeader::CacheControl,
@@ -191,7 +192,11 @@ pub(crate) static RESOURCES: &[Resource] = &[
             ],
             headers: &[],
             body: Content::Nothing,
-            answers: &[ok("A page.", LIST_HEADERS, Content::Json("KeysPage"))],
+            answers: &[ok(
+                "A page.",
+                &[ReplyHeader::Answered, ReplyHeader::Sloppy, ReplyHeader::Revision],
+                Content::Json("KeysPage"),
+            )],
             errors: READ_ERRORS,
         }],
     },
@@ -214,6 +219,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
         }],
     },
     locks::LOCK,
+    watch::WATCH,
     super::dynamodb::OPERATION,
     Resource {
         prefix: "/v1/inspect/",
@@ -341,6 +347,11 @@ pub(crate) static RESOURCES: &[Resource] = &[
     cluster::PARTITIONS,
     activity::STATS,
     activity::SLOW,
+    backups::BACKUP,
+    backups::LIST,
+    backups::VERIFY,
+    backups::PLAN_RESTORE,
+    backups::RESTORE,
     Resource {
         prefix: "/v1/status",
         tail: Tail::Nothing,

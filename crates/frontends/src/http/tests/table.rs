@@ -12,7 +12,10 @@ use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
 use crate::http::{NodeRequest, Route};
 
-const EVERY_PARAMETER: [Parameter; 21] = [
+const EVERY_PARAMETER: [Parameter; 24] = [
+    Parameter::WatchedKey,
+    Parameter::WatchedPrefix,
+    Parameter::From,
     Parameter::Samples,
     Parameter::BucketOrDefault,
     Parameter::Node,
@@ -39,6 +42,7 @@ const EVERY_PARAMETER: [Parameter; 21] = [
 fn path(resource: &Resource) -> String {
     match resource.tail {
         Tail::Nothing => resource.prefix.to_owned(),
+        Tail::Bucket if resource.prefix == "/v1/watch/" => format!("{}strong", resource.prefix),
         Tail::Bucket => format!("{}default", resource.prefix),
         Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),
         Tail::BucketAndKey => format!("{}default/some/key", resource.prefix),
@@ -51,6 +55,8 @@ fn path(resource: &Resource) -> String {
 fn good(parameter: Parameter) -> &'static str {
     match parameter {
         Parameter::Sort | Parameter::Prefix | Parameter::StartSort | Parameter::Owner | Parameter::Key => "%00a",
+        Parameter::WatchedKey | Parameter::WatchedPrefix => "%00a",
+        Parameter::From => "0",
         Parameter::R | Parameter::W => "one",
         Parameter::Strict | Parameter::Stale | Parameter::Blind => "true",
         Parameter::Consistency => "quorum",
@@ -65,9 +71,10 @@ fn good(parameter: Parameter) -> &'static str {
 
 fn bad(parameter: Parameter) -> &'static [&'static str] {
     match parameter {
-        Parameter::Sort | Parameter::Prefix | Parameter::StartSort => &["%", "%g0"],
+        Parameter::Sort | Parameter::Prefix | Parameter::WatchedPrefix | Parameter::StartSort => &["%", "%g0"],
+        Parameter::From => &["", "-1", "9223372036854775808"],
         Parameter::TtlMs | Parameter::Token => &["", "0", "-1", "9223372036854775808"],
-        Parameter::Owner | Parameter::Key => &["", "%"],
+        Parameter::Owner | Parameter::Key | Parameter::WatchedKey => &["", "%"],
         Parameter::R | Parameter::W => &["", "0", "10", "Quorum", "two", "-1", "+1"],
         Parameter::Strict | Parameter::Stale | Parameter::Blind => &["", "yes", "TRUE", "2"],
         Parameter::Consistency => &["", "linearizable", "Strong"],
@@ -100,6 +107,8 @@ fn body_of(operation: &Operation) -> Vec<u8> {
             b"{}".to_vec()
         }
         Endpoint::AddKey | Endpoint::ChangeGrants | Endpoint::Rotate | Endpoint::Secure => b"{}".to_vec(),
+        Endpoint::BeginBackup | Endpoint::VerifyBackup => b"{}".to_vec(),
+        Endpoint::PlanRestore | Endpoint::Restore => br#"{"backup":"latest","all":true}"#.to_vec(),
         Endpoint::CreateUser => b"{\"name\":\"shop\"}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
     }
@@ -134,7 +143,12 @@ fn every_row_is_routed_to_what_it_says() {
             let route = server.route(&operation.method, &target, &context, &body_of(operation));
             let is_planned = matches!(
                 route,
-                Route::Command(_) | Route::Node(_) | Route::DynamoDb(..) | Route::Buckets | Route::Table(_)
+                Route::Command(_)
+                    | Route::Watch(_)
+                    | Route::Node(_)
+                    | Route::DynamoDb(..)
+                    | Route::Buckets
+                    | Route::Table(_)
             );
             match operation.endpoint {
                 Endpoint::OpenApi => assert!(matches!(route, Route::Answer(reply) if reply.status == 200)),
@@ -159,7 +173,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (59, 59),
+        (67, 67),
         "each endpoint stands in the table once"
     );
 }

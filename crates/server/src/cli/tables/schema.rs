@@ -159,6 +159,7 @@ impl Schema {
             ("TableClass", &table["TableClass"]),
             ("TableClass", &table["TableClassSummary"]["TableClass"]),
             ("DeletionProtectionEnabled", &table["DeletionProtectionEnabled"]),
+            ("StreamSpecification", &table["StreamSpecification"]),
         ] {
             if !value.is_null() {
                 request[member] = value.clone();
@@ -209,7 +210,6 @@ impl Schema {
     /// What the table had at AWS, and can't have here.
     pub fn missing_features(&self) -> impl Iterator<Item = &'static str> {
         let features = [
-            ("stream", self.member("StreamSpecification")["StreamEnabled"] == true),
             ("replicas", !list(self.member("Replicas")).is_empty()),
             ("vector indexes", !list(self.member("VectorIndexes")).is_empty()),
         ];

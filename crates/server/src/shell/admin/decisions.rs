@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use torc_core::access::Change;
 use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Answer, Command, Refusal};
 use torc_core::model::outcome::Certainty;
@@ -218,6 +219,14 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             Change::Grants { user, .. } => tracing::info!(entry, %user, "a user's grants are changed"),
             Change::AddAuthority(_) => tracing::info!(entry, "clients get a second certificate authority"),
             Change::FinishRotation => tracing::info!(entry, "the first certificate authority of clients is dropped"),
+        },
+        Command::Job { change, .. } => match change {
+            JobChange::Begin(job) => tracing::info!(entry, kind = ?job.kind, backup = %job.backup, "a job begins"),
+            JobChange::End { error: None, .. } => tracing::info!(entry, "the job is done"),
+            JobChange::End { error: Some(error), .. } => tracing::warn!(entry, %error, "the job has failed"),
+            JobChange::Cancel { .. } => tracing::warn!(entry, "an operator cancels the job"),
+            JobChange::Publish { limits, .. } => tracing::info!(entry, buckets = limits.len(), "buckets are restored"),
+            JobChange::Claim { .. } | JobChange::Report { .. } | JobChange::NeedFull | JobChange::Hide { .. } => {}
         },
         Command::Steps(_) => {}
     }

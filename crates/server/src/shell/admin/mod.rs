@@ -1,5 +1,6 @@
 //! Cluster administration: operators' orders, the planner on the leader, and the information that both need.
 
+pub mod backups;
 mod decisions;
 pub mod faults;
 mod listed_buckets;
@@ -46,6 +47,7 @@ pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
     tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell)));
     tokio::task::spawn_local(securing::secure_alone(Rc::clone(shell)));
+    tokio::task::spawn_local(backups::drive(Rc::clone(shell)));
     tokio::task::spawn_local(drive_planner(Rc::clone(shell)));
     tokio::task::spawn_local(crate::shell::admin::scaling::drive(Rc::clone(shell)));
 }

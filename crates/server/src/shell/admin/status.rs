@@ -49,6 +49,9 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
             .await
             .unwrap_or_else(HttpReply::from),
+        NodeRequest::Backup(request) => Box::pin(admin::backups::answer(shell, *request))
+            .await
+            .unwrap_or_else(HttpReply::from),
         NodeRequest::Relay { node, target } => Box::pin(relay::ask(shell, &node, &target, rights))
             .await
             .unwrap_or_else(HttpReply::from),
@@ -169,7 +172,7 @@ fn hot_keys(shell: &Shell, engine: &Engine, rights: &Rights) -> Vec<HotKey> {
             .ring()
             .catalog()
             .bucket(bucket)
-            .map(|bucket| bucket.name.to_string())
+            .map(|bucket| bucket.label())
     };
     let busiest = engine.hot_keys.busiest(engine.now().time);
     let rows = busiest.into_iter().filter_map(|hot| {
@@ -221,7 +224,7 @@ fn status(shell: &Shell, rights: &Rights) -> StatusView {
             .ring()
             .catalog()
             .bucket(bucket)
-            .map_or_else(String::new, |bucket| bucket.name.to_string()),
+            .map_or_else(String::new, |bucket| bucket.label()),
         share_done,
         waits_for: waits_for(shell, node, bucket),
     });

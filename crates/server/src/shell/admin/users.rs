@@ -116,7 +116,7 @@ async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserCh
 }
 
 /// Has the cluster group make a change, and gives the members that have not confirmed it.
-async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
+pub(super) async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
     let command = || shell.engine.borrow().node().group().cluster().changing(change.clone());
     access(shell)?;
     need_majority(shell).await?;

@@ -10,6 +10,7 @@ use torc_frontends::http::{BucketGroupView, GroupView, percent_encode_into};
 use crate::shell::Shell;
 use crate::shell::admin::scaling;
 use crate::shell::engine::notices::name;
+use torc_core::cluster::backups::{CANCELLED, JobKind};
 
 /// The conditions that need an operator's attention.
 pub(super) fn of(shell: &Shell, rights: &Rights) -> Vec<String> {
@@ -131,6 +132,14 @@ pub(super) fn of(shell: &Shell, rights: &Rights) -> Vec<String> {
     }
     if let Some(why) = scaling::view(shell).and_then(|scaling| scaling.failure) {
         warnings.push(format!("the autoscaler's last order has failed: {why}"));
+    }
+    if let Some((_, Some(why))) = ring
+        .cluster()
+        .backups()
+        .last(JobKind::Backup)
+        .filter(|(_, why)| why.as_deref() != Some(CANCELLED))
+    {
+        warnings.push(format!("the last backup has failed: {why}"));
     }
     for work in Work::ALL {
         if engine.node().background().pace(work).paused {

@@ -201,7 +201,9 @@ impl Engine {
 
     fn request_of(&mut self, command: Command, waiter: Waiter, started: Time) {
         let operation = Operation::of(&command);
-        note_keys(&command, &mut self.hot_keys, self.now.time);
+        if waiter.is_for_client() {
+            note_keys(&command, &mut self.hot_keys, self.now.time);
+        }
         let subject = Subject::of(&command);
         let may_block = may_block(&command);
         if may_block {
@@ -505,7 +507,7 @@ impl Engine {
                 .blocked
                 .fetch_sub(waiting.waiter.is_for_client().into(), Ordering::Relaxed);
             self.measures.unblocked(waiting.operation, &outcome);
-        } else {
+        } else if !matches!(waiting.waiter, Waiter::Task(_)) {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {
                 slow::note(&self.common, request, &waiting, took_us / 1_000, &outcome);

@@ -1,10 +1,11 @@
 //! In-flight requests: maps each to the client that waits for its outcome.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 use torc_core::base::id::{BucketId, ClientRequestId};
 use torc_core::base::time::Time;
 use torc_core::model::command::Command;
@@ -22,6 +23,8 @@ pub enum Waiter {
     Client(Rc<Client>, Ticket),
     /// To whoever waits in a slot of another shard, for the client at this address.
     Shard(Rc<Returns>, u32, SocketAddr),
+    /// To a task of a backup, on its own thread.
+    Task(oneshot::Sender<Outcome>),
 }
 
 impl Waiter {
@@ -30,6 +33,7 @@ impl Waiter {
         match self {
             Self::Client(client, ticket) => client.put(ticket, outcome),
             Self::Shard(returns, slot, _) => returns.put(slot, outcome),
+            Self::Task(sender) => drop(sender.send(outcome)),
         }
     }
 
@@ -38,6 +42,7 @@ impl Waiter {
         match self {
             Self::Client(client, _) => client.blocked.set(Some(number)),
             Self::Shard(returns, slot, _) => returns.blocks_as(*slot, number),
+            Self::Task(_) => {}
         }
     }
 
@@ -50,6 +55,7 @@ impl Waiter {
         match self {
             Self::Client(client, _) => client.address(),
             Self::Shard(_, _, address) => *address,
+            Self::Task(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         }
     }
 }

@@ -209,7 +209,7 @@ fn rebuilds(node: &Node, exposition: &mut Exposition) {
     );
     let rebuilding = node.rebuilding().into_iter().map(|(bucket, share)| {
         let bucket = node.catalog().bucket(bucket);
-        let name = bucket.map_or_else(String::new, |bucket| bucket.name.to_string());
+        let name = bucket.map_or_else(String::new, |bucket| bucket.label());
         (vec![("bucket", name)], share)
     });
     exposition.gauges(

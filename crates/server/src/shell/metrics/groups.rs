@@ -28,7 +28,7 @@ pub(super) fn groups(node: &Node, exposition: &mut Exposition) {
     let groups = node.groups();
     let series = |measure: Measure| {
         groups.iter().filter(|group| group.is_founded).filter_map(move |group| {
-            let name = node.ring().catalog().bucket(group.bucket)?.name.to_string();
+            let name = node.ring().catalog().bucket(group.bucket)?.label();
             Some((vec![("bucket", name)], measure(group, group.copy?, node)))
         })
     };

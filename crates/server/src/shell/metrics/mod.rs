@@ -1,6 +1,7 @@
 //! Metrics: the content of `/metrics`, gathered at scrape time.
 
 mod background;
+mod backups;
 mod cluster;
 mod coordination;
 pub mod counters;
@@ -36,6 +37,7 @@ pub fn text(shell: &Shell) -> String {
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
     crate::shell::admin::scaling::expose(shell, &mut exposition);
+    backups::backups(&shell.common, &mut exposition);
     security::security(&shell.common, &mut exposition);
     process(shell, &mut exposition);
     exposition.text()
@@ -104,6 +106,8 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
         "Open client connections",
         shell.common.clients.open() as f64,
     );
+    let watchers = shell.common.clients.watchers.load(std::sync::atomic::Ordering::Relaxed);
+    exposition.gauge("torc_watchers", "Open watches", watchers as f64);
     let by_shard = shell.common.clients.open_by_shard().enumerate();
     exposition.gauges(
         "torc_shard_client_connections",

@@ -133,7 +133,9 @@ async fn answer(shell: &Shell, path: &str, rights: &Rights) -> HttpReply {
     ) {
         Route::Node(request) => Box::pin(status::answer(shell, request, &Method::GET, rights)).await,
         Route::Answer(reply) => reply,
-        Route::Command(_) | Route::DynamoDb(..) | Route::Buckets | Route::Table(_) => Problem::no_such_path().reply(),
+        Route::Command(_) | Route::DynamoDb(..) | Route::Watch(_) | Route::Buckets | Route::Table(_) => {
+            Problem::no_such_path().reply()
+        }
     }
 }
 

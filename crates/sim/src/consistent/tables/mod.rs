@@ -58,8 +58,9 @@ impl Workload for Clients {
         Ok(())
     }
 
-    fn on_hung_up(&mut self, request: RequestId) {
+    fn on_hung_up(&mut self, request: RequestId, _: &Members, _: &mut World) -> Result<(), Violation> {
         self.open.remove(&request);
+        Ok(())
     }
 
     fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {

@@ -39,7 +39,7 @@ pub enum State {
     Waiting,
     /// The client has not read its answers.
     Reading,
-    /// A Redis client waits for other clients: it has subscribed, or its command blocks.
+    /// It waits for other clients: it has subscribed or watches, or its command blocks.
     Listening,
 }
 
@@ -86,6 +86,8 @@ pub struct Client {
     ending: Cell<Ending>,
     /// The number under which its blocking command waits: in the engine, or in its shard's channel.
     pub blocked: Cell<Option<u32>>,
+    /// Its answer is a stream of events, so it is not idle between them.
+    pub is_watching: Cell<bool>,
     wakes_next_round: Cell<bool>,
     share: Share,
 }
@@ -104,6 +106,7 @@ impl Client {
             read_bytes: Cell::new(0),
             ending: Cell::new(Ending::Never),
             blocked: Cell::new(None),
+            is_watching: Cell::new(false),
             wakes_next_round: Cell::new(false),
             share: Share::new(clients),
         }

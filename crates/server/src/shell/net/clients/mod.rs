@@ -49,6 +49,8 @@ pub struct Clients {
     pub behind: Box<[Turns]>,
     /// How many wait in a blocking command.
     pub blocked: AtomicU64,
+    /// How many watch a bucket.
+    pub watchers: AtomicU64,
     /// By this, Redis clients tell one start of a node from another.
     pub run_id: String,
     next_id: AtomicU64,
@@ -95,6 +97,7 @@ impl Clients {
             channels,
             behind: (0..shards).map(|_| Turns::default()).collect(),
             blocked: AtomicU64::new(0),
+            watchers: AtomicU64::new(0),
             run_id: (0..5)
                 .map(|part| format!("{:08x}", RandomState::new().hash_one(part) as u32))
                 .collect(),

@@ -73,7 +73,9 @@ impl AsyncWrite for Watched {
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         if self.client.state() == State::Reading {
             self.client.holds(0);
-            let next = if self.is_ahead.take() {
+            let next = if self.client.is_watching.get() {
+                State::Listening
+            } else if self.is_ahead.take() {
                 State::Sending
             } else {
                 State::Idle

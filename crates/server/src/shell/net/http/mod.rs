@@ -5,6 +5,7 @@ mod body;
 mod buckets;
 mod dynamodb;
 mod guard;
+pub mod watch;
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -12,9 +13,10 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
+use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
 use http::{Request, Response};
-use http_body_util::Full;
+use http_body_util::{Either, Full, StreamBody};
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -23,6 +25,7 @@ use torc_core::access::{Identity, Rights};
 use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_frontends::dynamodb::Refused;
 use torc_frontends::http as frontend;
+use torc_frontends::http::watch::Watch;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
 use torc_frontends::resp::Ticket;
 
@@ -111,22 +114,32 @@ pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
 }
 
 async fn answer(
-    shard: &Shard,
+    shard: &Rc<Shard>,
     client: &Rc<Client>,
     request: Request<Incoming>,
     protocol: Protocol,
-) -> Response<Full<Bytes>> {
+) -> Response<Either<Full<Bytes>, StreamBody<watch::Events>>> {
     // Its first bytes may have come while the client still read the answer before.
     client.enter(State::Sending);
     let (head, body) = request.into_parts();
-    let response = match protocol {
+    let mut response = match protocol {
         // Boxed, or every connection of the HTTP port would keep the memory for it.
         Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &head, body)).await,
         Protocol::Http | Protocol::Resp | Protocol::Memcached => answer_api(shard, client, &head, body).await,
     };
+    if let Some(wanted) = response.extensions_mut().remove::<Watch>() {
+        match Box::pin(watch::open(shard, client, wanted)).await {
+            Ok(events) => return response.map(|_| Either::Right(StreamBody::new(events))),
+            Err(problem) => response = respond(problem.reply()),
+        }
+        // The connection has the watch's key by now.
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     client.holds(response.body().size_hint().lower() as usize);
     client.enter(State::Reading);
-    response
+    response.map(Either::Left)
 }
 
 async fn answer_api(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
@@ -159,7 +172,7 @@ async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: 
     };
     if passed.is_last {
         // Its body, if it has one, is never held.
-        let reply = Box::pin(reply(shard, client, head, Bytes::new(), &passed.who, None)).await;
+        let (reply, _) = Box::pin(reply(shard, client, head, Bytes::new(), &passed.who, None)).await;
         return refuse(head, reply, body, false);
     }
     let mut audited = (passed.is_audited).then(|| Begun::new(&passed.who, client.address(), guard::action(head)));
@@ -184,8 +197,12 @@ async fn answer_own(
     let Unread { why, rest, is_begun } = match read(client, body, limit, None).await {
         Ok(body) => {
             client.enter(State::Waiting);
-            let reply = reply(shard, client, head, body, who, audited).await;
-            return respond(frontend::with_warning(reply, target, &head.headers));
+            let (reply, watch) = reply(shard, client, head, body, who, audited).await;
+            let mut response = respond(frontend::with_warning(reply, target, &head.headers));
+            if let Some(watch) = watch {
+                response.extensions_mut().insert(watch);
+            }
+            return response;
         }
         Err(unread) => unread,
     };
@@ -208,6 +225,7 @@ async fn answer_own(
     refuse(head, reply, rest, is_begun)
 }
 
+/// With the watch whose events are to be its body.
 async fn reply(
     shard: &Shard,
     client: &Rc<Client>,
@@ -215,14 +233,14 @@ async fn reply(
     body: Bytes,
     who: &Identity,
     audited: Option<&mut Begun<'_>>,
-) -> HttpReply {
+) -> (HttpReply, Option<Watch>) {
     let now = shard.common.agreed_wall(shard.begin_turn());
     let (ring, security) = (shard.ring(), &shard.common.security);
     let (catalog, seals) = (ring.catalog(), &shard.common.seals);
     // A body can take a minute to arrive, and the key may have been revoked meanwhile.
     let is_revoked = security.is_secured() && security.keyring().renew(who).is_none();
     let rights = if is_revoked { &Rights::Stranger } else { &who.rights };
-    match frontend::route(
+    let reply = match frontend::route(
         &head.method,
         target_of(head),
         &head.headers,
@@ -233,6 +251,11 @@ async fn reply(
         rights,
     ) {
         Route::Answer(reply) => reply,
+        Route::Watch(watch) => {
+            // So the connection is closed when the key or one of its grants is revoked.
+            security.identify(client, who.clone());
+            return (Watch::head(), Some(watch));
+        }
         Route::DynamoDb(operation, body) => {
             Box::pin(dynamodb::operations::of_route(
                 shard,
@@ -251,8 +274,10 @@ async fn reply(
             .await
             .for_method(&head.method),
         Route::Node(request) => {
-            if let (NodeRequest::Security(request), Some(audited)) = (&request, audited) {
-                audited.action += &request.details();
+            match (&request, audited) {
+                (NodeRequest::Security(request), Some(audited)) => audited.action += &request.details(),
+                (NodeRequest::Backup(request), Some(audited)) => audited.action += &request.details(),
+                _ => {}
             }
             shard.document(request, &head.method, rights).await
         }
@@ -266,12 +291,13 @@ async fn reply(
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
             let reply = rendering.reply(client.outcome().await, &*shard.ring());
             if reply.body.len() <= client.may_hold() {
-                return reply;
+                return (reply, None);
             }
             shard.common.clients.memory_budget.refuse();
             over_budget(may_change)
         }
-    }
+    };
+    (reply, None)
 }
 
 /// The reply that replaces a long one that exceeds the memory budget.

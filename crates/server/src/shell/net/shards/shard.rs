@@ -27,6 +27,7 @@ use crate::shell::common::Common;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::metrics::process;
 use crate::shell::net::clients::{Client, ROUND, Turns};
+use crate::shell::net::http::watch::Hubs;
 use crate::shell::net::resp;
 use crate::shell::net::shards::channel::Near;
 use crate::shell::security::audit;
@@ -47,6 +48,7 @@ pub struct Shard {
     pub pipelines: Turns,
     /// Its subscribers that wait for their turn and are not behind.
     pub deliveries: Turns,
+    pub hubs: Hubs,
     /// Which of the node's shards it is.
     pub number: usize,
     way: Way,
@@ -67,6 +69,7 @@ impl Shard {
             common,
             pipelines: Turns::default(),
             deliveries: Turns::default(),
+            hubs: Hubs::default(),
             number,
             way,
             random: RefCell::new(Random::new(seed)),

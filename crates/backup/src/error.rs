@@ -1,0 +1,35 @@
+//! Why a task has failed. No earlier backup and no bucket has changed.
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The folder or S3 has refused, or gave no answer.
+    #[error("{0}")]
+    Target(String),
+    /// A file is missing, or is not what was written.
+    #[error("the file {name} {flaw}")]
+    Damaged { name: String, flaw: String },
+    /// A bucket had no quorum for as long as the task waits.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A bucket was dropped meanwhile.
+    #[error("a bucket was dropped meanwhile")]
+    Dropped,
+    /// The change feed no longer has all that is needed.
+    #[error(
+        "the change feed no longer reaches back to the backup: it is kept for `feed_seconds`, and neither on a full \
+         disk nor over a rescue"
+    )]
+    Lapsed,
+    /// What was asked for can't be done. It says what to do instead.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl Error {
+    pub(crate) fn damaged(name: &str, flaw: impl Into<String>) -> Self {
+        let (name, flaw) = (name.into(), flaw.into());
+        Self::Damaged { name, flaw }
+    }
+}

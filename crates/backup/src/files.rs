@@ -1,0 +1,122 @@
+//! Files of records: names, each with a value or a deletion, as `torc_txn::feed::put_write` writes them. Files are
+//! packed and sent, or fetched and unpacked, while the task goes on.
+
+use std::collections::VecDeque;
+
+use tokio::task::JoinHandle;
+use torc_txn::feed::{Write, put_write, writes_in};
+
+use crate::error::{Error, Result};
+use crate::manifest::File;
+use crate::worker::Worker;
+
+/// A file ends after so many bytes. A task holds a few of them in memory.
+const FILE_BYTES: usize = 8 << 20;
+const UPLOADS_MAX: usize = 2;
+
+pub(crate) struct Writer<'a> {
+    worker: &'a Worker,
+    folder: &'a str,
+    id: &'a str,
+    content: Vec<u8>,
+    records: u64,
+    uploads: VecDeque<JoinHandle<Result<File>>>,
+    files: Vec<File>,
+}
+
+pub(crate) struct Reader<'a> {
+    worker: &'a Worker,
+    folder: &'a str,
+    /// The first one is being fetched, once one has been read.
+    files: &'a [File],
+    download: Option<JoinHandle<Result<bytes::Bytes>>>,
+    records: VecDeque<Write>,
+}
+
+impl<'a> Writer<'a> {
+    pub(crate) fn new(worker: &'a Worker, folder: &'a str, id: &'a str) -> Self {
+        Self {
+            worker,
+            folder,
+            id,
+            content: Vec::new(),
+            records: 0,
+            uploads: VecDeque::new(),
+            files: Vec::new(),
+        }
+    }
+
+    pub(crate) async fn push(&mut self, name: &[u8], value: Option<&[u8]>) -> Result<()> {
+        put_write(&mut self.content, name, value);
+        self.records += 1;
+        if self.content.len() >= FILE_BYTES {
+            self.upload(UPLOADS_MAX).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn finish(mut self) -> Result<Vec<File>> {
+        self.upload(0).await.map(|()| self.files)
+    }
+
+    /// Sends what it has, and waits until at most so many files are under way.
+    async fn upload(&mut self, uploads_max: usize) -> Result<()> {
+        if self.records > 0 {
+            let (content, records) = (std::mem::take(&mut self.content), std::mem::take(&mut self.records));
+            let put = (self.worker.archive.clone()).put_file(self.folder.into(), self.id.into(), content, records);
+            self.uploads.push_back(tokio::spawn(put));
+        }
+        while self.uploads.len() > uploads_max
+            && let Some(upload) = self.uploads.pop_front()
+        {
+            let file = upload.await.expect("it does not panic")?;
+            self.worker.count_stored(file.bytes);
+            self.files.push(file);
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(worker: &'a Worker, folder: &'a str, files: &'a [File]) -> Self {
+        Self {
+            worker,
+            folder,
+            files,
+            download: None,
+            records: VecDeque::new(),
+        }
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<Write>> {
+        self.next_if(|_| true).await
+    }
+
+    /// The next record, if its name is wanted.
+    pub(crate) async fn next_if(&mut self, is_wanted: impl FnOnce(&[u8]) -> bool) -> Result<Option<Write>> {
+        while self.records.is_empty()
+            && let Some((file, rest)) = self.files.split_first()
+        {
+            let (archive, folder) = (&self.worker.archive, self.folder);
+            let fetch = |file: &File| tokio::spawn(archive.clone().file(folder.into(), file.clone()));
+            let download = self.download.take().unwrap_or_else(|| fetch(file));
+            (self.download, self.files) = (rest.first().map(fetch), rest);
+            let records = writes_in(&download.await.expect("it does not panic")?);
+            let records = records.filter(|records| records.len() as u64 == file.records);
+            let path = format!("{folder}/{}", file.name);
+            self.records = records.ok_or_else(|| Error::damaged(&path, "lacks records"))?.into();
+            self.worker.count_stored(file.bytes);
+        }
+        Ok(self.records.pop_front_if(|(name, _)| is_wanted(name)))
+    }
+
+    pub(crate) fn skip_rest(&mut self) {
+        (self.files, self.records) = (&[], VecDeque::new());
+    }
+
+    /// The error for a record that can't be decoded.
+    pub(crate) fn unreadable(&self) -> Error {
+        let name = format!("{}/*.data", self.folder);
+        Error::damaged(&name, "has a record that this release can't read")
+    }
+}

@@ -1,0 +1,237 @@
+//! The manifest: all that a restore needs to know of a backup. It is JSON. It also names the files of earlier backups
+//! in its folder that it builds on, so no other manifest is needed.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use torc_txn::feed::Mark;
+
+use crate::error::{Error, Result};
+
+pub(crate) const VERSION: u32 = 1;
+/// An available bucket is saved in so many equal ranges of its keys' hashes, whatever the cluster's partitions are.
+pub(crate) const RANGES: usize = 32;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub version: u32,
+    /// Its own name at the target.
+    pub path: String,
+    /// The cluster's name.
+    pub cluster: String,
+    pub began_ms: u64,
+    pub ended_ms: u64,
+    /// When the full backup of its folder began.
+    pub full_began_ms: u64,
+    /// The id of the key that encrypts it.
+    pub key: Option<String>,
+    pub buckets: Vec<SavedBucket>,
+    /// The buckets that it lacks, each with the reason.
+    pub missing: BTreeMap<String, String>,
+    pub databases: BTreeMap<u8, String>,
+    /// Redis's `notify-keyspace-events`, as bits.
+    pub events: u16,
+    /// Only if it is encrypted: `Access::saved_users`.
+    pub users: Option<Binary>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SavedBucket {
+    pub name: String,
+    pub id: u32,
+    /// `Bucket::to_saved`.
+    pub settings: Binary,
+    pub content: Content,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Content {
+    Available(Vec<SavedRange>),
+    Consistent(SavedGroup),
+}
+
+/// One range of an available bucket. Each list of files is in the order of the records' names.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct SavedRange {
+    pub(crate) records: Vec<File>,
+    /// Of each of `records`.
+    pub(crate) hashes: Vec<File>,
+    /// The records that differ from those, and the deletions of those that are gone.
+    pub(crate) changes: Vec<File>,
+}
+
+/// A consistent bucket, or the pool.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct SavedGroup {
+    pub(crate) pages: Vec<File>,
+    pub(crate) feed: Vec<File>,
+    /// It can be restored as of any moment from this one to the last.
+    pub(crate) first: SavedMark,
+    pub(crate) last: SavedMark,
+    /// The pool's tables at the last mark.
+    pub tables: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SavedMark {
+    pub revision: u64,
+    pub time_ms: u64,
+    pub wall_ms: u64,
+    pub root: Binary,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct File {
+    /// Within the manifest's folder.
+    pub name: String,
+    pub bytes: u64,
+    pub sha256: String,
+    pub records: u64,
+    pub unpacked_bytes: u64,
+}
+
+/// Bytes, in base64.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Binary(pub Bytes);
+
+impl Manifest {
+    pub(crate) fn decode(path: &str, json: &[u8]) -> Result<Self> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: u32,
+        }
+        if serde_json::from_slice(json).is_ok_and(|Versioned { version }| version > VERSION) {
+            return Err(Error::damaged(path, "was written by a later release of Torc"));
+        }
+        let manifest: Self = serde_json::from_slice(json).map_err(|_| Error::damaged(path, "is no manifest"))?;
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+        let is_inside = |file: &File| {
+            file.name
+                .strip_suffix(".data")
+                .is_some_and(|name| name.bytes().all(is_plain))
+        };
+        let is_whole =
+            |bucket: &SavedBucket| !matches!(&bucket.content, Content::Available(all) if all.len() != RANGES);
+        if manifest.path != path {
+            Err(Error::damaged(path, "is the manifest of another backup"))
+        } else if !manifest.files().all(is_inside) || !manifest.buckets.iter().all(is_whole) {
+            Err(Error::damaged(path, "names files that no backup has"))
+        } else {
+            Ok(manifest)
+        }
+    }
+
+    #[must_use]
+    pub fn id(&self) -> &str {
+        let name = self.path.rsplit('/').next().unwrap_or_default();
+        name.trim_end_matches(".manifest")
+    }
+
+    pub(crate) fn folder(&self) -> &str {
+        self.path.rsplit_once('/').map_or("", |(folder, _)| folder)
+    }
+
+    /// The ID of the full backup that it builds on, or its own.
+    #[must_use]
+    pub fn full_id(&self) -> &str {
+        self.folder().rsplit('/').next().unwrap_or_default()
+    }
+
+    /// The bytes at the target that this backup has added.
+    #[must_use]
+    pub fn own_bytes(&self) -> u64 {
+        sum(self.files().filter(|file| file.is_of(self.id())).map(|file| file.bytes))
+    }
+
+    /// Of all files that it needs.
+    #[must_use]
+    pub fn records(&self) -> u64 {
+        sum(self.files().map(|file| file.records))
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = &File> {
+        self.buckets.iter().flat_map(|bucket| bucket.content.files())
+    }
+
+    pub(crate) fn bucket(&self, id: u32) -> Option<&Content> {
+        Some(&self.buckets.iter().find(|bucket| bucket.id == id)?.content)
+    }
+}
+
+impl Content {
+    pub(crate) fn files(&self) -> Vec<&File> {
+        match self {
+            Self::Available(ranges) => Vec::from_iter(ranges.iter().flat_map(|range| {
+                let SavedRange {
+                    records,
+                    hashes,
+                    changes,
+                } = range;
+                records.iter().chain(hashes).chain(changes)
+            })),
+            Self::Consistent(group) => group.pages.iter().chain(&group.feed).collect(),
+        }
+    }
+
+    pub(crate) fn range(&self, range: usize) -> Option<&SavedRange> {
+        let Self::Available(ranges) = self else { return None };
+        ranges.get(range)
+    }
+
+    #[must_use]
+    pub fn group(&self) -> Option<&SavedGroup> {
+        let Self::Consistent(group) = self else { return None };
+        Some(group)
+    }
+}
+
+impl File {
+    /// True if the backup of this ID has written it.
+    pub(crate) fn is_of(&self, id: &str) -> bool {
+        self.name.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'))
+    }
+}
+
+/// The numbers of a manifest may be anything.
+pub(crate) fn sum(numbers: impl IntoIterator<Item = u64>) -> u64 {
+    numbers.into_iter().fold(0, u64::saturating_add)
+}
+
+impl From<Mark> for SavedMark {
+    fn from(mark: Mark) -> Self {
+        Self {
+            revision: mark.revision,
+            time_ms: mark.time_ms,
+            wall_ms: mark.wall_ms,
+            root: Binary(mark.root),
+        }
+    }
+}
+
+impl From<&SavedMark> for Mark {
+    fn from(mark: &SavedMark) -> Self {
+        Self {
+            revision: mark.revision,
+            time_ms: mark.time_ms,
+            wall_ms: mark.wall_ms,
+            root: mark.root.0.clone(),
+        }
+    }
+}
+
+impl Serialize for Binary {
+    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Binary {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+        let bytes = STANDARD.decode(String::deserialize(deserializer)?);
+        Ok(Self(bytes.map_err(serde::de::Error::custom)?.into()))
+    }
+}

@@ -1,0 +1,36 @@
+//! Loads a hidden consistent bucket.
+
+use std::time::Duration;
+
+use torc_core::base::id::GroupId;
+use torc_core::cluster::Cluster;
+use torc_core::model::bucket::{Bucket, Mode};
+use torc_txn::feed::{Call, Mark};
+
+use crate::error::Result;
+use crate::restore::batches::{Batches, Wanted};
+use crate::worker::Worker;
+
+/// A bucket may be replaced because it has lost its majority.
+const OLD_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+
+pub(super) async fn load(worker: &Worker, wanted: Wanted<'_>, bucket: &Bucket, cluster: &Cluster) -> Result<()> {
+    let call = async |call: Call| worker.call_feed(bucket.id, call.job()).await.map(drop);
+    let mut batches = Batches::new(worker, wanted)?;
+    batches.load(|stage, writes| call(Call::Load { stage, writes })).await?;
+    let replaced = cluster
+        .bucket_named(&bucket.name)
+        .filter(|old| old.mode == Mode::Consistent);
+    let revision = match replaced.and_then(|old| Some((old.id, cluster.descriptor(GroupId::of(old.id))?))) {
+        None => 0,
+        Some((old, descriptor)) => {
+            let asked = worker.call_feed(old, Call::Mark { kept_ms: 0 }.job());
+            let replies = tokio::time::timeout(OLD_ANSWER_TIME_MAX, asked).await;
+            let mark = replies.ok().and_then(|replies| Mark::of(&replies.ok()?).ok());
+            // Without an answer: as high as another rescue would raise it.
+            let beyond = (batches.loader.mark().revision).saturating_add(descriptor.revision_min_after_rescue());
+            mark.map_or(beyond, |mark| mark.revision)
+        }
+    };
+    call(batches.loader.finish(revision)).await
+}

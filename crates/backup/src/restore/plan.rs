@@ -1,0 +1,275 @@
+//! Plans a restore: finds the backup, and refuses what can't work before anything is loaded.
+
+use torc_core::access::TABLE_PREFIX;
+use torc_core::base::id::BucketId;
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::{Progress, Task};
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::{Bucket, POOL, POOL_ID};
+
+use crate::archive::{Archive, Found};
+use crate::error::{Error, Result};
+use crate::manifest::{Binary, Content, Manifest, SavedBucket, sum};
+use crate::restore::{NewBucket, Plan, Source, Step, Tables, users};
+use crate::save::folder_of;
+use crate::sealing::random;
+
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// An ID, or `latest`.
+    pub backup: String,
+    /// A bucket, `ddb.NAME` for a table or `ddb.` for all of those; `None` for everything.
+    pub bucket: Option<String>,
+    pub new_name: Option<String>,
+    pub replaces: bool,
+    pub adds_users: bool,
+    pub takes_plain: bool,
+    pub until_ms: Option<u64>,
+    /// Instead of the backup's.
+    pub wanted: Option<Wanted>,
+    pub bytes_per_second: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct Planned {
+    pub plan: Plan,
+    pub tasks: Vec<Task>,
+    pub manifest: Manifest,
+    /// Former and new names of the buckets and tables.
+    pub names: Vec<(String, String)>,
+    /// What all copies take together, at least and at most.
+    pub bytes: (u64, u64),
+}
+
+/// `date` writes a time for an error.
+///
+/// # Errors
+/// Why it can't be done.
+pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
+    let (manifest, later) = choose(archive, cluster, request, date).await?;
+    let mut planned = Planned {
+        plan: Plan {
+            manifest: manifest.path.clone(),
+            takes_plain: request.takes_plain,
+            until_ms: request.until_ms,
+            replaces: request.replaces,
+            users: if request.adds_users {
+                users::missing(&manifest, cluster)?
+            } else {
+                Vec::new()
+            },
+            is_all: request.bucket.is_none(),
+            bytes_per_second: request.bytes_per_second,
+            ..Plan::default()
+        },
+        tasks: Vec::new(),
+        manifest: manifest.clone(),
+        names: Vec::new(),
+        bytes: (0, 0),
+    };
+    let mut contents = Vec::new();
+    for saved in selected(&manifest, request)? {
+        let (source, content) = source(saved, &manifest, later.as_ref(), cluster, request, date)?;
+        planned.add(saved, source, content, cluster, request)?;
+        contents.push((saved.id, content));
+    }
+    let task = |step| Task {
+        stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
+        progress: Progress {
+            records_expected: Some(records_of(step, &contents)),
+            ..Progress::default()
+        },
+        ..Task::default()
+    };
+    planned.tasks = planned.plan.steps().into_iter().map(task).collect();
+    Ok(planned)
+}
+
+/// The backup to restore. For `latest` with a time, that is the last one before it, and the next one comes along.
+async fn choose(
+    archive: &Archive,
+    cluster: &Cluster,
+    request: &Request,
+    date: fn(u64) -> String,
+) -> Result<(Manifest, Option<Manifest>)> {
+    let (listing, own) = (archive.list().await?, folder_of(cluster));
+    let known = cluster
+        .backups()
+        .last_good
+        .as_ref()
+        .filter(|_| request.backup == "latest");
+    let found = known.and_then(|(id, _)| listing.find(id, Some(&own)).ok());
+    let found = found.map_or_else(|| listing.find(&request.backup, Some(&own)), Ok)?;
+    let Some(until_ms) = request.until_ms.filter(|_| request.backup == "latest") else {
+        return Ok((archive.manifest(&found.path, request.takes_plain).await?, None));
+    };
+    let is_candidate = |other: &Found| other.cluster == own && other.is_verified;
+    let mut later = None;
+    for other in listing
+        .backups()
+        .into_iter()
+        .filter(is_candidate)
+        .skip_while(|other| *other != found)
+    {
+        let manifest = archive.manifest(&other.path, request.takes_plain).await?;
+        if manifest.ended_ms <= until_ms {
+            return Ok((manifest, later));
+        }
+        later = Some(manifest);
+    }
+    let oldest = date(later.map_or(0, |oldest| oldest.ended_ms));
+    Err(Error::Refused(format!(
+        "no backup is that old; the oldest is from {oldest}"
+    )))
+}
+
+fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
+    let Some(name) = &request.bucket else {
+        return Ok(manifest.buckets.iter().collect());
+    };
+    let own = if name.starts_with(TABLE_PREFIX) { POOL } else { name };
+    let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
+    let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
+        // The feed may bring a later table.
+        (Some(table), Some(pool)) if !table.is_empty() && request.until_ms.is_none() => {
+            pool.tables.iter().any(|known| known == table)
+        }
+        _ => true,
+    };
+    found.filter(is_there).map(|bucket| vec![bucket]).ok_or_else(|| {
+        let (id, why) = (manifest.id(), manifest.missing.get(own).map(|why| format!(" ({why})")));
+        let why = why.unwrap_or_default();
+        Error::Refused(format!(
+            "the backup {id} lacks '{name:.300}'{why}; `torc backup list --json` shows what each has"
+        ))
+    })
+}
+
+fn source<'a>(
+    saved: &'a SavedBucket,
+    manifest: &'a Manifest,
+    later: Option<&'a Manifest>,
+    cluster: &Cluster,
+    request: &Request,
+    date: fn(u64) -> String,
+) -> Result<(Source, &'a Content)> {
+    let (id, name) = (saved.id, &saved.name);
+    let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
+    let first = |content: &Content| content.group().map(|group| group.first.clone());
+    let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
+    let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
+    let (manifest, content) = later.unwrap_or((manifest, &saved.content));
+    let refused = |text: String| Err(Error::Refused(text));
+    match (request.until_ms, content.group()) {
+        (Some(_), None) if request.bucket.is_some() => refused(format!(
+            "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
+        )),
+        (Some(until_ms), Some(group)) if until_ms < group.first.wall_ms => {
+            let first = date(group.first.wall_ms);
+            refused(format!(
+                "this backup has '{name}' only from {first} on; name an earlier one, or `latest`"
+            ))
+        }
+        (Some(until_ms), Some(group)) if until_ms > group.last.wall_ms && !is_live => {
+            let last = date(group.last.wall_ms);
+            refused(format!(
+                "'{name}' is known only up to {last}, since its feed went with it; leave --until out"
+            ))
+        }
+        _ => {
+            let manifest = manifest.path.clone();
+            Ok((Source { manifest, id, is_live }, content))
+        }
+    }
+}
+
+impl Planned {
+    fn add(
+        &mut self,
+        saved: &SavedBucket,
+        source: Source,
+        content: &Content,
+        cluster: &Cluster,
+        request: &Request,
+    ) -> Result<()> {
+        let unknown = || Error::damaged(&source.manifest, "has settings that this release can't read");
+        let (bucket, wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
+        let mut wanted = request.wanted.clone().unwrap_or(wanted);
+        if saved.id == POOL_ID.0 {
+            wanted = cluster
+                .wanted_by(POOL_ID)
+                .cloned()
+                .unwrap_or(cluster.wanted_by_unused());
+            self.add_tables(source, content, request)?;
+        } else {
+            let name = request.new_name.as_ref().unwrap_or(&saved.name);
+            if request.new_name.is_some() && !Bucket::is_name(name) {
+                return Err(Error::Refused(
+                    "a bucket's new name can have 1 to 64 of a-z, 0-9, _ and -".into(),
+                ));
+            } else if cluster.bucket_named(name).is_some() && !request.replaces {
+                let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
+                return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
+            }
+            let bucket = Bucket {
+                name: name.as_str().into(),
+                restore: u64::from_le_bytes(random()) | 1,
+                ..bucket
+            };
+            let settings = Binary(bucket.to_saved(&wanted));
+            self.plan.buckets.push(NewBucket { source, settings });
+            self.names.push((saved.name.clone(), name.clone()));
+        }
+        // One table may be any part of the pool's files.
+        let is_whole = self.plan.tables.as_ref().is_none_or(|tables| tables.names.is_none());
+        let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64) * u64::from(is_whole);
+        for file in content.files() {
+            self.bytes.0 = sum([self.bytes.0, file.bytes.saturating_mul(copies)]);
+            self.bytes.1 = sum([self.bytes.1, file.unpacked_bytes.saturating_mul(copies)]);
+        }
+        Ok(())
+    }
+
+    fn add_tables(&mut self, source: Source, content: &Content, request: &Request) -> Result<()> {
+        let table = |name: &String| Some(name.strip_prefix(TABLE_PREFIX)?.to_owned()).filter(|name| !name.is_empty());
+        let names = match (
+            request.bucket.as_ref().and_then(table),
+            request.new_name.as_ref().map(table),
+        ) {
+            (None, None) => None,
+            (Some(former), None) => Some(vec![(former.clone(), former)]),
+            (Some(former), Some(Some(name))) if torc_dynamodb::is_table_name(&name) => Some(vec![(former, name)]),
+            _ => {
+                return Err(Error::Refused(
+                    "one table at a time gets another name, as in --as ddb.Orders2".into(),
+                ));
+            }
+        };
+        let all = content
+            .group()
+            .iter()
+            .flat_map(|pool| &pool.tables)
+            .map(|name| (name.clone(), name.clone()))
+            .collect();
+        let prefixed =
+            |(former, name): (String, String)| (format!("{TABLE_PREFIX}{former}"), format!("{TABLE_PREFIX}{name}"));
+        self.names
+            .extend(names.clone().unwrap_or(all).into_iter().map(prefixed));
+        self.plan.tables = Some(Tables { source, names });
+        Ok(())
+    }
+}
+
+fn records_of(step: Step, contents: &[(u32, &Content)]) -> u64 {
+    let (pool, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == POOL_ID.0);
+    let content = |(_, content): &(u32, &Content)| sum(content.files().iter().map(|file| file.records));
+    match step {
+        Step::Hide | Step::Publish => 0,
+        Step::Group(at) => buckets.get(at).copied().map_or(0, content),
+        Step::Tables => pool.first().copied().map_or(0, content),
+        Step::Range(range) => {
+            let ranges = contents.iter().filter_map(|(_, content)| content.range(range));
+            sum(ranges.flat_map(|range| &range.records).map(|file| file.records))
+        }
+    }
+}

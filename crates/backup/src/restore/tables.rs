@@ -1,0 +1,89 @@
+//! Loads tables into the pool. A first pass over the backup finds their schemas as of the wanted moment.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use torc_core::model::bucket::POOL_ID;
+use torc_dynamodb::{Response, Restore, RestoreStep, Schemas};
+use torc_txn::feed::{put_write, writes_in};
+
+use crate::error::{Error, Result};
+use crate::manifest::Manifest;
+use crate::restore::batches::Batches;
+use crate::restore::{Plan, Tables};
+use crate::worker::Worker;
+
+pub(super) async fn load(
+    worker: &Worker,
+    manifest: &Manifest,
+    tables: &Tables,
+    plan: &Plan,
+    number: u64,
+) -> Result<()> {
+    let wanted = (manifest, &tables.source, plan.until_ms);
+    let schemas = schemas(Batches::new(worker, wanted)?).await?;
+    worker.progress().records = 0;
+    let all = || schemas.0.keys().map(|name| (name.clone(), name.clone())).collect();
+    let mut prefixes = BTreeSet::new();
+    for (former, name) in tables.names.clone().unwrap_or_else(all) {
+        let absent = || Error::Refused(format!("the backup has no table '{former}' as of that time"));
+        prefixes.extend(schemas.prefixes(&former).ok_or_else(absent)?);
+        let (schema, replaces) = (schemas.0[&former].to_vec(), plan.replaces);
+        run(worker, number, RestoreStep::Stage { schema, name, replaces }).await?;
+    }
+    let load = async |stage, batch: Bytes| {
+        let mut writes = Vec::new();
+        for (name, value) in writes_in(&batch).unwrap_or_default() {
+            if name
+                .first_chunk()
+                .is_some_and(|prefix| prefixes.contains::<[u8; 2]>(prefix))
+            {
+                put_write(&mut writes, &name, value.as_deref());
+            }
+        }
+        match writes.is_empty() {
+            true => Ok(()),
+            false => run(worker, number, RestoreStep::Load { stage, writes }).await,
+        }
+    };
+    Batches::new(worker, wanted)?.load(load).await
+}
+
+async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
+    let mut schemas = Schemas::default();
+    while let Some((name, value)) = batches.pages.next_if(|name| !Schemas::end_before(name)).await? {
+        schemas.on_write(&name, value.as_deref());
+    }
+    batches.pages.skip_rest();
+    while let Some((_, batch)) = batches.next_feed().await? {
+        let writes = writes_in(&batch).unwrap_or_default();
+        (writes.iter()).for_each(|(name, value)| schemas.on_write(name, value.as_deref()));
+    }
+    Ok(schemas)
+}
+
+/// Gives the tables of the restore with this number their names.
+///
+/// # Errors
+/// None of them is installed then, unless the pool did not answer.
+pub async fn install_tables(worker: &Worker, number: u64) -> Result<()> {
+    run(worker, number, RestoreStep::Install).await
+}
+
+/// Gives up those of a restore that has failed.
+///
+/// # Errors
+/// The next restore of tables gives them up then.
+pub async fn discard_tables(worker: &Worker, number: u64) -> Result<()> {
+    run(worker, number, RestoreStep::Discard).await
+}
+
+async fn run(worker: &Worker, number: u64, step: RestoreStep) -> Result<()> {
+    let Response { status, body } = Response::of(&worker.call(POOL_ID, Restore { number, step }.job()).await?);
+    if status == 200 {
+        return Ok(());
+    }
+    let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    let why = error["message"].as_str().unwrap_or_default();
+    Err(Error::Refused(format!("the tables are not restored: {why}")))
+}

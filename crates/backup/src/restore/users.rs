@@ -1,0 +1,66 @@
+//! Adds a backup's users that the cluster lacks. A user that it has stays as it is.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torc_core::access::{Access, Change, Key, KeyHash, KeyId, User};
+use torc_core::cluster::Cluster;
+
+use crate::error::{Error, Result};
+use crate::manifest::Manifest;
+use crate::restore::Plan;
+use crate::sealing::random;
+
+pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<String>> {
+    let unsecured = || Error::Refused("this cluster is not secured, so it can have no users; leave --users out".into());
+    let (access, saved) = (cluster.access().ok_or_else(unsecured)?, saved(manifest)?);
+    let names = saved.keys().filter(|name| !access.users().contains_key(*name));
+    Ok(names.map(|name| name.to_string()).collect())
+}
+
+fn saved(manifest: &Manifest) -> Result<BTreeMap<Arc<str>, User>> {
+    let lacks = "the backup has no users: only an encrypted one of a secured cluster has; leave --users out";
+    let users = manifest.users.as_ref().ok_or_else(|| Error::Refused(lacks.into()))?;
+    Access::users_from_saved(&users.0)
+        .ok_or_else(|| Error::damaged(&manifest.path, "has users that this release can't read"))
+}
+
+impl Plan {
+    /// The changes that are still to be made, in order.
+    ///
+    /// # Errors
+    /// The manifest is not the one that was planned with.
+    pub fn to_add_users(&self, manifest: &Manifest, cluster: &Cluster) -> Result<Vec<Change>> {
+        let (Some(access), false) = (cluster.access(), self.users.is_empty()) else {
+            return Ok(Vec::new());
+        };
+        let mut changes = Vec::new();
+        for (name, User { grants, keys }) in saved(manifest)? {
+            let had = access.users().get(&name).map(|user| &user.keys);
+            // An earlier run of this task may have begun with it.
+            let is_ours = had.is_none_or(|had| !had.is_empty() && keys.starts_with(had));
+            if !is_ours || !self.users.iter().any(|wanted| **wanted == *name) {
+                continue;
+            }
+            if had.is_none() {
+                let first = keys.first().cloned().unwrap_or_else(unknown_key);
+                let revocation = keys.is_empty().then(|| Change::RevokeKey(name.clone(), first.id));
+                changes.push(Change::CreateUser(name.clone(), grants, first));
+                changes.extend(revocation);
+            }
+            let later = keys.into_iter().skip(had.map_or(1, Vec::len));
+            changes.extend(later.map(|key| Change::AddKey(name.clone(), key)));
+        }
+        Ok(changes)
+    }
+}
+
+/// A new user needs a key, and nobody knows this one.
+fn unknown_key() -> Key {
+    Key {
+        id: KeyId(u64::from_le_bytes(random())),
+        hash: KeyHash(random()),
+        created_ms: 0,
+        secret: None,
+    }
+}

@@ -1,0 +1,121 @@
+//! Saves one range of an available bucket, as a strict quorum shows it. A full backup also saves a hash of each record.
+//! A later one walks those beside the bucket, and saves what differs.
+//!
+//! A record's name in a file is its `RecordKey` without the bucket's id, so files are in the order of the ring.
+
+use bytes::Bytes;
+use torc_core::cluster::ring::placement_hash;
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::codec;
+use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+use twox_hash::XxHash3_128;
+
+use crate::error::Result;
+use crate::files::{Reader, Writer};
+use crate::manifest::{RANGES, SavedRange};
+use crate::save::Destination;
+use crate::worker::{Worker, options};
+
+const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
+const PAGE_RECORDS: u32 = 1_000;
+
+struct Walk<'a> {
+    worker: &'a Worker,
+    bucket: &'a Bucket,
+    range: u64,
+    next: Option<Bytes>,
+    last: Vec<u8>,
+}
+
+pub(super) async fn save(to: &Destination<'_>, bucket: &Bucket, range: usize) -> Result<SavedRange> {
+    let mut walk = Walk {
+        worker: to.worker,
+        bucket,
+        range: range as u64,
+        next: Some(RecordKey::range_start(bucket.id, (range as u64) << RANGE_SHIFT)),
+        last: Vec::new(),
+    };
+    let mut records = Writer::new(to.worker, to.folder, to.id);
+    let Some(full) = to.base.and_then(|base| base.bucket(bucket.id.0)?.range(range)) else {
+        let mut hashes = Writer::new(to.worker, to.folder, to.id);
+        while let Some(page) = walk.page().await? {
+            for (name, record) in page {
+                records.push(&name, Some(&record)).await?;
+                hashes.push(&name, Some(&hash(&record))).await?;
+            }
+        }
+        return Ok(SavedRange {
+            records: records.finish().await?,
+            hashes: hashes.finish().await?,
+            changes: Vec::new(),
+        });
+    };
+    let mut hashes = Reader::new(to.worker, to.folder, &full.hashes);
+    while let Some(page) = walk.page().await? {
+        for (name, record) in page {
+            while let Some((gone, _)) = hashes.next_if(|old| *old < *name).await? {
+                records.push(&gone, None).await?;
+            }
+            let old = hashes.next_if(|old| old == name).await?.and_then(|(_, hash)| hash);
+            if old.is_none_or(|old| old[..] != hash(&record)) {
+                records.push(&name, Some(&record)).await?;
+            }
+        }
+    }
+    while let Some((gone, _)) = hashes.next().await? {
+        records.push(&gone, None).await?;
+    }
+    let changes = records.finish().await?;
+    Ok(SavedRange {
+        changes,
+        ..full.clone()
+    })
+}
+
+fn hash(record: &[u8]) -> [u8; 16] {
+    XxHash3_128::oneshot(record).to_le_bytes()
+}
+
+impl Walk<'_> {
+    /// The next names and records of the range, each once.
+    async fn page(&mut self) -> Result<Option<Vec<(Vec<u8>, Vec<u8>)>>> {
+        let (bucket, range) = (self.bucket, self.range);
+        let is_inside = |hash: u64| hash >> RANGE_SHIFT == range;
+        let Some(start) = self.next.take() else { return Ok(None) };
+        let keys = Keys {
+            bucket: bucket.id,
+            start: KeysStart::At(start),
+            want: KeysWant::Whole(PAGE_RECORDS),
+            options: Options {
+                read: Some(QuorumSize::Quorum),
+                strict: true,
+                ..options()
+            },
+        };
+        let Outcome::Keys(page) = self.worker.run(&Command::Keys(keys)).await? else {
+            unreachable!("a walk is answered with keys")
+        };
+        self.next = (page.next).filter(|next| RecordKey::hash_from(bucket.id, next).is_some_and(is_inside));
+        let mut records = Vec::with_capacity(page.items.len());
+        for item in page.items {
+            let key = RecordKey::new(
+                bucket.id,
+                placement_hash(&bucket.name, &item.key),
+                &item.key,
+                &item.sort,
+            );
+            let name = &key.as_bytes()[size_of::<u32>()..];
+            // The head of a hash comes again on each page that has fields of it.
+            if let Some(record) = item.record.filter(|_| is_inside(key.hash64()) && *name > *self.last) {
+                name.clone_into(&mut self.last);
+                records.push((name.to_vec(), codec::encode(&record)));
+            }
+        }
+        let bytes = records.iter().map(|(_, record)| record.len()).sum();
+        self.worker.count(records.len(), bytes).await;
+        Ok(Some(records))
+    }
+}

@@ -1,0 +1,79 @@
+//! Saves a consistent bucket or the pool: the feed since the last backup if that is still there, and else pages too.
+
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::POOL_ID;
+use torc_dynamodb::Schemas;
+use torc_txn::feed::{Copied, Copier, Loader, Mark, Record, writes_in};
+
+use crate::error::{Error, Result};
+use crate::files::Writer;
+use crate::manifest::SavedGroup;
+use crate::save::Destination;
+use crate::worker::refused;
+
+pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<SavedGroup> {
+    if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
+        match copy(to, bucket, Copier::after(base.last.revision, feed_ms), Some(base)).await {
+            Err(Error::Lapsed) => {
+                tracing::info!(bucket = bucket.0, "the feed has lapsed, so the bucket is copied whole")
+            }
+            other => return other,
+        }
+    }
+    copy(to, bucket, Copier::whole(feed_ms), None).await
+}
+
+async fn copy(
+    to: &Destination<'_>,
+    bucket: BucketId,
+    mut copier: Copier,
+    base: Option<&SavedGroup>,
+) -> Result<SavedGroup> {
+    let [mut pages, mut feed] = [(); 2].map(|()| Writer::new(to.worker, to.folder, to.id));
+    let mut saved = base.cloned().unwrap_or_default();
+    let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
+    saved.last = loop {
+        let replies = to.worker.call_feed(bucket, copier.job()).await?;
+        let copied = copier.on_replies(&replies).map_err(refused)?;
+        if let Some(keys) = copier.keys().filter(|keys| *keys > 0) {
+            to.worker.progress().records_expected = Some(keys);
+        }
+        match copied {
+            Copied::Page(records) => {
+                for (name, value) in &records {
+                    pages.push(name, Some(value)).await?;
+                    if bucket == POOL_ID {
+                        schemas.on_write(name, Some(value));
+                    }
+                }
+                to.worker.count(records.len(), replies.0.len()).await;
+            }
+            Copied::Feed(records, mark) => {
+                for record in &records {
+                    let (name, value) = record.stored();
+                    feed.push(&name, Some(&value)).await?;
+                    if bucket == POOL_ID {
+                        follow(&mut schemas, record)?;
+                    }
+                }
+                to.worker.count(records.len(), replies.0.len()).await;
+                if let Some(mark) = mark {
+                    break mark.into();
+                }
+            }
+        }
+    };
+    saved.pages.extend(pages.finish().await?);
+    saved.feed.extend(feed.finish().await?);
+    saved.first = base.map_or(&saved.last, |base| &base.first).clone();
+    saved.tables = schemas.0.into_keys().collect();
+    Ok(saved)
+}
+
+fn follow(schemas: &mut Schemas, record: &Record) -> Result<()> {
+    let mut loader = Loader::new(Mark::default(), None);
+    loader.push_feed(record).map_err(refused)?;
+    let writes = loader.take().and_then(|(_, writes)| writes_in(&writes));
+    (writes.iter().flatten()).for_each(|(name, value)| schemas.on_write(name, value.as_deref()));
+    Ok(())
+}

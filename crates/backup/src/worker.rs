@@ -1,0 +1,152 @@
+//! What a task works with: the archive, its node, its pace and its progress.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, sleep_until};
+use torc_core::base::id::BucketId;
+use torc_core::cluster::backups::Progress;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::{Cause, Outcome};
+use torc_txn::feed::Refusal;
+use torc_txn::{Job, Replies};
+
+use crate::archive::Archive;
+use crate::error::{Error, Result};
+
+/// What a record counts towards the pace beside its bytes, for the work of finding it.
+const RECORD_BYTES: u64 = 100;
+/// A task that has waited for something makes up for no more than this.
+const BURST: Duration = Duration::from_millis(20);
+const AGAIN_AFTER: Duration = Duration::from_millis(200);
+const TIMEOUT_MS: u32 = 10_000;
+
+/// A command for the node, and where its outcome goes.
+pub type Ask = (Command, oneshot::Sender<Outcome>);
+
+pub struct Worker {
+    pub archive: Archive,
+    progress: Arc<Mutex<Progress>>,
+    /// A task bounds what it has under way.
+    node: mpsc::UnboundedSender<Ask>,
+    /// 0 for no limit.
+    bytes_per_second: u64,
+    paid_until: Mutex<Instant>,
+}
+
+impl Worker {
+    /// It sends `node` the commands that it wants run.
+    #[must_use]
+    pub fn new(
+        archive: Archive,
+        bytes_per_second: u64,
+        progress: Arc<Mutex<Progress>>,
+        node: mpsc::UnboundedSender<Ask>,
+    ) -> Self {
+        Self {
+            archive,
+            progress,
+            node,
+            bytes_per_second,
+            paid_until: Mutex::new(Instant::now()),
+        }
+    }
+
+    pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn count_stored(&self, bytes: u64) {
+        self.progress().bytes += bytes;
+    }
+
+    /// Counts records as done, and waits until the pace allows more.
+    pub(crate) async fn count(&self, records: usize, bytes: usize) {
+        self.progress().records += records as u64;
+        let weight = bytes as u64 + records as u64 * RECORD_BYTES;
+        let Some(us) = (weight * 1_000_000).checked_div(self.bytes_per_second) else {
+            return;
+        };
+        let until = {
+            let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
+            *paid_until = (*paid_until).max(Instant::now() - BURST) + Duration::from_micros(us);
+            *paid_until
+        };
+        sleep_until(until).await;
+    }
+
+    /// Repeats a command, which must be safe to repeat, until it is done.
+    pub(crate) async fn run(&self, command: &Command) -> Result<Outcome> {
+        let give_up_at = Instant::now() + self.archive.patience;
+        loop {
+            let (sender, outcome) = oneshot::channel();
+            drop(self.node.send((command.clone(), sender)));
+            let cause = match outcome.await {
+                Ok(Outcome::Failed(failure)) => failure.cause,
+                Ok(outcome) => return Ok(outcome),
+                Err(_) => return Err(Error::Refused("the task was called off".into())),
+            };
+            let why = match cause {
+                Cause::NoSuchBucket => return Err(Error::Dropped),
+                Cause::DiskFull => return Err(refused(Refusal::DiskFull)),
+                Cause::BadRequest(text) => return Err(Error::Refused(text)),
+                Cause::Unavailable(text) => text,
+                Cause::NotEnoughReplicas { needed, n, .. } | Cause::Deadline { needed, n, .. } => {
+                    format!("it needs {needed} of its {n} replicas")
+                }
+                Cause::Busy { .. } | Cause::NoMemory => "the nodes are busy".into(),
+                other => return Err(Error::Refused(format!("a record was refused: {other:?}"))),
+            };
+            if Instant::now() >= give_up_at {
+                let waited = self.archive.patience.as_secs();
+                return Err(Error::Unavailable(format!("no answer for {waited} s: {why}")));
+            }
+            sleep(AGAIN_AFTER).await;
+        }
+    }
+
+    pub(crate) async fn call(&self, bucket: BucketId, job: Job) -> Result<Replies> {
+        match self.run(&call(bucket, job)).await? {
+            Outcome::Replies(replies, _) => Ok(replies),
+            other => unreachable!("a call is answered with {other:?}"),
+        }
+    }
+
+    /// The same for a call of the feed, until the leader has not refused it.
+    pub(crate) async fn call_feed(&self, bucket: BucketId, job: Job) -> Result<Replies> {
+        let give_up_at = Instant::now() + self.archive.patience;
+        loop {
+            let replies = self.call(bucket, job.clone()).await?;
+            match Refusal::check(&replies) {
+                Err(Refusal::Unreadable) if Instant::now() < give_up_at => sleep(AGAIN_AFTER).await,
+                checked => return checked.map(|()| replies).map_err(refused),
+            }
+        }
+    }
+}
+
+pub(crate) fn options() -> Options {
+    Options {
+        timeout_ms: Some(TIMEOUT_MS),
+        ..Options::default()
+    }
+}
+
+fn call(bucket: BucketId, job: Job) -> Command {
+    Command::Call(Call {
+        bucket,
+        job,
+        wait_ms: 0,
+        options: options(),
+    })
+}
+
+pub(crate) fn refused(refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::TooOld { .. } | Refusal::TooNew { .. } => Error::Lapsed,
+        Refusal::DiskFull => Error::Refused("a node's disk is full; free some space, or add a node".into()),
+        Refusal::Unreadable => Error::Unavailable("its leader can't read a record".into()),
+        Refusal::Malformed => Error::Unavailable("a record is damaged, or of a later release".into()),
+    }
+}

@@ -1,0 +1,46 @@
+//! The inputs of the operations of DynamoDB Streams.
+
+use super::shapes::Shape::{Choice, Integer, Name, Structure, Text};
+use super::shapes::Validator::Plain;
+use super::shapes::{Bounds, FROM_ONE, Input, Member, Shape, input, optional, required};
+
+pub(super) const INPUTS: &[Input] = &[
+    input(
+        "ListStreams",
+        Plain,
+        &[
+            optional("TableName", Name),
+            LIMIT,
+            optional("ExclusiveStartStreamArn", ARN),
+        ],
+    ),
+    input("DescribeStream", Plain, DESCRIBE_STREAM),
+    input("GetShardIterator", Plain, GET_SHARD_ITERATOR),
+    input(
+        "GetRecords",
+        Plain,
+        &[
+            required("ShardIterator", Text(Bounds(1, 2_048))),
+            optional("Limit", Integer(Bounds(1, 1_000))),
+        ],
+    ),
+];
+
+const ARN: Shape = Text(Bounds(37, 1_024));
+const SHARD: Shape = Text(Bounds(28, 65));
+const LIMIT: Member = optional("Limit", Integer(FROM_ONE));
+const SHARD_FILTER: &[Member] = &[optional("Type", Choice(&["CHILD_SHARDS"])), optional("ShardId", SHARD)];
+const DESCRIBE_STREAM: &[Member] = &[
+    required("StreamArn", ARN),
+    LIMIT,
+    optional("ExclusiveStartShardId", SHARD),
+    optional("ShardFilter", Structure("ShardFilter", SHARD_FILTER)),
+];
+const ITERATOR_TYPE: Shape = Choice(&["AFTER_SEQUENCE_NUMBER", "LATEST", "AT_SEQUENCE_NUMBER", "TRIM_HORIZON"]);
+const GET_SHARD_ITERATOR: &[Member] = &[
+    required("StreamArn", ARN),
+    required("ShardId", SHARD),
+    required("ShardIteratorType", ITERATOR_TYPE),
+    // AWS wants 21 digits. Ours have fewer without their first zeros.
+    optional("SequenceNumber", Text(Bounds(1, 40))),
+];

@@ -1,0 +1,87 @@
+//! A stream's records. An item that the view leaves out, or that did not exist, is empty.
+//!
+//! ```text
+//! event (1) | length | keys | length | old item | length | new item
+//! ```
+
+use torc_txn::codec::{Reader, put_bytes};
+use torc_txn::feed::{Record, Topic};
+
+use crate::caller::fingerprint;
+use crate::pool::Pool;
+use crate::reply::Reply;
+use crate::schema::Table;
+use crate::streams::{Stream, View, sequence_number};
+use crate::value::{Item, StoredItem};
+
+const INSERT: u8 = b'I';
+const MODIFY: u8 = b'M';
+const REMOVE: u8 = b'R';
+const EXPIRE: u8 = b'X';
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Request,
+    Expiry,
+}
+
+/// Tells the table's stream, if it has one, that an item has changed. `attributes` are the old or the new ones.
+pub(crate) fn append(
+    pool: &Pool,
+    table: &Table,
+    attributes: &Item,
+    [old, new]: [Option<&StoredItem>; 2],
+    cause: Cause,
+) {
+    let Some((topic, latest)) = table.stream_topic().zip(table.stream.as_ref()) else {
+        return;
+    };
+    let mut payload = vec![match (old, new, cause) {
+        (None, ..) => INSERT,
+        (_, Some(_), _) => MODIFY,
+        (_, None, Cause::Request) => REMOVE,
+        (_, None, Cause::Expiry) => EXPIRE,
+    }];
+    let keys = StoredItem::part_of(attributes, |name| table.keys.has(name));
+    let old = old.filter(|_| matches!(latest.view, View::OldImage | View::NewAndOldImages));
+    let new = new.filter(|_| matches!(latest.view, View::NewImage | View::NewAndOldImages));
+    for item in [Some(&keys), old, new] {
+        put_bytes(&mut payload, item.map_or(&[], |item| &item.0));
+    }
+    pool.tx.append(Topic(topic), &payload);
+}
+
+/// The API's `Record`; `None` if it is damaged.
+pub(super) fn describe(record: &Record, stream: &Stream) -> Option<Reply> {
+    let mut reader = Reader::new(&record.payload);
+    let event = reader.byte()?;
+    let name = match event {
+        INSERT => "INSERT",
+        MODIFY => "MODIFY",
+        REMOVE | EXPIRE => "REMOVE",
+        _ => return None,
+    };
+    let items = [reader.bytes()?, reader.bytes()?, reader.bytes()?];
+    let items = items.map(|item| (!item.is_empty()).then_some(StoredItem(item)));
+    let bytes: usize = items.iter().flatten().map(StoredItem::size).sum();
+    let ([keys, old, new], number) = (items, sequence_number(record.position.revision));
+    let id = u128::from_be_bytes(fingerprint(&[stream.arn().as_bytes(), number.as_bytes()]));
+    let change = Reply::new()
+        .with("ApproximateCreationDateTime", record.wall_ms / 1_000)
+        .with("Keys", keys?)
+        .with_some("NewImage", new)
+        .with_some("OldImage", old)
+        .with("SequenceNumber", number)
+        .with("SizeBytes", bytes)
+        .with("StreamViewType", stream.view.name());
+    let service = || (Reply::new().with("PrincipalId", "dynamodb.amazonaws.com")).with("Type", "Service");
+    let reply = Reply::new()
+        .with("eventID", format!("{id:032x}"))
+        .with("eventName", name)
+        .with("eventVersion", "1.1")
+        .with("eventSource", "aws:dynamodb")
+        .with("awsRegion", &stream.region)
+        .with("dynamodb", change)
+        .with_some("userIdentity", (event == EXPIRE).then(service));
+    Some(reply)
+}

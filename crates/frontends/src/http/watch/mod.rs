@@ -1,0 +1,135 @@
+//! Watches: the changes of a consistent bucket as server-sent events. A watch holds nothing but a revision, so it can
+//! go on at any node. The server makes the calls; this module says which, and what the client is sent.
+
+mod audience;
+pub mod events;
+
+use bytes::Bytes;
+use http::header::{CACHE_CONTROL, CONNECTION, HeaderName, HeaderValue};
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
+use torc_core::model::bucket::{Mode, POOL_ID};
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_txn::feed::Refusal;
+use torc_txn::{Job, Replies};
+
+pub use audience::{Audience, Selection};
+
+use crate::http::consistent::failed;
+use crate::http::plan::{needs_agreement, only};
+use crate::http::problem::{Code, Problem};
+use crate::http::query::{Query, revision};
+use crate::http::reply::HttpReply;
+use crate::http::route::{Request, Route};
+
+static LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watch {
+    pub bucket: BucketId,
+    pub filter: Filter,
+    /// It wants the changes after this revision; `None` for those from now on.
+    pub from: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Filter {
+    Key(Bytes),
+    Prefix(Bytes),
+}
+
+impl Watch {
+    pub(crate) fn route(bucket: &str, query: Query, request: &Request<'_>) -> Result<Route, Problem> {
+        let bucket = request.bucket(bucket)?;
+        if bucket.mode == Mode::Available {
+            return Err(needs_agreement("a watch", &bucket));
+        } else if bucket.id == POOL_ID {
+            return Err(Problem::new(
+                Code::WrongMode,
+                "the changes of a table are read with DynamoDB Streams",
+            ));
+        }
+        let filter = match (query.key, query.prefix) {
+            (key, prefix) if key.len().max(prefix.len()) > PARTITION_KEY_BYTES_MAX => {
+                let text = format!("a watch's key or prefix can have {PARTITION_KEY_BYTES_MAX} bytes");
+                return Err(Problem::bad_request(text));
+            }
+            (key, prefix) if key.is_empty() => Filter::Prefix(prefix),
+            (key, prefix) if prefix.is_empty() => Filter::Key(key),
+            _ => {
+                return Err(Problem::bad_request(
+                    "a watch has a 'key' or a 'prefix'; give one of them",
+                ));
+            }
+        };
+        let no_id = || Problem::bad_request("Last-Event-ID is no id of an event of a watch, which is a revision");
+        let last = only(request.headers, &LAST_EVENT_ID)?.filter(|id| !id.is_empty());
+        let last = last.map(|id| id.to_str().ok().and_then(revision).ok_or_else(no_id));
+        let (bucket, from) = (bucket.id, last.transpose()?.or(query.from));
+        Ok(match request.is_head {
+            true => Route::Answer(Self::head()),
+            false => Route::Watch(Self { bucket, filter, from }),
+        })
+    }
+
+    /// The answer, without its events. The connection serves no later request: it belongs to the watch's key.
+    #[must_use]
+    pub fn head() -> HttpReply {
+        let mut reply = HttpReply::text("text/event-stream", Bytes::new());
+        reply.headers.extend([
+            (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
+            (CONNECTION, HeaderValue::from_static("close")),
+        ]);
+        reply
+    }
+}
+
+/// A call of the feed, which may wait for changes for so long.
+#[must_use]
+pub fn call(bucket: BucketId, job: Job, wait_ms: u32) -> Command {
+    Command::Call(Call {
+        bucket,
+        job,
+        wait_ms: wait_ms.into(),
+        options: Options::default(),
+    })
+}
+
+/// Reads its outcome.
+///
+/// # Errors
+/// What the watcher is told, unless the call is repeated.
+pub fn read<T>(outcome: Outcome, read: impl FnOnce(&Replies) -> Result<T, Refusal>) -> Result<T, Problem> {
+    match outcome {
+        Outcome::Replies(replies, _) => read(&replies).map_err(refused),
+        Outcome::Failed(mut failure) => {
+            failure.certainty = Certainty::NotApplied;
+            Err(failed(failure))
+        }
+        outcome => panic!("{outcome:?} is no outcome of a call"),
+    }
+}
+
+#[must_use]
+pub fn refused(refusal: Refusal) -> Problem {
+    let gone = |why: String| {
+        let text = format!("{why}; read or list the keys again, and watch from the revision of that answer");
+        Problem::new(Code::RevisionGone, text)
+    };
+    match refusal {
+        Refusal::TooOld { floor } => gone(format!(
+            "the change feed has all changes only after revision {floor}: it begins with the first watch, and is kept \
+             for `feed_seconds`"
+        )),
+        Refusal::TooNew { last } => gone(format!(
+            "the bucket has come only to revision {last}, so this is another's"
+        )),
+        Refusal::DiskFull => Problem::new(Code::DiskFull, "the bucket's disks are full; free some space"),
+        Refusal::Unreadable => Problem::new(Code::Unavailable, "the bucket's leader can't read a record; ask again"),
+        Refusal::Malformed => Problem::new(
+            Code::Unavailable,
+            "a record of the change feed is damaged; watch from now on",
+        ),
+    }
+}

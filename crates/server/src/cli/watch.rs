@@ -1,0 +1,114 @@
+//! `torc watch`: prints the changes of a consistent bucket as they happen. When a node fails it goes on at the next,
+//! from the last revision that it has printed.
+
+use std::cell::Cell;
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::Args;
+use http::Method;
+use serde_json::Value;
+use torc_frontends::http::percent_decode;
+
+use super::failure::{self, Failure, Intent};
+use super::terminal::{note, one_line, print_bytes};
+use super::{Session, percent, print_line};
+
+/// It gives up when no node has served it for so long.
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
+
+/// `torc watch`.
+#[derive(Debug, Args)]
+pub struct WatchArgs {
+    /// A consistent bucket
+    bucket: String,
+    /// Only this key
+    key: Option<String>,
+    /// Only keys with this prefix
+    #[arg(long, conflicts_with = "key")]
+    prefix: Option<String>,
+    /// All changes after this revision, which a read, a listing or an earlier watch has shown [default: from now on]
+    #[arg(long, value_name = "REVISION")]
+    from: Option<u64>,
+    /// End after so many commits
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    limit: Option<u64>,
+}
+
+pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
+    let (mut from, mut left, heard_at) = (args.from, args.limit.unwrap_or(u64::MAX), Cell::new(None));
+    let follow = || {
+        let pairs = [
+            ("key", args.key.clone()),
+            ("prefix", args.prefix.clone()),
+            ("from", from.map(|revision| revision.to_string())),
+        ];
+        let target = format!(
+            "/v1/watch/{}{}",
+            percent::encode(args.bucket.as_bytes()),
+            percent::query(&pairs)
+        );
+        session.call(Intent::Read, Method::GET, &target, &[], Default::default(), &[200])?;
+        while left > 0 {
+            let (name, data) = next_event(session)?;
+            match name.as_str() {
+                "failure" => return Err(Failure::told(data)),
+                "start" if heard_at.get().is_none() && !session.json && std::io::stderr().is_terminal() => {
+                    note(&format!(
+                        "Watching from revision {}.",
+                        data["revision"].as_str().unwrap_or_default()
+                    ));
+                }
+                "" => {
+                    match session.json {
+                        true => print_line(&data.to_string()),
+                        false => print_bytes(lines(&data).as_bytes()),
+                    }
+                    left -= 1;
+                }
+                _ => {}
+            }
+            from = data["revision"].as_str().and_then(|text| text.parse().ok()).or(from);
+            heard_at.set(Some(Instant::now()));
+        }
+        Ok(())
+    };
+    let is_passing = |why: &Failure| why.is_temporary() || why.is_lost() || why.error["error"] == "unreachable";
+    failure::retry(follow, |why| {
+        is_passing(why) && heard_at.get().is_some_and(|at: Instant| at.elapsed() < OUTAGE_MAX)
+    })
+}
+
+/// Its name and its data.
+fn next_event(session: &mut Session) -> Result<(String, Value), Failure> {
+    let (mut name, mut data) = (String::new(), Value::Null);
+    loop {
+        match session.nodes.next_line()?.split_once(": ") {
+            Some(("event", text)) => name = text.into(),
+            Some(("data", text)) => data = serde_json::from_str(text).unwrap_or_default(),
+            Some(_) => {}
+            None if data.is_object() => return Ok((name, data)),
+            None => return Err(Failure::local("bad_answer", "the node has sent an event without data")),
+        }
+    }
+}
+
+/// For each change: revision, operation, key, and the value or the type, with tabs between them.
+fn lines(commit: &Value) -> String {
+    let line = |change: &Value| {
+        let text = |name: &str| change[name].as_str();
+        let key = text("key").map(|key| percent_decode(key).map_or_else(|_| one_line(key), one_line));
+        let value = text("value").map(|value| one_line(STANDARD.decode(value).unwrap_or_default()));
+        let value = value.or(text("type").map(|kind| one_line(format!("({kind})"))));
+        let parts = [
+            commit["revision"].as_str().map(one_line),
+            text("op").map(one_line),
+            key,
+            value,
+        ];
+        Vec::from_iter(parts.into_iter().flatten()).join("\t") + "\n"
+    };
+    commit["changes"].as_array().into_iter().flatten().map(line).collect()
+}

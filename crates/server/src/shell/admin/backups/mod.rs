@@ -1,0 +1,124 @@
+//! A node's part in backups and restores: it begins those that are due, and does what `Job::duty` tells it.
+
+mod aside;
+mod requests;
+mod tasks;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use torc_backup::restore;
+use torc_core::cluster::backups::{Duty, Job, JobChange};
+use torc_core::cluster::{Cluster, Command};
+use torc_frontends::http::api::NewBackup;
+
+pub use requests::answer;
+
+use crate::archive;
+use crate::shell::Shell;
+use crate::shell::admin::decisions::PROPOSE_EVERY;
+
+/// After a scheduled backup could not even begin.
+const BEGIN_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+/// Runs as long as the node.
+pub async fn drive(shell: Rc<Shell>) {
+    let (mut rings, mut begin_at) = (shell.common.rings(), Instant::now());
+    while !shell.common.is_draining() {
+        let (cluster, every_ms) = (cluster(&shell), shell.common.config.backup.every_hours * 3_600_000);
+        if let Some(job) = &cluster.backups().job {
+            follow(&shell, job).await;
+            tidy(&shell, job).await;
+            continue;
+        }
+        if is_leading(&shell) && Instant::now() >= begin_at && cluster.backups().is_due(every_ms, now_ms(&shell)) {
+            // The node's other groups may still elect their leaders.
+            let is_ready = shell.engine.borrow().node().readiness().is_ok();
+            if is_ready && let Err(problem) = requests::begin_backup(&shell, NewBackup::default()).await {
+                tracing::warn!(why = problem.message, "the backup that is due can't begin");
+                begin_at = Instant::now() + BEGIN_AGAIN_AFTER;
+            }
+        }
+        drop(timeout(Duration::from_secs(1), rings.changed()).await);
+    }
+}
+
+/// Takes part in a job until it ends.
+async fn follow(shell: &Shell, begun: &Job) {
+    let settings = requests::fingerprint(shell).await.unwrap_or_else(|problem| {
+        tracing::warn!(why = problem.message, "this node takes no part in the job");
+        !begun.settings
+    });
+    let (mut rings, mut seen, mut seen_at) = (shell.common.rings(), Vec::new(), Instant::now());
+    while !shell.common.is_draining() {
+        rings.mark_unchanged();
+        let cluster = cluster(shell);
+        let Some(job) = running(&cluster, begun.number) else {
+            return;
+        };
+        let state = Vec::from_iter(job.tasks.iter().map(|task| (task.worker, task.result.is_some())));
+        if state != seen {
+            (seen, seen_at) = (state, Instant::now());
+        }
+        let (dead, idle_ms) = (
+            shell.engine.borrow().node().survey().dead,
+            seen_at.elapsed().as_millis() as u64,
+        );
+        let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
+        match job.duty(shell.common.id, settings, is_away, idle_ms, now_ms(shell)) {
+            Duty::Wait => {}
+            Duty::Propose(change) => propose(shell, job.number, change),
+            Duty::Work(task) => {
+                tasks::run(shell, &cluster, job.number, task).await;
+                continue;
+            }
+        }
+        drop(timeout(PROPOSE_EVERY, rings.changed()).await);
+    }
+}
+
+/// The end of a restore drops its hidden buckets. Its tables are in the pool, and the leader gives them up.
+async fn tidy(shell: &Shell, job: &Job) {
+    let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
+    let has_failed = |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some();
+    if has_tables && is_leading(shell) && cluster(shell).backups().ended.iter().any(has_failed) {
+        let (number, patience) = (job.number, archive::REQUEST_PATIENCE);
+        let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
+        if let Err(error) = aside::run(shell, patience, 0, Arc::default(), discard).await {
+            tracing::warn!(%error, "the tables of the failed restore take space until the next restore of tables");
+        }
+    }
+}
+
+fn cluster(shell: &Shell) -> Arc<Cluster> {
+    Arc::clone(shell.common.ring().cluster())
+}
+
+fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
+    cluster.backups().job.as_ref().filter(|job| job.number == number)
+}
+
+fn is_leading(shell: &Shell) -> bool {
+    shell.engine.borrow().node().group().is_leading()
+}
+
+fn now_ms(shell: &Shell) -> u64 {
+    shell.common.agreed_wall(shell.common.clock.now()).0
+}
+
+/// It may get lost.
+fn propose(shell: &Shell, number: u64, change: JobChange) {
+    if !shell.common.is_draining() {
+        shell.engine.borrow_mut().propose(Command::Job { number, change });
+    }
+}
+
+/// Proposes a change again and again.
+async fn insist(shell: &Shell, number: u64, change: JobChange) -> std::convert::Infallible {
+    loop {
+        propose(shell, number, change.clone());
+        sleep(PROPOSE_EVERY).await;
+    }
+}

@@ -1,0 +1,128 @@
+//! Serves a watch. A watcher that is up to date gets its events from its shard's hub, which reads the feed once for
+//! all. One that is behind, or reads too slowly, leaves the hub and reads the feed at its own pace. So no queue grows.
+
+mod hub;
+
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::{self, LocalBoxStream};
+use hyper::body::Frame;
+use torc_frontends::http::Problem;
+use torc_frontends::http::watch::{self, Selection, Watch, events};
+use torc_txn::feed::{Call, Mark, Refusal, Watcher};
+
+pub use hub::Hubs;
+use hub::{Calls, Member};
+
+use crate::shell::net::clients::{Client, Ending, LOOK_AGAIN_AFTER, State};
+use crate::shell::net::shards::Shard;
+
+pub type Events = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
+
+struct Follower {
+    calls: Calls,
+    member: Rc<Member>,
+    /// Its own reader, while it is behind.
+    reader: Option<Watcher>,
+    is_over: bool,
+}
+
+/// Turns the feed on, and checks the revision.
+///
+/// # Errors
+/// The answer to the request.
+pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Result<Events, Problem> {
+    let (Watch { bucket, filter, from }, common) = (watch, &shard.common);
+    let calls = Calls::new(shard, client, bucket);
+    let kept_ms = if shard.hubs.has(bucket) {
+        0
+    } else {
+        common.config.feed_ms()
+    };
+    let last = calls.once(Call::Mark { kept_ms }.job(), 0, Mark::of).await?.revision;
+    let from = from.unwrap_or(last);
+    if from > last {
+        return Err(watch::refused(Refusal::TooNew { last }));
+    }
+    common.clients.watchers.fetch_add(1, Ordering::Relaxed);
+    let mut follower = Follower {
+        member: Rc::new(shard.hubs.member(filter, from)),
+        calls,
+        reader: None,
+        is_over: false,
+    };
+    follower.member.push(events::start(from));
+    if !hub::join(shard, bucket, &follower.member, from == last) {
+        follower.catch_up().await?;
+    }
+    client.is_watching.set(true);
+    let texts = stream::unfold(follower, async |mut follower| Some((follower.next().await?, follower)));
+    let (mut frames, client) = (texts.map(|text| Ok(Frame::data(text))).boxed_local(), Rc::clone(client));
+    let until_ended = stream::poll_fn(move |context| match frames.poll_next_unpin(context) {
+        Poll::Pending if client.ending() != Ending::Never => Poll::Ready(None),
+        polled => polled,
+    });
+    Ok(until_ended.boxed_local())
+}
+
+impl Follower {
+    /// The next part of the text. hyper asks for it once the client has read what came before.
+    async fn next(&mut self) -> Option<Bytes> {
+        let client = Rc::clone(&self.calls.client);
+        loop {
+            if let Some(text) = self.member.pop() {
+                client.holds(self.member.queued_bytes() + text.len());
+                client.enter(State::Reading);
+                return Some(text);
+            } else if self.is_over || client.ending() != Ending::Never {
+                return None;
+            }
+            let failure = match self.member.is_in_hub() {
+                true => self.member.changed().await,
+                false => self.catch_up().await.err(),
+            };
+            if let Some(problem) = failure {
+                self.member.push(events::failure(&problem));
+                self.is_over = true;
+            }
+        }
+    }
+
+    /// Reads one page, and joins the hub if that has not come further.
+    async fn catch_up(&mut self) -> Result<(), Problem> {
+        let (calls, member) = (&self.calls, &self.member);
+        let shard = &calls.shard;
+        let reader = self.reader.get_or_insert_with(|| Watcher::after(member.revision()));
+        let _turn = shard.hubs.readers.acquire().await;
+        while shard.common.clients.memory_budget.is_short() {
+            tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+        }
+        let commits = calls
+            .patiently(reader.job(), 0, |replies| reader.on_replies(replies))
+            .await?;
+        let text = Selection::of(&commits, &member.filter);
+        member.push(if text.is_empty() {
+            events::progress(reader.revision())
+        } else {
+            text
+        });
+        member.advance(reader.revision());
+        if hub::join(shard, calls.bucket, member, reader.is_current()) {
+            self.reader = None;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        let shard = &self.calls.shard;
+        shard.common.clients.watchers.fetch_sub(1, Ordering::Relaxed);
+        hub::leave(shard, self.calls.bucket, &self.member);
+    }
+}

@@ -1,0 +1,231 @@
+//! What watchers, backups and restores ask of a group, and what it answers. Every group understands these jobs,
+//! whatever its own language is.
+
+use bytes::Bytes;
+
+use crate::codec::{Reader, put_bytes, put_number};
+use crate::error::Error;
+use crate::feed::entries::{put_write, writes_in};
+use crate::feed::language::FEED_LANGUAGE;
+use crate::feed::{Position, Record, Records};
+use crate::job::{Job, JobWriter, Replies};
+use crate::names::Name;
+use crate::page::Page;
+use crate::root::Root;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// Turns the bucket's topic on, or renews it: it goes on for so long, and keeps its records for so long. With 0 it
+    /// stays as it is. Answers a [`Mark`].
+    Mark { kept_ms: u64 },
+    /// Answers [`Records`] of the bucket's topic. Its call may wait for some.
+    Read(Position),
+    /// Answers a [`Page`] of the bucket's records from this name on, without answers and feed.
+    Page(Name),
+    /// Writes into a bucket that is being restored, unless a later `stage` has. The writes are as `put_write` has them.
+    Load { stage: u64, writes: Bytes },
+    /// Ends the restore: the bucket goes on from this mark, with revisions above the mark's and this one.
+    Finish { stage: u64, mark: Mark, revision: u64 },
+}
+
+/// A moment of a bucket. All that was acknowledged before it has a revision up to its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Mark {
+    pub revision: u64,
+    /// The group's time.
+    pub time_ms: u64,
+    pub wall_ms: u64,
+    /// The bucket's root record.
+    pub root: Bytes,
+}
+
+/// Why a call was not done. Nothing was written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The feed has all changes only after this revision.
+    TooOld {
+        floor: u64,
+    },
+    /// The bucket has come only to this revision.
+    TooNew {
+        last: u64,
+    },
+    DiskFull,
+    /// The leader could not read a record in time. Asking again may help.
+    Unreadable,
+    /// The call, a record or the reply has an unknown form, or the bucket is not being restored.
+    Malformed,
+}
+
+impl Call {
+    pub fn job(&self) -> Job {
+        let mut writer = JobWriter::new(FEED_LANGUAGE);
+        if self.may_write() {
+            writer.set_may_write();
+        }
+        let out = writer.out();
+        match self {
+            Self::Mark { kept_ms } => put_numbers(out, &[1, *kept_ms]),
+            Self::Read(from) => put_numbers(out, &[2, from.revision, from.part.into()]),
+            Self::Page(from) => {
+                out.push(3);
+                out.extend_from_slice(from);
+            }
+            Self::Load { stage, writes } => {
+                put_numbers(out, &[4, *stage]);
+                out.extend_from_slice(writes);
+            }
+            Self::Finish { stage, mark, revision } => {
+                put_numbers(out, &[5, *stage, *revision]);
+                mark.encode(out);
+            }
+        }
+        writer.finish()
+    }
+
+    pub(super) fn of(job: &Job) -> Option<Self> {
+        let mut body = job.body();
+        let call = match body.byte()? {
+            1 => Self::Mark {
+                kept_ms: body.counter()?,
+            },
+            2 => Self::Read(take_position(&mut body)?),
+            3 => Self::Page(body.rest()),
+            4 => Self::Load {
+                stage: body.counter()?,
+                writes: body.rest(),
+            },
+            5 => Self::Finish {
+                stage: body.counter()?,
+                revision: body.counter()?,
+                mark: Mark::decode(&mut body)?,
+            },
+            _ => return None,
+        };
+        (body.is_empty() && call.may_write() == job.may_write()).then_some(call)
+    }
+
+    fn may_write(&self) -> bool {
+        !matches!(self, Self::Read(_) | Self::Page(_) | Self::Mark { kept_ms: 0 })
+    }
+}
+
+fn put_numbers(out: &mut Vec<u8>, numbers: &[u64]) {
+    numbers.iter().for_each(|number| put_number(out, *number));
+}
+
+fn take_position(reader: &mut Reader<'_>) -> Option<Position> {
+    Some(Position {
+        revision: reader.number()?,
+        part: reader.number()?.try_into().ok()?,
+    })
+}
+
+/// Replies begin with 0, and then have what `read` takes; or they are a refusal.
+fn answer<T>(replies: &Replies, read: impl FnOnce(&mut Reader<'_>) -> Option<T>) -> Result<T, Refusal> {
+    let mut reader = Reader::new(&replies.0);
+    match reader.byte() {
+        Some(0) => read(&mut reader).ok_or(Refusal::Malformed),
+        Some(code) => Err(match (code, reader.number()) {
+            (1, Some(floor)) => Refusal::TooOld { floor },
+            (2, Some(last)) => Refusal::TooNew { last },
+            (3, _) => Refusal::DiskFull,
+            (4, _) => Refusal::Unreadable,
+            _ => Refusal::Malformed,
+        }),
+        None => Err(Refusal::Malformed),
+    }
+}
+
+impl Refusal {
+    /// The refusal in the replies to any call.
+    pub fn check(replies: &Replies) -> Result<(), Self> {
+        answer(replies, |_| Some(()))
+    }
+
+    pub(super) fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Self::TooOld { floor } => put_numbers(out, &[1, floor]),
+            Self::TooNew { last } => put_numbers(out, &[2, last]),
+            Self::DiskFull => out.push(3),
+            Self::Unreadable => out.push(4),
+            Self::Malformed => out.push(5),
+        }
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Unreadable | Error::Stopped { .. } => Self::Unreadable,
+            _ => Self::Malformed,
+        }
+    }
+}
+
+impl Mark {
+    /// Reads the replies to [`Call::Mark`].
+    pub fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, Self::decode)
+    }
+
+    /// How many keys the bucket had.
+    pub fn keys(&self) -> u64 {
+        Root::decode(&self.root).map_or(0, |root| root.keys)
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.revision, self.time_ms, self.wall_ms]);
+        put_bytes(out, &self.root);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self {
+            revision: reader.counter()?,
+            time_ms: reader.number()?,
+            wall_ms: reader.number()?,
+            root: reader.bytes()?,
+        })
+    }
+}
+
+impl Records {
+    pub(super) fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, |reader| {
+            let (next, is_last) = (take_position(reader)?, reader.byte()? != 0);
+            let stored = writes_in(&reader.rest())?.into_iter();
+            let records = stored.map(|(name, value)| Record::from_stored(&name, &value?));
+            Some(Self {
+                records: records.collect::<Option<_>>()?,
+                next,
+                is_last,
+            })
+        })
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.next.revision, self.next.part.into(), self.is_last.into()]);
+        for (name, value) in self.records.iter().map(Record::stored) {
+            put_write(out, &name, Some(&value));
+        }
+    }
+}
+
+pub(super) fn page_of(replies: &Replies) -> Result<Page, Refusal> {
+    answer(replies, |reader| {
+        let next = Some(reader.bytes()?).filter(|next| !next.is_empty());
+        let records = writes_in(&reader.rest())?.into_iter();
+        let records = records.map(|(name, value)| Some((name, value?)));
+        Some(Page {
+            records: records.collect::<Option<_>>()?,
+            next,
+        })
+    })
+}
+
+pub(super) fn encode_page(page: &Page, out: &mut Vec<u8>) {
+    put_bytes(out, page.next.as_deref().unwrap_or_default());
+    for (name, value) in &page.records {
+        put_write(out, name, Some(value));
+    }
+}

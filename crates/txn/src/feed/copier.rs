@@ -1,0 +1,107 @@
+//! Copies a bucket as of one moment, without locks: a mark, pages of records, a second mark, and the feed between the
+//! marks. A page shows each record as it was at some time between them, and the feed has every later write of it. So
+//! the pages, and then the feed, give the bucket at the second mark. A later copy needs only more feed.
+//!
+//! Its driver sends [`Copier::job`] to the bucket until that is answered, and hands the replies back.
+
+use bytes::Bytes;
+
+use crate::feed::calls::page_of;
+use crate::feed::{Call, Mark, Position, Record, Records, Refusal};
+use crate::job::{Job, Replies};
+use crate::mutants::{Mutant, active};
+use crate::names::Name;
+
+#[derive(Clone, Debug)]
+pub struct Copier {
+    kept_ms: u64,
+    /// Where the feed is read next.
+    next: Position,
+    stage: Stage,
+}
+
+#[derive(Clone, Debug)]
+enum Stage {
+    Opening,
+    /// With the first mark.
+    Pages(Name, Mark),
+    Closing,
+    Feed(Mark),
+}
+
+/// What a step has brought. All pages come before the feed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Copied {
+    Page(Vec<(Name, Bytes)>),
+    /// With the closing mark, if these are the last.
+    Feed(Vec<Record>, Option<Mark>),
+}
+
+impl Copier {
+    /// The feed is to be kept for `kept_ms`, which must be longer than the copy takes.
+    pub fn whole(kept_ms: u64) -> Self {
+        Self {
+            kept_ms,
+            next: Position::default(),
+            stage: Stage::Opening,
+        }
+    }
+
+    /// Copies only what has changed since the mark of this revision.
+    pub fn after(revision: u64, kept_ms: u64) -> Self {
+        Self {
+            kept_ms,
+            next: Position::after(revision),
+            stage: Stage::Closing,
+        }
+    }
+
+    /// How many keys its pages will have, roughly.
+    pub fn keys(&self) -> Option<u64> {
+        let Stage::Pages(_, first) = &self.stage else {
+            return None;
+        };
+        Some(first.keys())
+    }
+
+    pub fn job(&self) -> Job {
+        let kept_ms = self.kept_ms;
+        match &self.stage {
+            Stage::Opening | Stage::Closing => Call::Mark { kept_ms }.job(),
+            Stage::Pages(from, _) => Call::Page(from.clone()).job(),
+            Stage::Feed(_) => Call::Read(self.next).job(),
+        }
+    }
+
+    /// After a refusal it is as before.
+    pub fn on_replies(&mut self, replies: &Replies) -> Result<Copied, Refusal> {
+        let mut page = Vec::new();
+        self.stage = match &self.stage {
+            Stage::Opening => {
+                let mark = Mark::of(replies)?;
+                self.next = Position::after(mark.revision);
+                Stage::Pages(Name::new(), mark)
+            }
+            Stage::Pages(_, first) => {
+                let read = page_of(replies)?;
+                page = read.records;
+                match read.next {
+                    Some(next) => Stage::Pages(next, first.clone()),
+                    None if active(Mutant::BackupEndsAtFirstMark) => Stage::Feed(first.clone()),
+                    None => Stage::Closing,
+                }
+            }
+            Stage::Closing => Stage::Feed(Mark::of(replies)?),
+            Stage::Feed(mark) => {
+                let Records { mut records, next, .. } = Records::of(replies)?;
+                records.retain(|record| record.position.revision <= mark.revision);
+                self.next = next;
+                return Ok(Copied::Feed(
+                    records,
+                    (next.revision > mark.revision).then(|| mark.clone()),
+                ));
+            }
+        };
+        Ok(Copied::Page(page))
+    }
+}

@@ -1,0 +1,163 @@
+//! Runs the feed's calls at the leader.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::feed::calls::{Call, Mark, Refusal, encode_page};
+use crate::feed::entries::writes_in;
+use crate::feed::{PAGE_BYTES, Position, SIGNAL, Topic};
+use crate::job::Job;
+use crate::language::{Language, LanguageId};
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Name};
+use crate::page::Page;
+use crate::root::{Restored, Root};
+use crate::tx::{State, Tx};
+
+pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
+/// A restored bucket's revisions begin so far above the backup's: a month of 100,000 writes a second, which its
+/// original may have taken since.
+const RESTORE_STEP: u64 = 1 << 38;
+
+pub(crate) struct FeedLanguage;
+
+impl Language for FeedLanguage {
+    const ID: LanguageId = FEED_LANGUAGE;
+
+    fn check(&self, job: Job) -> Option<Job> {
+        Call::of(&job).map(|_| job)
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
+        let mut reply = vec![0];
+        let done = match Call::of(job).ok_or(Error::Malformed)? {
+            Call::Mark { kept_ms } => mark(&tx, kept_ms).await.map(|mark| mark.encode(&mut reply)),
+            Call::Read(from) => read(&tx, from, &mut reply).await,
+            Call::Page(from) => {
+                encode_page(&page(&tx, from).await, &mut reply);
+                Ok(())
+            }
+            Call::Load { stage, writes } => load(&tx, stage, &writes),
+            Call::Finish { stage, mark, revision } => finish(&mut tx.state(), stage, &mark, revision),
+        };
+        tx.reply(|out, _| {
+            match done {
+                Ok(()) => out.append(&mut reply),
+                Err(refusal) => refusal.encode(out),
+            }
+            true
+        })
+    }
+
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>) {
+        Refusal::from(error).encode(replies);
+    }
+}
+
+async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
+    let moment = tx.moment();
+    if kept_ms > 0 {
+        if !tx.state().root.feed.is_on() {
+            tx.open_topic(Topic::BUCKET).await?;
+        }
+        let feed = &mut tx.state().root.feed;
+        (feed.kept_ms, feed.until_ms) = (kept_ms, moment.time_ms.saturating_add(kept_ms));
+    }
+    let root = tx.state().root;
+    Ok(Mark {
+        revision: root.revision,
+        time_ms: moment.time_ms,
+        wall_ms: moment.wall_ms,
+        root: root.encode(),
+    })
+}
+
+async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Result<(), Refusal> {
+    let last = tx.last_revision();
+    let Some(topic) = tx.topic(Topic::BUCKET).await?.filter(|topic| topic.closed_ms.is_none()) else {
+        return Err(Refusal::TooOld { floor: last });
+    };
+    // A rescue may have lost changes that a reader has seen.
+    let floor = topic.floor.max(tx.state().revision_min());
+    if from.revision <= floor {
+        return Err(Refusal::TooOld { floor });
+    } else if from > Position::after(last) {
+        return Err(Refusal::TooNew { last });
+    }
+    let records = tx.records(Topic::BUCKET, from, PAGE_RECORDS_MAX).await?;
+    if records.is_last && records.records.is_empty() {
+        tx.state().draft.waits.push(SIGNAL);
+    }
+    records.encode(reply);
+    Ok(())
+}
+
+async fn page(tx: &Tx, from: Name) -> Page {
+    let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
+    let Page { mut records, next } = tx.scan(range).await;
+    let mut bytes = 0;
+    let cut = records.iter().position(|(name, value)| {
+        bytes += name.len() + value.len();
+        bytes - name.len() - value.len() >= PAGE_BYTES
+    });
+    let rest = cut.map(|cut| records.split_off(cut).swap_remove(0).0);
+    let next = rest.or(next).or(after);
+    Page { records, next }
+}
+
+/// False if a repeated or late call must change nothing.
+fn is_due(root: &Root, stage: u64) -> std::result::Result<bool, Refusal> {
+    match root.restored {
+        Restored { stage: 0, .. } if root.keys > 0 || root.flushes > 0 => Err(Refusal::Malformed),
+        restored => Ok(stage >= restored.stage || (active(Mutant::LateLoadApplies) && restored.is_loading())),
+    }
+}
+
+fn load(tx: &Tx, stage: u64, writes: &Bytes) -> std::result::Result<(), Refusal> {
+    let writes = writes_in(writes).filter(|writes| writes.iter().all(|(name, _)| names::is_data(name)));
+    let (writes, state) = (
+        writes.filter(|_| stage > 0).ok_or(Refusal::Malformed)?,
+        &mut *tx.state(),
+    );
+    if state.moment.is_full {
+        return Err(Refusal::DiskFull);
+    }
+    if is_due(&state.root, stage)? {
+        (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None);
+        writes
+            .into_iter()
+            .for_each(|(name, value)| state.draft.write(name, value));
+    }
+    Ok(())
+}
+
+fn finish(state: &mut State, stage: u64, mark: &Mark, revision: u64) -> std::result::Result<(), Refusal> {
+    let root = Root::decode(&mark.root).ok_or(Refusal::Malformed)?;
+    if state.root.restored.stage == Restored::FINISHED {
+        return Ok(());
+    } else if !is_due(&state.root, stage)? {
+        return Err(Refusal::Malformed);
+    }
+    let revision = root.revision.max(revision).saturating_add(RESTORE_STEP);
+    // Times to live have run on by the calendar.
+    let time_ms = (mark.time_ms).saturating_add(state.moment.wall_ms.saturating_sub(mark.wall_ms));
+    if revision.max(time_ms) >> 62 != 0 {
+        return Err(Refusal::Malformed);
+    }
+    let restored = Restored {
+        stage: Restored::FINISHED,
+        revision_min: revision,
+        time_shift_ms: time_ms.wrapping_sub(state.moment.time_ms),
+    };
+    state.begin_anew(Root {
+        revision: revision + state.moment.revision_min,
+        bytes: None,
+        feed: state.root.feed,
+        restored,
+        ..root
+    });
+    Ok(())
+}

@@ -1,0 +1,107 @@
+//! Plays a copy back: gathers its pages and its feed into batches of writes, and knows the moment that they lead to.
+//!
+//! A call that has timed out may still run, and two nodes may load one bucket. So each batch has a *stage*, which
+//! follows from the copy alone, and the bucket ignores batches below the stage that it has seen. Pages have stage 1,
+//! and may be sent side by side. Later batches go one at a time, once all earlier ones are answered.
+
+use bytes::Bytes;
+
+use crate::feed::entries::{Payload, put_write};
+use crate::feed::{Call, Mark, Record, Refusal};
+use crate::limits::ITEM_BYTES;
+
+/// A batch is full at so many bytes: a few milliseconds of the leader's time.
+const BATCH_BYTES: usize = 512 << 10;
+
+#[derive(Clone, Debug)]
+pub struct Loader {
+    /// The feed up to here belongs to the pages, and is always loaded.
+    first: u64,
+    until_ms: u64,
+    mark: Mark,
+    stage: u64,
+    is_past_until: bool,
+    writes: Vec<u8>,
+    weight: usize,
+}
+
+impl Loader {
+    /// `first` is the mark that closed the pages. Jobs after `until_ms` of the calendar are left out.
+    pub fn new(first: Mark, until_ms: Option<u64>) -> Self {
+        Self {
+            first: first.revision,
+            until_ms: until_ms.unwrap_or(u64::MAX),
+            mark: first,
+            stage: 1,
+            is_past_until: false,
+            writes: Vec::new(),
+            weight: 0,
+        }
+    }
+
+    /// Adds a record of a page, or a deletion.
+    pub fn push(&mut self, name: &[u8], value: Option<&[u8]>) {
+        self.weight += ITEM_BYTES + name.len() + value.map_or(0, <[u8]>::len);
+        put_write(&mut self.writes, name, value);
+    }
+
+    /// Adds the next record of the feed. The last batch of pages must have been taken.
+    pub fn push_feed(&mut self, record: &Record) -> Result<(), Refusal> {
+        let revision = record.position.revision;
+        self.is_past_until |= revision > self.first && record.wall_ms > self.until_ms;
+        if self.is_past_until {
+            return Ok(());
+        }
+        let Payload { entries, root } = Payload::decode(&record.payload).ok_or(Refusal::Malformed)?;
+        for (name, value) in entries.iter().flat_map(|entry| &entry.writes) {
+            self.push(name, value.as_deref());
+        }
+        self.stage += 1;
+        if revision > self.first && !root.is_empty() {
+            self.mark = Mark {
+                revision,
+                time_ms: record.time_ms,
+                wall_ms: record.wall_ms,
+                root,
+            };
+        }
+        Ok(())
+    }
+
+    /// The feed has been pushed up to this mark.
+    pub fn pass(&mut self, mark: &Mark) {
+        self.is_past_until |= mark.wall_ms > self.until_ms;
+        if !self.is_past_until {
+            self.mark = mark.clone();
+        }
+    }
+
+    /// True if no more feed is needed.
+    pub fn is_past_until(&self) -> bool {
+        self.is_past_until
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.weight >= BATCH_BYTES
+    }
+
+    /// The stage and the writes of the batch so far, if it has any.
+    pub fn take(&mut self) -> Option<(u64, Bytes)> {
+        self.weight = 0;
+        (!self.writes.is_empty()).then(|| (self.stage, std::mem::take(&mut self.writes).into()))
+    }
+
+    /// The moment that the batches lead to.
+    pub fn mark(&self) -> &Mark {
+        &self.mark
+    }
+
+    /// The last call, after all batches. New revisions will lie above `revision` too.
+    pub fn finish(&self, revision: u64) -> Call {
+        Call::Finish {
+            stage: self.stage,
+            mark: self.mark.clone(),
+            revision,
+        }
+    }
+}

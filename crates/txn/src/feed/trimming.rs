@@ -1,0 +1,96 @@
+//! Deletes the feed's old records, as a part of the expiry sweep. A full disk keeps none, so that deletions free space.
+
+use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState};
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::mutants::{Mutant, active};
+use crate::names;
+use crate::page::Range;
+use crate::tx::Tx;
+
+/// The longest rest of the sweep once it has been through all topics, in milliseconds.
+const REST_MS_MAX: u64 = 60_000;
+
+/// Trims one topic; true if more is due.
+pub(crate) async fn trim(tx: &Tx) -> bool {
+    let now_ms = tx.moment().time_ms;
+    let feed = tx.state().root.feed;
+    let (from, rested_from_ms) = tx.state().trimming;
+    let kept_ms = if feed.is_on() { feed.kept_ms } else { TOPIC_KEPT_MS };
+    let rest_ms = if tx.moment().is_full {
+        1_000
+    } else {
+        REST_MS_MAX.min(kept_ms / 8)
+    };
+    if feed.topics == 0 || (rested_from_ms > 0 && now_ms < rested_from_ms.saturating_add(rest_ms)) {
+        return false;
+    }
+    // If this piece is aborted, others get their turn.
+    tx.state().trimming.1 = now_ms;
+    let range = Range::forwards(names::topic(from), names::topic(u64::MAX), 1);
+    let page = tx.scan(range).await;
+    let next = match page.records.first() {
+        Some((name, record)) => {
+            let topic = Topic(names::split_topic(name).unwrap_or(from));
+            let is_more = trim_topic(tx, topic, TopicState::decode(record)).await;
+            Some(topic.0 + u64::from(!is_more))
+        }
+        None => page.next.and_then(|name| names::split_topic(&name)),
+    };
+    tx.state().trimming = next.map_or((0, now_ms), |next| (next, 0));
+    next.is_some()
+}
+
+async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
+    let moment = tx.moment();
+    let feed = tx.state().root.feed;
+    // Nobody knows what a topic has whose record is damaged.
+    let mut state = stored.unwrap_or_else(|| TopicState {
+        floor: tx.last_revision(),
+        ..TopicState::default()
+    });
+    if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < moment.time_ms {
+        // Some writes take no revision while the feed is off, so no earlier cursor may pass for the latest one.
+        let root = &mut tx.state().root;
+        root.revision += 1;
+        (root.feed.kept_ms, root.feed.until_ms) = (0, 0);
+        (state.floor, state.closed_ms) = (root.revision, Some(moment.time_ms));
+    }
+    let kept_ms = if topic == Topic::BUCKET {
+        feed.kept_ms
+    } else {
+        TOPIC_KEPT_MS
+    };
+    let is_old = |record: &Record| moment.is_full || record.time_ms.saturating_add(kept_ms) < moment.time_ms;
+    let mut range = topic.from(Position::after(state.swept.saturating_sub(1)), 1);
+    let mut is_empty = false;
+    let mut is_more = true;
+    // Mostly nothing is old, and one record shows that.
+    for _ in 0..2 {
+        let page = tx.scan(range.clone()).await;
+        for (name, value) in page.records {
+            let revision = Position::of(&name).map_or(state.swept, |position| position.revision);
+            if revision > state.floor && Record::from_stored(&name, &value).is_some_and(|record| !is_old(&record)) {
+                is_more = false;
+                break;
+            }
+            state.swept = revision;
+            if !active(Mutant::FeedFloorStays) {
+                state.floor = state.floor.max(revision);
+            }
+            tx.delete(name);
+        }
+        is_empty = is_more && page.next.is_none();
+        if !is_more || is_empty {
+            break;
+        }
+        range.advance(page.next);
+        range.records_max = PAGE_RECORDS_MAX;
+    }
+    if is_empty && (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < moment.time_ms) {
+        tx.delete(topic.name());
+        tx.state().root.feed.topics -= 1;
+    } else if Some(state) != stored {
+        tx.put(topic.name(), state.encode());
+    }
+    is_more && !is_empty
+}

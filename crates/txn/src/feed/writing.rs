@@ -1,0 +1,94 @@
+//! Puts a job's writes into the bucket's topic: an entry whenever the job settles, since that is never taken back.
+
+use bytes::Bytes;
+
+use crate::codec::put_number;
+use crate::feed::entries::{CONTINUES, FLUSHES, put_write};
+use crate::feed::{Position, Topic, Write, header};
+use crate::mutants::{Mutant, active};
+use crate::names;
+use crate::tx::{Savepoint, State};
+
+/// A record ends after so many bytes, so that a reader's page is never much longer than a value.
+const RECORD_BYTES: usize = 256 << 10;
+
+/// The records of the running job.
+#[derive(Default)]
+pub(crate) struct Fed {
+    /// The job's writes count twice.
+    pub is_on: bool,
+    /// Of the entries so far.
+    pub bytes: usize,
+    /// The last revision before the next entry. A reader may have been told that it has all up to here.
+    pub revision: u64,
+    full: Vec<(Position, Vec<u8>)>,
+    open: Vec<u8>,
+}
+
+impl Fed {
+    fn end_record(&mut self) {
+        let revision = self.revision;
+        let position = match self.full.last() {
+            Some((last, _)) if last.revision == revision => last.next(),
+            _ => Position { revision, part: 0 },
+        };
+        self.open.push(0);
+        self.full.push((position, std::mem::take(&mut self.open)));
+    }
+}
+
+impl State {
+    /// Makes an entry of what was written since the savepoint.
+    pub(crate) fn feed_since(&mut self, savepoint: &Savepoint) {
+        let (root, fed) = (&mut self.root, &mut self.draft.fed);
+        let writes = self.draft.writes.since(&savepoint.mark);
+        let mut writes = writes.filter(|(name, _)| names::is_data(name)).peekable();
+        if writes.peek().is_none() || (active(Mutant::FeedLacksExpiry) && !self.draft.may_write) {
+            return;
+        }
+        if fed.open.len() >= RECORD_BYTES {
+            fed.end_record();
+        }
+        root.revision = root.revision.max(fed.revision + 1);
+        fed.revision = root.revision;
+        let flags = if root.flushes == savepoint.root.flushes {
+            0
+        } else {
+            FLUSHES
+        };
+        while writes.peek().is_some() {
+            if fed.open.is_empty() {
+                fed.open = header(self.moment.time_ms, self.moment.wall_ms);
+            }
+            let before = fed.open.len();
+            put_number(&mut fed.open, root.revision);
+            put_number(&mut fed.open, root.generation().into());
+            for (name, value) in writes.by_ref() {
+                put_write(&mut fed.open, name, value.map(|value| &value[..]));
+                if fed.open.len() >= RECORD_BYTES {
+                    break;
+                }
+            }
+            let continues = writes.peek().is_some();
+            fed.open.extend([0, flags | if continues { CONTINUES } else { 0 }]);
+            fed.bytes += fed.open.len() - before;
+            if continues {
+                fed.end_record();
+            }
+        }
+    }
+
+    /// Adds the records of a job that is over to its writes. True if there are some.
+    pub(crate) fn write_feed(&self, mut fed: Fed, writes: &mut Vec<Write>) -> bool {
+        if fed.open.is_empty() || !self.root.feed.is_on() {
+            return false;
+        }
+        fed.end_record();
+        let last = fed.full.last_mut().expect("it has just ended");
+        self.root.encode_into(&mut last.1);
+        let stored =
+            |(position, record): (Position, Vec<u8>)| (Topic::BUCKET.name_at(position), Some(Bytes::from(record)));
+        writes.extend(fed.full.into_iter().map(stored));
+        true
+    }
+}
