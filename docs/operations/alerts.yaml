@@ -221,3 +221,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} still allows {{ $labels.exception }}: whoever reaches it can read and delete all data"
           action: "Finish securing the cluster (docs/operations/security.md). torc user list shows the clients that lack a key."
+      - alert: TorcBackupOld
+        expr: time() - max by (job) (torc_backup_last_success_timestamp_seconds) > 2 * max by (job) (torc_backup_interval_seconds > 0)
+        for: 1h
+        labels: { severity: page }
+        annotations:
+          summary: "no backup has succeeded for two of its intervals"
+          action: "torc backup status says why (docs/operations/backup.md)."

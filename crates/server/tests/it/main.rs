@@ -4,6 +4,7 @@ mod harness;
 
 mod addresses;
 mod anti_entropy;
+mod backups;
 mod changes;
 mod commands;
 mod configurations;
@@ -55,5 +56,6 @@ mod time_to_live;
 mod tombstone_gc;
 mod tour;
 mod vector_clocks;
+mod watches;
 mod web_pages;
 mod wiped;

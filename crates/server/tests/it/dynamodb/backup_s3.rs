@@ -96,12 +96,9 @@ fn an_export_to_s3_is_imported_with_the_description_of_its_table_however_that_wa
         &["import", "ddb.First", word(&folder), "--table", word(&schema)],
     );
     done(&import);
-    assert!(
-        ["lacks its stream", "lacks its encryption"]
-            .iter()
-            .all(|note| err(&import).contains(note)),
-        "{import:?}"
-    );
+    assert!(err(&import).contains("lacks its encryption"), "{import:?}");
+    let described = super::call(node, "DescribeTable", &json!({ "TableName": "First" })).json();
+    assert_eq!(described["Table"]["StreamSpecification"]["StreamViewType"], "NEW_IMAGE");
     write(&schema, DESCRIBED).expect("written");
     done(&torc(&cluster, &["import", word(&top), "--table", word(&schema)]));
     for name in ["First", "Copy"] {

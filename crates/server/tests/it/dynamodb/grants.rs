@@ -38,12 +38,16 @@ fn table() -> Vec<(&'static str, &'static str, Value)> {
     let delete = json!({ "Statement": "DELETE FROM Orders WHERE id = 'a'" });
     let query = json!({ "id": { "ComparisonOperator": "EQ", "AttributeValueList": [{ "S": "a" }] } });
     let ttl = json!({ "Enabled": true, "AttributeName": "ends" });
+    let (stream, shard) = (
+        format!("{ARN}/stream/2026-01-01T00:00:00.000"),
+        "shardId-00000001767225600000-00000001",
+    );
     let recovery = json!({ "PointInTimeRecoveryEnabled": false });
     vec![
         (
             "nomrwba",
             "ListTables DescribeEndpoints DescribeLimits ListBackups ListContributorInsights ListExports ListImports \
-             ListGlobalTables ListBulkOperations",
+             ListGlobalTables ListBulkOperations ListStreams",
             json!({}),
         ),
         (
@@ -56,6 +60,17 @@ fn table() -> Vec<(&'static str, &'static str, Value)> {
             "mrwba",
             "ListTagsOfResource GetResourcePolicy",
             json!({ "ResourceArn": ARN }),
+        ),
+        ("mrwba", "DescribeStream", json!({ "StreamArn": stream })),
+        (
+            "rwba",
+            "GetShardIterator",
+            json!({ "StreamArn": stream, "ShardId": shard, "ShardIteratorType": "LATEST" }),
+        ),
+        (
+            "rwba",
+            "GetRecords",
+            json!({ "ShardIterator": format!("{stream}|{shard}|0|0") }),
         ),
         ("rwba", "GetItem", key.clone()),
         ("rwba", "Scan", json!({ "TableName": ARN })),

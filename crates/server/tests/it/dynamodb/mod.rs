@@ -68,7 +68,11 @@ fn increment() -> Value {
 }
 
 fn target(operation: &str) -> String {
-    format!("DynamoDB_20120810.{operation}")
+    let is_of_streams = ["ListStreams", "DescribeStream", "GetShardIterator", "GetRecords"].contains(&operation);
+    format!(
+        "DynamoDB{}_20120810.{operation}",
+        if is_of_streams { "Streams" } else { "" }
+    )
 }
 
 fn connect(node: &Node) -> Http {

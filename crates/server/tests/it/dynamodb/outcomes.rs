@@ -3,16 +3,11 @@
 use serde_json::{Value, json};
 
 use super::{WAIT, call, increment, of_item, send, verdict, with_orders};
-use crate::harness::{Answer, Cluster, Node, done, eventually, torc};
+use crate::harness::{Answer, Cluster, Node, eventually};
 
 /// The pool's leader and the two other nodes, once all three are sound.
 pub(super) fn roles(cluster: &Cluster) -> [usize; 3] {
-    done(&torc(cluster, &["cluster", "wait", "--timeout", "40"]));
-    let status = cluster[0].json("/v1/status");
-    let mut groups = status["groups"].as_array().expect("groups").iter();
-    let pool = groups.find(|group| group["bucket"] == "ddb.").expect("the pool");
-    let leader = cluster.nodes.iter().position(|node| pool["leader"] == node.name);
-    [0, 1, 2].map(|at| (leader.expect("a leader") + at) % 3)
+    cluster.roles("ddb.")
 }
 
 fn attempt(node: &Node, id: &str, header: (&str, &str)) -> Answer {

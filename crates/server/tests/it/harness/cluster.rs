@@ -7,10 +7,10 @@ use std::time::Duration;
 use tempfile::TempDir;
 use torc_core::cluster::voters_wanted;
 
-use super::eventually;
 use super::node::Node;
 use super::small_disk::{quick_disk, usual};
 use super::turn::Turn;
+use super::{done, eventually, torc};
 
 /// What a cluster differs in from three nodes with faults allowed.
 pub struct Settings<'a> {
@@ -136,6 +136,21 @@ impl Cluster {
         eventually("all know the bucket", Duration::from_secs(20), || {
             self.nodes.iter().all(|node| node.get(&path).status == 200)
         });
+    }
+
+    /// The leader of a consistent bucket and the two other nodes, once all three are sound.
+    pub fn roles(&self, bucket: &str) -> [usize; 3] {
+        done(&torc(self, &["cluster", "wait", "--timeout", "40"]));
+        let status = self[0].json("/v1/status");
+        let mut groups = status["groups"].as_array().expect("groups").iter();
+        let group = groups.find(|group| group["bucket"] == bucket).expect("its group");
+        let leader = self.nodes.iter().position(|node| group["leader"] == node.name);
+        [0, 1, 2].map(|at| (leader.expect("a leader") + at) % 3)
+    }
+
+    /// A base port of its block that no node has.
+    pub fn spare_ports(&self) -> u16 {
+        self.turn.base_port() + 80
     }
 
     /// Starts every node that is down, and waits for all of them.

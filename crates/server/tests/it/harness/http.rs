@@ -120,6 +120,14 @@ impl Http {
         Ok(answer)
     }
 
+    /// The next chunk of a body without a length; empty at its end.
+    pub fn chunk(&mut self) -> Result<Vec<u8>> {
+        let length = usize::from_str_radix(&self.line()?, 16).map_err(Error::other)?;
+        let mut chunk = vec![0; length];
+        self.stream.read_exact(&mut chunk)?;
+        self.line().map(|_| chunk)
+    }
+
     fn line(&mut self) -> Result<String> {
         let mut line = String::new();
         if self.stream.read_line(&mut line)? == 0 {

@@ -6,7 +6,7 @@ use crate::harness::browser::{ARROW_LEFT, ENTER};
 use crate::harness::{Browser, Cluster, Settings, done, torc};
 
 /// A name, its place, and something that it shows only once its data has come.
-const SCREENS: [(&str, &str, &str); 10] = [
+const SCREENS: [(&str, &str, &str); 11] = [
     ("overview", "overview", "Healthy"),
     ("ring", "ring", "at rest"),
     ("nodes", "nodes", env!("CARGO_PKG_VERSION")),
@@ -17,19 +17,20 @@ const SCREENS: [(&str, &str, &str); 10] = [
     ("key", "keys?bucket=default&key=cart", "up to date"),
     ("items", "keys?bucket=ddb.Orders", "order-17"),
     ("activity", "activity", "No request has been slow"),
+    ("backups", "backups", "verified"),
 ];
 
 #[test]
 #[ignore = "needs Chromium"]
 fn every_screen_opens_light_and_dark_on_a_laptop_and_a_phone() {
-    let settings = Settings {
-        top: "partitions = 64\nslow_ms = 60000",
-        ..small(3)
-    };
+    let target = tempfile::tempdir().expect("a directory");
+    let top = format!("partitions = 64\nslow_ms = 60000\nbackup.to = {:?}", target.path());
+    let settings = Settings { top: &top, ..small(3) };
     let (cluster, browser) = (Cluster::start(&settings), Browser::start());
     put(&cluster[0], "default/cart?w=3", "text/plain", b"tea");
     put(&cluster[0], "strong/k", "text/plain", b"1");
     create_orders(&cluster[0], "total");
+    done(&torc(&cluster, &["backup", "now"]));
     browser.open(&format!("http://{}/", cluster[0].http_address()));
     let mut backgrounds = Vec::new();
     for (width, scheme) in [(1440, "light"), (1440, "dark"), (375, "light"), (375, "dark")] {

@@ -1,0 +1,158 @@
+//! Consistent buckets and tables come back as of one moment.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::SystemTime;
+
+use torc_core::base::time::Wall;
+use torc_frontends::http::rfc3339;
+
+use super::*;
+
+const ACCOUNTS: u64 = 3_000;
+
+/// A moment between what was written and what will be.
+fn moment() -> String {
+    std::thread::sleep(Duration::from_millis(20));
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a clock");
+    std::thread::sleep(Duration::from_millis(20));
+    rfc3339(Wall(now.as_millis() as u64))
+}
+
+fn balances(node: &Node, bucket: &str) -> Vec<i64> {
+    let mut redis = node.resp();
+    redis.call(&format!("TORC.USE {bucket}"));
+    let all = redis.call(&format!(
+        "MGET{}",
+        String::from_iter((0..ACCOUNTS).map(|number| format!(" a{number}")))
+    ));
+    all.text()
+        .split(' ')
+        .map(|balance| balance.parse().expect("a balance"))
+        .collect()
+}
+
+#[test]
+fn money_moves_during_backups_and_the_restored_sum_holds() {
+    let target = Target::new();
+    let cluster = target.cluster(3, "");
+    fill(&cluster[0], 0..3_000, 0);
+    let mut redis = cluster[1].database(1);
+    let opened = redis.call(&format!(
+        "MSET{}",
+        String::from_iter((0..ACCOUNTS).map(|number| format!(" a{number} 100")))
+    ));
+    assert_eq!(opened, Reply::ok());
+    let is_over = AtomicBool::new(false);
+    let (ids, between) = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut random = torc_core::base::random::Random::new(1);
+            while !is_over.load(Ordering::Relaxed) {
+                let [from, to] = [(); 2].map(|()| random.next_u64() % ACCOUNTS);
+                for line in [
+                    "MULTI",
+                    &format!("DECRBY a{from} 7"),
+                    &format!("INCRBY a{to} 7"),
+                    "EXEC",
+                ] {
+                    redis.call(line);
+                }
+            }
+        });
+        let made =
+            ["backup now --rate 1MiB", "backup now"].map(|line| (torc(&cluster, &format!("--json {line}")), moment()));
+        is_over.store(true, Ordering::Relaxed);
+        (
+            made.each_ref()
+                .map(|(output, _)| id_of(&serde_json::from_str(&done(output)).expect("JSON"))),
+            made[0].1.clone(),
+        )
+    });
+    let mut states = Vec::new();
+    for (at, what) in [&ids[0], &format!("latest --until {between}"), &ids[1]]
+        .into_iter()
+        .enumerate()
+    {
+        run(&cluster, &format!("restore {what} --bucket strong --as bank{at} --yes"));
+        states.push(balances(&cluster[2], &format!("bank{at}")));
+        assert_eq!(states[at].iter().sum::<i64>(), 100 * ACCOUNTS as i64, "{what}");
+    }
+    assert!(
+        states[0].iter().any(|balance| *balance != 100) && states[0] != states[2],
+        "money has moved"
+    );
+}
+
+#[test]
+fn a_flush_and_a_deleted_table_are_undone_with_until() {
+    let target = Target::new();
+    let cluster = target.cluster(3, "");
+    let (node, mut redis) = (&cluster[1], cluster[0].database(1));
+    fill(node, 0..500, 0);
+    create_orders(node);
+    put_order(node, "a");
+    let too_early = moment();
+    back_up(&cluster);
+    redis.call("HSET later f 1");
+    put_order(node, "b");
+    let (before, until) = (exported(&cluster, "strong"), moment());
+    assert_eq!(redis.call("FLUSHDB"), Reply::ok());
+    dynamodb(node, "DeleteTable", &json!({ "TableName": "Orders" }));
+    redis.call("SET after 1");
+
+    // First from the feed that the cluster has, then from that in a later backup.
+    run(
+        &cluster,
+        &format!("restore latest --bucket strong --as then --until {until} --yes"),
+    );
+    assert_same(&exported(&cluster, "then"), &before);
+    run(
+        &cluster,
+        &format!("restore latest --bucket ddb.Orders --as ddb.Then --until {until} --yes"),
+    );
+    assert_eq!(orders(node, "Then"), ["a", "b"]);
+    back_up(&cluster);
+    let revision = node.json("/v1/keys/strong")["revision"].take();
+    run(
+        &cluster,
+        &format!("restore latest --bucket strong --replace --until {until} --yes"),
+    );
+    assert_same(&exported(&cluster, "strong"), &before);
+    assert_eq!(
+        redis.call("HGET later f").text(),
+        "1",
+        "a client that was connected goes on"
+    );
+    node.get(&format!("/v1/watch/strong?from={}", revision.as_str().expect("text")))
+        .expect(410);
+    run(
+        &cluster,
+        &format!("restore latest --bucket ddb.Orders --until {until} --yes"),
+    );
+    put_order(node, "c");
+    assert_eq!(orders(node, "Orders"), ["a", "b", "c"]);
+
+    for (flags, cause) in [
+        (
+            format!("--bucket then --as other --until {too_early}"),
+            "no backup is that old",
+        ),
+        (
+            format!("--bucket redis --as other --until {until}"),
+            "has no change feed",
+        ),
+        (
+            "--bucket strong --as other --until 2999-01-01T00:00:00Z".into(),
+            "in the future",
+        ),
+        ("--bucket strong --as other --until 10:30".into(), "with Z or an offset"),
+        ("--bucket ddb.Then".into(), "Table already exists: Then"),
+        ("--bucket none".into(), "lacks 'none'"),
+        ("--bucket strong --as Other".into(), "a-z"),
+        (
+            "--bucket strong --as other --placement mars=2".into(),
+            "can't be created",
+        ),
+    ] {
+        assert_has(&refused(&cluster, &format!("restore latest {flags} --yes")), cause);
+    }
+}

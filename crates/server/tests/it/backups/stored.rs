@@ -1,0 +1,79 @@
+//! A backup that each release has written still restores. See `releases/README.md`.
+
+use std::process::Command;
+
+use super::*;
+use crate::harness::write_secret;
+
+const RELEASES: [&str; 1] = ["0.3.0"];
+const BUCKETS: [&str; 4] = ["default", "redis", "strong", "ddb.Orders"];
+
+fn archive_of(release: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../releases/{release}/backup.tar.gz"))
+}
+
+fn tar(verb: &str, release: &str, target: &Target, names: &[&str]) {
+    let mut tar = Command::new("tar");
+    tar.args(["--owner=0", "--group=0", verb])
+        .arg(archive_of(release))
+        .args(names)
+        .current_dir(&target.0);
+    done(&tar.output().expect("tar is installed"));
+}
+
+fn cluster_with_key(target: &Target) -> Cluster {
+    let key = target.0.path().join("key");
+    write_secret(&key, "the key of the stored backups");
+    target.cluster(1, &format!("backup.key_file = {key:?}"))
+}
+
+#[test]
+fn the_backup_of_each_release_restores() {
+    for release in RELEASES {
+        let target = Target::new();
+        tar("-xzf", release, &target, &[]);
+        let expected = std::fs::read(target.0.path().join("expected.json")).expect("a file");
+        let expected: [BTreeSet<String>; 4] = serde_json::from_slice(&expected).expect("records");
+        let cluster = cluster_with_key(&target);
+        let id = listed(&cluster)[0]["id"].take();
+        run(
+            &cluster,
+            &format!("restore {} --all --replace --yes", id.as_str().expect("an ID")),
+        );
+        BUCKETS
+            .iter()
+            .zip(&expected)
+            .for_each(|(bucket, expected)| assert_same(&exported(&cluster, bucket), expected));
+        assert_eq!(orders(&cluster[0], "Orders"), ["a", "b"]);
+    }
+}
+
+#[test]
+#[ignore = "writes the fixture of this release"]
+fn store_a_backup() {
+    let (target, release) = (Target::new(), env!("CARGO_PKG_VERSION"));
+    assert!(!archive_of(release).exists(), "a fixture is never changed");
+    let cluster = cluster_with_key(&target);
+    create_orders(&cluster[0]);
+    for (round, name) in [(0, "a"), (1, "b")] {
+        fill(&cluster[0], 10 * round..20, round);
+        put_order(&cluster[0], name);
+        cluster[0]
+            .ask("PUT", "/v1/kv/default/siblings", &[], name.as_bytes())
+            .expect(204);
+        for line in [
+            format!("HSET h {name} 1"),
+            format!("DEL k{round}"),
+            "SET lasting 1 EX 300000000".into(),
+        ] {
+            [0, 1]
+                .iter()
+                .for_each(|database| drop(cluster[0].database(*database).call(&line)));
+        }
+        cluster[0].database(1).call(&format!("ZADD z 1 {name}"));
+        back_up(&cluster);
+    }
+    let expected = json!(BUCKETS.map(|bucket| exported(&cluster, bucket)));
+    std::fs::write(target.0.path().join("expected.json"), expected.to_string()).expect("written");
+    tar("-czf", release, &target, &["--exclude=key", "."]);
+}

@@ -1,0 +1,53 @@
+"""boto3: a stream is read from its start while the table is written and the leader dies. Each write comes once."""
+
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import boto3
+
+from cluster import same, table_of, together
+
+COUNT = 300
+
+client = boto3.client("dynamodb")
+streams = boto3.client("dynamodbstreams")
+view = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+client.create_table(**table_of("streamed", pk="S"), StreamSpecification=view)
+(stream,) = streams.list_streams(TableName="streamed")["Streams"]
+(shard,) = streams.describe_stream(StreamArn=stream["StreamArn"])["StreamDescription"]["Shards"]
+
+
+def add(_: int) -> None:
+    client.update_item(
+        TableName="streamed",
+        Key={"pk": {"S": "counter"}},
+        UpdateExpression="ADD n :one",
+        ExpressionAttributeValues={":one": {"N": "1"}},
+    )
+
+
+def read(**start: str) -> list[dict[str, Any]]:
+    """All records until the shard ends."""
+    answer = streams.get_shard_iterator(StreamArn=stream["StreamArn"], ShardId=shard["ShardId"], **start)
+    iterator, records = answer["ShardIterator"], []
+    while iterator:
+        page = streams.get_records(ShardIterator=iterator, Limit=7)
+        iterator = page.get("NextShardIterator")
+        records += page["Records"]
+    return records
+
+
+add(0)
+with ThreadPoolExecutor(1) as pool:
+    reading = pool.submit(read, ShardIteratorType="TRIM_HORIZON")
+    try:
+        together(COUNT - 1, add)
+    finally:
+        client.delete_table(TableName="streamed")
+    found = reading.result()
+
+same([record["eventName"] for record in found], ["INSERT"] + ["MODIFY"] * (COUNT - 1))
+same([int(record["dynamodb"]["NewImage"]["n"]["N"]) for record in found], list(range(1, COUNT + 1)))
+same([record["dynamodb"]["OldImage"] for record in found[1:]], [record["dynamodb"]["NewImage"] for record in found[:-1]])
+middle = found[COUNT // 2]["dynamodb"]["SequenceNumber"]
+same(read(ShardIteratorType="AT_SEQUENCE_NUMBER", SequenceNumber=middle), found[COUNT // 2 :])
