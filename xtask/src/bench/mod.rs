@@ -79,6 +79,8 @@ pub struct Results {
     pub failover: Option<Failover>,
     /// Three nodes against etcd.
     pub etcd: Option<etcd::AgainstEtcd>,
+    /// Many watchers, and the cost of the change feed.
+    pub watches: Option<etcd::watches::Watches>,
     /// The cost of keys and TLS.
     pub security: Option<security::Costs>,
     /// The DynamoDB port.
@@ -168,6 +170,7 @@ impl Bench {
                 Part::Expiry => expiry::measure(self, results)?,
                 Part::Failover => failover::measure(self, results)?,
                 Part::Etcd => etcd::measure(self, results)?,
+                Part::Watches => etcd::watches::measure(self, results)?,
                 Part::Security => results.security = Some(security::measure(root, self, self.before.as_deref())?),
                 Part::Dynamodb => dynamodb::measure(root, self, options.table_items, results)?,
             }

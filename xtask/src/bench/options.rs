@@ -18,11 +18,12 @@ pub struct Options {
     /// Try the harness itself: Redis on both sides, so all ratios should be near 1.
     #[arg(long)]
     pub(super) self_check: bool,
-    /// Runs of each server in each case [default: 3 in single, etcd, ycsb and shards, 1 in expiry, 7 with only
-    /// security, else 5].
+    /// Runs of each server in each case [default: 3 in single, etcd, watches, ycsb and shards, 1 in expiry, 7 with
+    /// only security, else 5].
     #[arg(long)]
     pairs: Option<usize>,
-    /// Measured seconds of each run [default: 1 in single, shards and with only security, 2 in etcd and ycsb, else 3].
+    /// Measured seconds of each run [default: 1 in single, shards and with only security, 2 in etcd and ycsb, 4 in
+    /// watches, else 3].
     #[arg(long, value_parser = positive)]
     seconds: Option<f64>,
     /// Where the servers keep their data; must be on a disk [default: target/bench/data].
@@ -87,6 +88,8 @@ pub(super) enum Part {
     /// Three nodes against etcd.
     #[value(alias = "cluster")]
     Etcd,
+    /// A thousand watchers against etcd, and what the change feed costs writers.
+    Watches,
     /// What keys and TLS cost one node, and Valkey.
     Security,
     /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.

@@ -41,6 +41,9 @@ pub fn markdown(results: &Results) -> String {
     if let Some(etcd) = &results.etcd {
         etcd.append(&mut text);
     }
+    if let Some(watches) = &results.watches {
+        watches.append(&mut text);
+    }
     if let Some(loading) = &results.loading {
         loading.append(&mut text);
     }

@@ -3,6 +3,8 @@
 //!
 //! The program in `load/` makes the load. Its module also pins the etcd that is built for the comparison.
 
+pub mod watches;
+
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;

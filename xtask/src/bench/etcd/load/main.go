@@ -22,12 +22,14 @@ var (
 	kind       = flag.String("store", "", "etcd or torc")
 	addresses  = flag.String("addresses", "", "the nodes, separated by commas")
 	database   = flag.Int("database", 0, "Torc's database")
-	operation  = flag.String("operation", "", "set, get, or fill to write every key once")
+	operation  = flag.String("operation", "", "set, get, watch, or fill to write every key once")
 	clients    = flag.Int("clients", 64, "operations in flight at most")
 	rate       = flag.Float64("rate", 0, "operations a second; with 0, as many as the store answers")
 	seconds    = flag.Float64("seconds", 2, "measured seconds, which follow a fourth as many of warm-up")
 	keys       = flag.Int("keys", 100_000, "how many keys there are")
 	valueBytes = flag.Int("value-bytes", 100, "bytes of a value")
+
+	watchAddresses = flag.String("watch-addresses", "", "where the nodes serve watches")
 )
 
 type report struct {
@@ -54,6 +56,8 @@ func main() {
 		run(func(client int) error { return target.set(ctx, client, key(rand.IntN(*keys)), value) })
 	case "get":
 		run(func(client int) error { return target.get(ctx, client, key(rand.IntN(*keys))) })
+	case "watch":
+		watch(ctx, target, value)
 	default:
 		log.Fatalf("no such operation: %q", *operation)
 	}
