@@ -10,6 +10,7 @@ use futures_util::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::task::spawn_blocking;
+use torc_core::cluster::Cluster;
 
 use crate::error::{Error, Result};
 use crate::manifest::{File, Manifest};
@@ -193,6 +194,18 @@ impl Listing {
         let mut all = Vec::from_iter(self.0.keys().filter_map(found));
         all.sort_by_key(|found| (found.cluster.clone(), Reverse(number_in(&found.id))));
         all
+    }
+
+    /// The backup of this ID, for a running cluster. Its `latest` is its last good one.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<Found> {
+        let last_good = cluster.backups().last_good.as_ref().filter(|_| id == "latest");
+        self.find(
+            last_good.map_or(id, |(id, _)| id),
+            Some(&crate::save::folder_of(cluster)),
+        )
     }
 
     /// The backup of this ID; for `latest`, the newest verified one of the cluster with this id.

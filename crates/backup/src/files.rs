@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use tokio::task::JoinHandle;
-use torc_txn::feed::{Write, put_write, writes_in};
+use torc_txn::feed::{Write, put_write, take_write};
 
 use crate::error::{Error, Result};
 use crate::manifest::File;
@@ -12,6 +12,8 @@ use crate::worker::Worker;
 
 /// A file ends after so many bytes. A task holds a few of them in memory.
 const FILE_BYTES: usize = 8 << 20;
+/// A name has 8 bytes or more. A planted file could otherwise unpack to gigabytes of empty records.
+const RECORDS_MAX: u64 = FILE_BYTES as u64 / 8;
 const UPLOADS_MAX: usize = 2;
 
 pub(crate) struct Writer<'a> {
@@ -101,8 +103,12 @@ impl<'a> Reader<'a> {
             let fetch = |file: &File| tokio::spawn(archive.clone().file(folder.into(), file.clone()));
             let download = self.download.take().unwrap_or_else(|| fetch(file));
             (self.download, self.files) = (rest.first().map(fetch), rest);
-            let records = writes_in(&download.await.expect("it does not panic")?);
-            let records = records.filter(|records| records.len() as u64 == file.records);
+            let content = download.await.expect("it does not panic")?;
+            let mut reader = torc_txn::codec::Reader::new(&content);
+            let records = (0..file.records.min(RECORDS_MAX))
+                .map(|_| take_write(&mut reader))
+                .collect::<Option<Vec<_>>>();
+            let records = records.filter(|records| records.len() as u64 == file.records && reader.is_empty());
             let path = format!("{folder}/{}", file.name);
             self.records = records.ok_or_else(|| Error::damaged(&path, "lacks records"))?.into();
             self.worker.count_stored(file.bytes);

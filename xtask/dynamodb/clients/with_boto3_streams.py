@@ -48,6 +48,7 @@ with ThreadPoolExecutor(1) as pool:
 
 same([record["eventName"] for record in found], ["INSERT"] + ["MODIFY"] * (COUNT - 1))
 same([int(record["dynamodb"]["NewImage"]["n"]["N"]) for record in found], list(range(1, COUNT + 1)))
-same([record["dynamodb"]["OldImage"] for record in found[1:]], [record["dynamodb"]["NewImage"] for record in found[:-1]])
+changes = [record["dynamodb"] for record in found]
+same([change["OldImage"] for change in changes[1:]], [change["NewImage"] for change in changes[:-1]])
 middle = found[COUNT // 2]["dynamodb"]["SequenceNumber"]
 same(read(ShardIteratorType="AT_SEQUENCE_NUMBER", SequenceNumber=middle), found[COUNT // 2 :])

@@ -43,6 +43,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-core",
             "torc-frontends",
             "torc-sim",
+            "torc-backup",
         ],
     ),
     ("xtask", &["torc-redis", "torc-core", "torc-sim"]),

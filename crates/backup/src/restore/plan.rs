@@ -93,13 +93,7 @@ async fn choose(
     date: fn(u64) -> String,
 ) -> Result<(Manifest, Option<Manifest>)> {
     let (listing, own) = (archive.list().await?, folder_of(cluster));
-    let known = cluster
-        .backups()
-        .last_good
-        .as_ref()
-        .filter(|_| request.backup == "latest");
-    let found = known.and_then(|(id, _)| listing.find(id, Some(&own)).ok());
-    let found = found.map_or_else(|| listing.find(&request.backup, Some(&own)), Ok)?;
+    let found = listing.find_for(&request.backup, cluster)?;
     let Some(until_ms) = request.until_ms.filter(|_| request.backup == "latest") else {
         return Ok((archive.manifest(&found.path, request.takes_plain).await?, None));
     };

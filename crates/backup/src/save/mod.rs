@@ -25,6 +25,8 @@ use crate::{retention, verify};
 pub struct Plan {
     pub cluster_name: String,
     pub is_full: bool,
+    /// The id of the key that encrypts all its files.
+    pub key: Option<String>,
     pub full_every_ms: u64,
     /// 0 deletes nothing.
     pub keep_ms: u64,
@@ -110,7 +112,11 @@ impl Plan {
     /// Why the backup has failed. The last task also fails if it is partial.
     pub async fn run(&self, worker: &Worker, cluster: &Cluster, job: &Job, task: usize, now_ms: u64) -> Result<Bytes> {
         let step = self.steps().get(task).copied().ok_or_else(unknown_job)?;
-        if step == Step::Choose {
+        if worker.archive.keys.id() != self.key {
+            return Err(Error::Refused(
+                "the key has changed during the backup; begin it again".into(),
+            ));
+        } else if step == Step::Choose {
             return base::choose(worker, self, cluster, now_ms)
                 .await
                 .map(|base| json(&base));

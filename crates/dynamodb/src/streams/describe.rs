@@ -105,8 +105,8 @@ impl Task for DescribeStream {
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let (stream, _) = Stream::find(pool, &self.stream).await?;
-        let first = stream.topic + 1;
+        let (stream, floor) = Stream::find(pool, &self.stream).await?;
+        let first = floor + 1;
         let range = Reply::new()
             .with("StartingSequenceNumber", sequence_number(first))
             .with_some(

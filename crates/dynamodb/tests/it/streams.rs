@@ -87,6 +87,9 @@ fn each_view_has_its_images_and_a_write_that_changes_nothing_has_no_record() {
 #[test]
 fn an_iterator_begins_where_it_is_asked_to_and_holds_at_the_next_leader_for_15_minutes() {
     let (mut db, arn) = streamed("NEW_IMAGE");
+    let described = db.ok("DescribeStream", json!({ "StreamArn": arn }));
+    let first = &described["StreamDescription"]["Shards"][0]["SequenceNumberRange"]["StartingSequenceNumber"];
+    iterator(&mut db, &arn, "AFTER_SEQUENCE_NUMBER", first);
     db.ok(
         "TransactWriteItems",
         json!({ "TransactItems": [{ "Put": item("a", 1) }, { "Put": item("b", 2) }] }),

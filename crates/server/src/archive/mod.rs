@@ -57,7 +57,9 @@ pub fn fingerprint(config: &BackupConfig) -> Result<u64> {
     Ok(XxHash3_64::oneshot(parts.map(String::as_str).join("\n").as_bytes()))
 }
 
-fn keys(config: &BackupConfig) -> Result<Keys> {
+/// # Errors
+/// There is no target, or they can't be read.
+pub fn keys(config: &BackupConfig) -> Result<Keys> {
     if config.to.is_empty() {
         let text = "this node has no target for backups; set `backup.to` at every node, and restart them";
         return Err(Error::Refused(text.into()));

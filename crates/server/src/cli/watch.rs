@@ -38,21 +38,22 @@ pub struct WatchArgs {
 }
 
 pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
-    let (mut from, mut left, heard_at) = (args.from, args.limit.unwrap_or(u64::MAX), Cell::new(None));
+    let (mut last_id, mut left, heard_at) = (String::new(), args.limit.unwrap_or(u64::MAX), Cell::new(None));
     let follow = || {
         let pairs = [
             ("key", args.key.clone()),
             ("prefix", args.prefix.clone()),
-            ("from", from.map(|revision| revision.to_string())),
+            ("from", args.from.map(|revision| revision.to_string())),
         ];
         let target = format!(
             "/v1/watch/{}{}",
             percent::encode(args.bucket.as_bytes()),
             percent::query(&pairs)
         );
-        session.call(Intent::Read, Method::GET, &target, &[], Default::default(), &[200])?;
+        let headers = [("last-event-id", &*last_id)];
+        session.call(Intent::Read, Method::GET, &target, &headers, Default::default(), &[200])?;
         while left > 0 {
-            let (name, data) = next_event(session)?;
+            let (name, data) = next_event(session, &mut last_id)?;
             match name.as_str() {
                 "failure" => return Err(Failure::told(data)),
                 "start" if heard_at.get().is_none() && !session.json && std::io::stderr().is_terminal() => {
@@ -70,7 +71,6 @@ pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
                 }
                 _ => {}
             }
-            from = data["revision"].as_str().and_then(|text| text.parse().ok()).or(from);
             heard_at.set(Some(Instant::now()));
         }
         Ok(())
@@ -81,15 +81,19 @@ pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
     })
 }
 
-/// Its name and its data.
-fn next_event(session: &mut Session) -> Result<(String, Value), Failure> {
-    let (mut name, mut data) = (String::new(), Value::Null);
+/// Its name and its data. `last_id` changes only once the event is whole.
+fn next_event(session: &mut Session, last_id: &mut String) -> Result<(String, Value), Failure> {
+    let (mut name, mut id, mut data) = (String::new(), last_id.clone(), Value::Null);
     loop {
         match session.nodes.next_line()?.split_once(": ") {
             Some(("event", text)) => name = text.into(),
+            Some(("id", text)) => id = text.into(),
             Some(("data", text)) => data = serde_json::from_str(text).unwrap_or_default(),
             Some(_) => {}
-            None if data.is_object() => return Ok((name, data)),
+            None if data.is_object() => {
+                *last_id = id;
+                return Ok((name, data));
+            }
             None => return Err(Failure::local("bad_answer", "the node has sent an event without data")),
         }
     }

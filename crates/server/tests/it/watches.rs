@@ -23,6 +23,7 @@ fn small(nodes: u16, top: &str) -> Settings<'_> {
 struct Events {
     http: Http,
     text: String,
+    last_id: String,
 }
 
 impl Events {
@@ -35,6 +36,7 @@ impl Events {
         let mut events = Self {
             http,
             text: String::new(),
+            last_id: String::new(),
         };
         assert_eq!(events.next().expect("an event").0, "start");
         events
@@ -58,7 +60,11 @@ impl Events {
         let event = String::from_iter(self.text.drain(..length + 2));
         let field = |name| event.lines().find_map(|line| line.strip_prefix(name));
         let data: Value = serde_json::from_str(field("data: ").expect("data")).expect("JSON");
-        assert_eq!(field("id: "), data["revision"].as_str());
+        assert_eq!(
+            field("id: ").and_then(|id| id.split('@').next()),
+            data["revision"].as_str()
+        );
+        self.last_id = field("id: ").map_or(self.last_id.clone(), str::to_owned);
         Some((field("event: ").unwrap_or("message").into(), data))
     }
 
@@ -106,6 +112,7 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
     for events in [&mut all, &mut prefixed, &mut single] {
         assert_eq!(events.commit()["changes"], put);
     }
+    let first = all.last_id.clone();
     for line in [
         "MULTI",
         "HSET ab f 1",
@@ -140,7 +147,7 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
     for expected in ["delete a", "put a string", "delete a", "flush"] {
         assert_eq!(single.changes(), expected);
     }
-    let mut resumed = Events::over(cluster[2].http(), "?from=0&key=ab", &[("last-event-id", revision)]);
+    let mut resumed = Events::over(cluster[2].http(), "?from=0&key=ab", &[("last-event-id", &first)]);
     assert_eq!([resumed.changes(), resumed.changes()], ["put ab hash", "put ab hash"]);
 
     assert_eq!(
@@ -154,6 +161,12 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
         (&*failure.0, &failure.1["error"]),
         ("failure", &json!("no_such_bucket"))
     );
+    cluster.make_bucket("strong", r#"{"mode":"consistent"}"#);
+    let (_on, mut redis) = (Events::at(&cluster[0], ""), cluster[0].database(1));
+    (0..20).for_each(|_| redis.insist(&[b"INCR", b"a"]));
+    cluster[0]
+        .ask("GET", "/v1/watch/strong", &[("last-event-id", &first)], b"")
+        .expect(410);
 }
 
 #[test]

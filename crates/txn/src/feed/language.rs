@@ -64,7 +64,11 @@ async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
             tx.open_topic(Topic::BUCKET).await?;
         }
         let feed = &mut tx.state().root.feed;
-        (feed.kept_ms, feed.until_ms) = (kept_ms, moment.time_ms.saturating_add(kept_ms));
+        // A reader that needs less takes nothing from one that needs more.
+        let until_ms = moment.time_ms.saturating_add(kept_ms);
+        if until_ms >= feed.until_ms {
+            (feed.kept_ms, feed.until_ms) = (kept_ms, until_ms);
+        }
     }
     let root = tx.state().root;
     Ok(Mark {

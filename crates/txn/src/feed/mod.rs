@@ -190,7 +190,10 @@ impl Tx {
     pub async fn new_topic(&self) -> Result<Topic> {
         self.state().root.revision += 1;
         let topic = Topic(self.last_revision());
-        self.open_topic(topic).await.map(|()| topic)
+        self.open_topic(topic).await?;
+        // No record has the next one either, so a reader can begin at it or after it.
+        self.state().root.revision += 1;
+        Ok(topic)
     }
 
     /// It has all that is appended under later revisions than the last one.

@@ -49,7 +49,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
         ..TopicState::default()
     });
     if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < moment.time_ms {
-        // Some writes take no revision while the feed is off, so no earlier cursor may pass for the latest one.
+        // While the feed is off, the sweep's cleanup takes no revision, and a backup must not miss it.
         let root = &mut tx.state().root;
         root.revision += 1;
         (root.feed.kept_ms, root.feed.until_ms) = (0, 0);

@@ -40,7 +40,7 @@ pub struct Backups {
     pub last_number: u64,
     /// The last backup that was whole and verified, and when it began.
     pub last_good: Option<(Arc<str>, u64)>,
-    /// A file of that one is damaged, so the next backup must not build on it.
+    /// A file at the target is damaged, so the next backup must build on none.
     pub needs_full: bool,
 }
 
@@ -116,7 +116,7 @@ pub enum JobChange {
     Cancel {
         at_ms: u64,
     },
-    /// A file of the last good backup is damaged.
+    /// A file at the target is damaged.
     NeedFull,
     /// Creates a hidden bucket, unless there is one of this name.
     Hide {
@@ -171,13 +171,9 @@ impl Backups {
     /// True if a backup is to begin. One that began in the future was dated by a wrong clock.
     #[must_use]
     pub fn is_due(&self, every_ms: u64, now_ms: u64) -> bool {
-        let is_due = |(job, error): &(Job, Option<Arc<str>>)| {
-            let pause_ms = if error.is_some() {
-                every_ms.min(RETRY_MS)
-            } else {
-                every_ms
-            };
-            job.began_ms.abs_diff(now_ms) >= pause_ms
+        let is_due = |(job, error): &(Job, Option<Arc<str>>)| match error {
+            Some(_) => job.changed_ms.abs_diff(now_ms) >= every_ms.min(RETRY_MS),
+            None => job.began_ms.abs_diff(now_ms) >= every_ms,
         };
         every_ms > 0 && self.job.is_none() && self.last(JobKind::Backup).is_none_or(is_due)
     }
@@ -378,6 +374,12 @@ impl Cluster {
         if !is_entitled || error.as_ref().is_some_and(|error| error.len() > TEXT_BYTES_MAX) {
             return Err(Refusal::Stale);
         }
+        let error = match error {
+            Some(why) if job.is_published => {
+                Some(format!("any buckets are restored, but not all the rest: {why}").into())
+            }
+            other => other,
+        };
         if job.kind == JobKind::Backup && error.is_none() {
             (backups.last_good, backups.needs_full) = (Some((job.backup.clone(), job.began_ms)), false);
         }

@@ -151,6 +151,7 @@ fn a_backup_is_due_after_its_interval_sooner_after_a_failure_and_when_the_clock_
         ended: vec![(
             Job {
                 began_ms: 100 * HOUR,
+                changed_ms: 101 * HOUR,
                 ..job(JobKind::Backup, &[0])
             },
             error.map(Arc::from),
@@ -158,9 +159,15 @@ fn a_backup_is_due_after_its_interval_sooner_after_a_failure_and_when_the_clock_
         ..Backups::default()
     };
     assert!(Backups::default().is_due(HOUR, 0) && !Backups::default().is_due(0, 0));
-    let due = [(None, 105), (None, 106), (None, 3), (Some("full"), 101)];
+    let due = [
+        (None, 105),
+        (None, 106),
+        (None, 3),
+        (Some("full"), 101),
+        (Some("full"), 102),
+    ];
     let due = due.map(|(error, hours)| after(error).is_due(6 * HOUR, hours * HOUR));
-    assert_eq!(due, [false, true, true, true]);
+    assert_eq!(due, [false, true, true, false, true]);
 }
 
 #[test]

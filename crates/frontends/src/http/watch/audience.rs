@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use torc_core::base::id::BucketId;
 use torc_txn::feed::{Change, Commit};
 
 use crate::http::watch::{Filter, events};
@@ -73,14 +74,14 @@ impl<W> Audience<W> {
 
     /// Gives each watcher that the commits concern its events. With `None` there were too many, and it has to read the
     /// commits by itself.
-    pub fn share(&self, commits: &[Commit], mut give: impl FnMut(&W, Option<&Selection>)) {
+    pub fn share(&self, bucket: BucketId, commits: &[Commit], mut give: impl FnMut(&W, Option<&Selection>)) {
         let (mut drafts, mut bytes) = (BTreeMap::<&Filter, Option<Draft>>::new(), 0);
         for commit in commits {
             for (filter, changes) in self.concerned(commit) {
                 let is_only = drafts.len() == usize::from(drafts.contains_key(filter));
                 let draft = drafts.entry(filter).or_insert_with(|| Some(Draft::default()));
                 draft.take_if(|_| bytes > TEXT_BYTES_MAX && !is_only);
-                bytes += draft.as_mut().map_or(0, |draft| draft.push(commit, &changes));
+                bytes += draft.as_mut().map_or(0, |draft| draft.push(bucket, commit, &changes));
             }
         }
         for (filter, draft) in drafts {
@@ -110,10 +111,10 @@ impl<W> Audience<W> {
 impl Selection {
     /// The events for one watcher.
     #[must_use]
-    pub fn of(commits: &[Commit], filter: &Filter) -> Bytes {
+    pub fn of(bucket: BucketId, commits: &[Commit], filter: &Filter) -> Bytes {
         let (mut alone, mut text) = (Audience::default(), Bytes::new());
         alone.add(filter, 0, ());
-        alone.share(commits, |(), selection| {
+        alone.share(bucket, commits, |(), selection| {
             text = selection.expect("it is the only one").text.clone()
         });
         text
@@ -129,10 +130,10 @@ impl Selection {
 
 impl Draft {
     /// How many bytes it has added.
-    fn push(&mut self, commit: &Commit, changes: &[&Change]) -> usize {
+    fn push(&mut self, bucket: BucketId, commit: &Commit, changes: &[&Change]) -> usize {
         let start = self.text.len();
         self.starts.push((commit.revision, start));
-        events::push_commit(commit, changes, &mut self.text);
+        events::push_commit(bucket, commit, changes, &mut self.text);
         self.text.len() - start
     }
 
@@ -176,12 +177,15 @@ mod tests {
             commit(3, &["b"]),
             commit(4, &[]),
         ];
-        audience.share(&commits, |_, selection| {
+        audience.share(BucketId(7), &commits, |_, selection| {
             seen.push(selection.expect("they are few").after(1))
         });
         let event = |revision: u64, changes: &str| {
             let at = "1970-01-01T00:00:00.000Z";
-            format!("id: {revision}\ndata: {{\"revision\":\"{revision}\",\"at\":\"{at}\",\"changes\":[{changes}]}}\n\n")
+            format!(
+                "id: {revision}@7\ndata: {{\"revision\":\"{revision}\",\"at\":\"{at}\",\
+                 \"changes\":[{changes}]}}\n\n"
+            )
         };
         let (a, flush) = (r#"{"op":"delete","key":"a"}"#, event(4, r#"{"op":"flush"}"#));
         let both = format!(r#"{{"op":"delete","key":"ab"}},{a}"#);
@@ -195,7 +199,7 @@ mod tests {
         let record = [&[Kind::String as u8, 1][..], &[b'v'; 1 << 20]].concat();
         change.changes[0].head = Head::decode(&record.into());
         let mut served = Vec::new();
-        audience.share(&[change], |(), selection| served.push(selection.is_some()));
+        audience.share(BucketId(7), &[change], |(), selection| served.push(selection.is_some()));
         assert_eq!(
             (served.len(), served.iter().filter(|is_served| **is_served).count()),
             (100, 6)

@@ -1,10 +1,12 @@
-//! The text of a watch's events. An event's id is the revision that a watch goes on from.
+//! The text of a watch's events. An event's id is the revision that a watch goes on from, `@`, and the bucket's id: a
+//! later bucket of the same name counts its revisions anew.
 
 use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_txn::Kind;
 use torc_txn::feed::{Change, Commit};
@@ -14,14 +16,14 @@ use crate::http::{dates, json};
 
 /// The first event.
 #[must_use]
-pub fn start(revision: u64) -> Bytes {
-    at_revision("start", revision)
+pub fn start(bucket: BucketId, revision: u64) -> Bytes {
+    at_revision("start", bucket, revision)
 }
 
 /// All changes up to this revision have been sent.
 #[must_use]
-pub fn progress(revision: u64) -> Bytes {
-    at_revision("progress", revision)
+pub fn progress(bucket: BucketId, revision: u64) -> Bytes {
+    at_revision("progress", bucket, revision)
 }
 
 /// The last event. Browsers have an `error` of their own.
@@ -32,14 +34,18 @@ pub fn failure(problem: &Problem) -> Bytes {
     (out + "}\n\n").into()
 }
 
-fn at_revision(name: &str, revision: u64) -> Bytes {
-    format!("event: {name}\nid: {revision}\ndata: {{\"revision\":\"{revision}\"}}\n\n").into()
+fn at_revision(name: &str, BucketId(bucket): BucketId, revision: u64) -> Bytes {
+    format!("event: {name}\nid: {revision}@{bucket}\ndata: {{\"revision\":\"{revision}\"}}\n\n").into()
 }
 
 /// Appends a message with some of a commit's changes.
-pub(super) fn push_commit(commit: &Commit, changes: &[&Change], out: &mut String) {
+pub(super) fn push_commit(BucketId(bucket): BucketId, commit: &Commit, changes: &[&Change], out: &mut String) {
     let revision = commit.revision;
-    write!(out, "id: {revision}\ndata: {{\"revision\":\"{revision}\",\"at\":\"").expect("a string takes all");
+    write!(
+        out,
+        "id: {revision}@{bucket}\ndata: {{\"revision\":\"{revision}\",\"at\":\""
+    )
+    .expect("a string takes all");
     dates::push_rfc3339(Wall(commit.wall_ms), out);
     out.push_str(r#"","changes":["#);
     if commit.is_flush {

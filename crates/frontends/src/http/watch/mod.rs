@@ -63,9 +63,8 @@ impl Watch {
                 ));
             }
         };
-        let no_id = || Problem::bad_request("Last-Event-ID is no id of an event of a watch, which is a revision");
         let last = only(request.headers, &LAST_EVENT_ID)?.filter(|id| !id.is_empty());
-        let last = last.map(|id| id.to_str().ok().and_then(revision).ok_or_else(no_id));
+        let last = last.map(|id| revision_in(id, bucket.id));
         let (bucket, from) = (bucket.id, last.transpose()?.or(query.from));
         Ok(match request.is_head {
             true => Route::Answer(Self::head()),
@@ -83,6 +82,22 @@ impl Watch {
         ]);
         reply
     }
+}
+
+fn revision_in(id: &HeaderValue, bucket: BucketId) -> Result<u64, Problem> {
+    let parts = id.to_str().ok().and_then(|id| id.split_once('@'));
+    match parts.and_then(|(own, of)| revision(own).zip(revision(of))) {
+        Some((revision, of)) if of == u64::from(bucket.0) => Ok(revision),
+        Some(_) => Err(gone("the bucket of that event was dropped or replaced".into())),
+        None => Err(Problem::bad_request(
+            "Last-Event-ID is no id of an event of a watch; give a revision as 'from'",
+        )),
+    }
+}
+
+fn gone(why: String) -> Problem {
+    let text = format!("{why}; read or list the keys again, and watch from the revision of that answer");
+    Problem::new(Code::RevisionGone, text)
 }
 
 /// A call of the feed, which may wait for changes for so long.
@@ -113,10 +128,6 @@ pub fn read<T>(outcome: Outcome, read: impl FnOnce(&Replies) -> Result<T, Refusa
 
 #[must_use]
 pub fn refused(refusal: Refusal) -> Problem {
-    let gone = |why: String| {
-        let text = format!("{why}; read or list the keys again, and watch from the revision of that answer");
-        Problem::new(Code::RevisionGone, text)
-    };
     match refusal {
         Refusal::TooOld { floor } => gone(format!(
             "the change feed has all changes only after revision {floor}: it begins with the first watch, and is kept \
@@ -127,9 +138,6 @@ pub fn refused(refusal: Refusal) -> Problem {
         )),
         Refusal::DiskFull => Problem::new(Code::DiskFull, "the bucket's disks are full; free some space"),
         Refusal::Unreadable => Problem::new(Code::Unavailable, "the bucket's leader can't read a record; ask again"),
-        Refusal::Malformed => Problem::new(
-            Code::Unavailable,
-            "a record of the change feed is damaged; watch from now on",
-        ),
+        Refusal::Malformed => gone("a record of the change feed is damaged".into()),
     }
 }

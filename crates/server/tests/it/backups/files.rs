@@ -61,6 +61,21 @@ fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
 }
 
 #[test]
+fn damage_that_is_found_in_an_earlier_backup_makes_the_next_one_full() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    fill(&cluster[0], 0..2_000, 0);
+    let [full, _] = [(); 2].map(|()| back_up(&cluster));
+    let largest = &target.files(".data")[0];
+    let mut bytes = read(largest).expect("a file");
+    bytes[100] ^= 1;
+    write(largest, bytes).expect("our file");
+    refused(&cluster, &format!("backup verify {full}"));
+    back_up(&cluster);
+    run(&cluster, "backup verify");
+}
+
+#[test]
 fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "");

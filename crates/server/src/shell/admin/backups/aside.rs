@@ -31,7 +31,12 @@ pub(super) async fn run<T: Send + 'static>(
             return;
         };
         let done = runtime.block_on(async {
-            let worker = Worker::new(archive::open(&config, patience)?, bytes_per_second, progress, asks);
+            let hangs = format!("{} gives no answer", config.to);
+            let opening = tokio::task::spawn_blocking(move || archive::open(&config, patience));
+            let Ok(Ok(archive)) = tokio::time::timeout(3 * patience, opening).await else {
+                return Err(Error::Target(hangs));
+            };
+            let worker = Worker::new(archive?, bytes_per_second, progress, asks);
             tokio::select! {
                 done = work(&worker) => done,
                 () = sender.closed() => Err(Error::Refused("it was called off".into())),

@@ -17,7 +17,7 @@ use torc_frontends::http::{BackupRequest, Code, HttpReply, Problem, rfc3339};
 
 use super::{aside, cluster, now_ms, tasks};
 use crate::archive;
-use crate::config::{ByteSize, given};
+use crate::config::{BackupConfig, ByteSize, given};
 use crate::shell::Shell;
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until};
 
@@ -70,6 +70,7 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
     let mut plan = save::Plan {
         cluster_name: config.cluster.clone(),
         is_full: request.full,
+        key: with_settings(shell, |config| archive::keys(config).map(|keys| keys.id())).await?,
         full_every_ms: config.backup.full_every_days * DAY_MS,
         keep_ms: config.backup.keep_days * DAY_MS,
         feed_ms: config.feed_ms(),
@@ -91,9 +92,9 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
 
 async fn begin_verification(shell: &Shell, request: Verification) -> Result<BackupJob, Problem> {
     let cluster = idle_cluster(shell).await?;
-    let (own, id) = (save::folder_of(&cluster), request.backup.unwrap_or("latest".into()));
+    let (known, id) = (Arc::clone(&cluster), request.backup.unwrap_or("latest".into()));
     let found = at_target(shell, async move |worker| {
-        worker.archive.list().await?.find(&id, Some(&own))
+        worker.archive.list().await?.find_for(&id, &known)
     })
     .await?;
     let plan = tasks::Verification {
@@ -261,8 +262,16 @@ async fn shown(shell: &Shell, is_it: impl Fn(&BackupJob) -> bool) -> Result<Back
 }
 
 pub(super) async fn fingerprint(shell: &Shell) -> Result<u64, Problem> {
+    with_settings(shell, archive::fingerprint).await
+}
+
+/// Reads their files off the node's thread.
+async fn with_settings<T: Send + 'static>(
+    shell: &Shell,
+    read: fn(&BackupConfig) -> torc_backup::Result<T>,
+) -> Result<T, Problem> {
     let config = shell.common.config.backup.clone();
-    let read = tokio::task::spawn_blocking(move || archive::fingerprint(&config)).await;
+    let read = tokio::task::spawn_blocking(move || read(&config)).await;
     read.map_err(|error| undecided(&error.to_string()))?.map_err(problem)
 }
 

@@ -78,7 +78,7 @@ impl Task<'_> {
             other => other.err(),
         };
         propose(shell, number, self.report(None));
-        if matches!(error, Some(Error::Damaged { .. })) && self.concerns_last_good(cluster) {
+        if matches!(error, Some(Error::Damaged { .. })) {
             drop(self.decide(|_| JobChange::NeedFull).await);
         }
         let text = error.map(|error| format!("at node '{}': {error}", shell.common.config.name));
@@ -88,11 +88,6 @@ impl Task<'_> {
             at_ms: now_ms(shell),
         };
         match insist(shell, number, end).await {}
-    }
-
-    fn concerns_last_good(&self, cluster: &Cluster) -> bool {
-        let last_good = cluster.backups().last_good.as_ref();
-        self.job.kind == JobKind::Backup || last_good.is_some_and(|(id, _)| *id == self.job.backup)
     }
 
     fn report(&self, result: Option<Bytes>) -> JobChange {
@@ -163,25 +158,19 @@ impl Task<'_> {
         let ((plan, manifest), shared) = (&*both, Arc::clone(&both));
         self.decide(move |cluster| shared.0.to_publish(cluster, &shared.1))
             .await?;
-        let rest = async {
-            if plan.has_tables() {
-                self.aside(0, async move |worker| restore::install_tables(worker, number).await)
-                    .await?;
-            }
-            if plan.is_all && manifest.events != cluster(shell).catalog().events() {
-                carry_out(shell, Order::SetEvents(manifest.events))
-                    .await
-                    .map_err(refused)?;
-            }
-            for change in plan.to_add_users(manifest, &cluster(shell))? {
-                users::make(shell, change).await.map_err(refused)?;
-            }
-            Ok(())
-        };
-        rest.await.map_err(|error: Error| match plan.settings().next() {
-            Some(_) => Error::Refused(format!("the buckets are restored, but not all the rest: {error}")),
-            None => error,
-        })
+        if plan.has_tables() {
+            self.aside(0, async move |worker| restore::install_tables(worker, number).await)
+                .await?;
+        }
+        if plan.is_all && manifest.events != cluster(shell).catalog().events() {
+            carry_out(shell, Order::SetEvents(manifest.events))
+                .await
+                .map_err(refused)?;
+        }
+        for change in plan.to_add_users(manifest, &cluster(shell))? {
+            users::make(shell, change).await.map_err(refused)?;
+        }
+        Ok(())
     }
 
     fn plan<T: DeserializeOwned>(&self) -> Result<T> {

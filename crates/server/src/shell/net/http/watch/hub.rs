@@ -30,14 +30,15 @@ const AGAIN_AFTER: Duration = Duration::from_millis(100);
 const QUEUED_BYTES_MAX: usize = 256 << 10;
 /// hyper takes one such piece beyond what the socket has taken.
 const PIECE_BYTES: usize = 64 << 10;
-/// So many watchers of a shard catch up at a time, which bounds their load on the leader.
+/// So many watchers of a bucket catch up at a time, which bounds their load on the leader.
 const READERS_MAX: usize = 4;
 
 /// Those of one shard.
+#[derive(Default)]
 pub struct Hubs {
     by_bucket: RefCell<BTreeMap<BucketId, Rc<Hub>>>,
     last_number: Cell<u64>,
-    pub(super) readers: Semaphore,
+    readers: RefCell<BTreeMap<BucketId, Rc<Semaphore>>>,
 }
 
 struct Hub {
@@ -67,19 +68,20 @@ pub(super) struct Calls {
     pub bucket: BucketId,
 }
 
-impl Default for Hubs {
-    fn default() -> Self {
-        Self {
-            by_bucket: RefCell::default(),
-            last_number: Cell::new(0),
-            readers: Semaphore::new(READERS_MAX),
-        }
-    }
-}
-
 impl Hubs {
     pub(super) fn has(&self, bucket: BucketId) -> bool {
         self.by_bucket.borrow().contains_key(&bucket)
+    }
+
+    /// Each bucket has its own turns, so that one without a leader holds up no other.
+    pub(super) fn readers(&self, bucket: BucketId) -> Rc<Semaphore> {
+        let mut readers = self.readers.borrow_mut();
+        readers.retain(|_, turns| Rc::strong_count(turns) > 1);
+        Rc::clone(
+            readers
+                .entry(bucket)
+                .or_insert_with(|| Semaphore::new(READERS_MAX).into()),
+        )
     }
 
     pub(super) fn member(&self, filter: Filter, revision: u64) -> Member {
@@ -156,12 +158,12 @@ impl Hub {
             let commits = calls
                 .patiently(reader.job(), wait_ms, |replies| reader.on_replies(replies))
                 .await?;
-            self.share(&commits);
+            self.share(calls.bucket, &commits);
             self.revision.set(reader.revision());
             if Instant::now() >= progress_at {
                 progress_at = Instant::now() + PROGRESS_EVERY;
                 for member in self.members.borrow().all().filter(|member| member.queued_bytes() == 0) {
-                    member.push(events::progress(member.revision().max(reader.revision())));
+                    member.push(events::progress(calls.bucket, member.revision().max(reader.revision())));
                 }
             }
             // The watchers are sent these changes before the next ones are asked for.
@@ -170,9 +172,9 @@ impl Hub {
         Ok(())
     }
 
-    fn share(&self, commits: &[Commit]) {
+    fn share(&self, bucket: BucketId, commits: &[Commit]) {
         let mut behind = Vec::new();
-        self.members.borrow().share(commits, |member, selection| {
+        self.members.borrow().share(bucket, commits, |member, selection| {
             let fits =
                 |text: &Bytes| member.queued_bytes() == 0 || member.queued_bytes() + text.len() <= QUEUED_BYTES_MAX;
             match selection

@@ -56,7 +56,7 @@ pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Resul
         reader: None,
         is_over: false,
     };
-    follower.member.push(events::start(from));
+    follower.member.push(events::start(bucket, from));
     if !hub::join(shard, bucket, &follower.member, from == last) {
         follower.catch_up().await?;
     }
@@ -98,16 +98,17 @@ impl Follower {
         let (calls, member) = (&self.calls, &self.member);
         let shard = &calls.shard;
         let reader = self.reader.get_or_insert_with(|| Watcher::after(member.revision()));
-        let _turn = shard.hubs.readers.acquire().await;
+        let readers = shard.hubs.readers(calls.bucket);
+        let _turn = readers.acquire().await;
         while shard.common.clients.memory_budget.is_short() {
             tokio::time::sleep(LOOK_AGAIN_AFTER).await;
         }
         let commits = calls
             .patiently(reader.job(), 0, |replies| reader.on_replies(replies))
             .await?;
-        let text = Selection::of(&commits, &member.filter);
+        let text = Selection::of(calls.bucket, &commits, &member.filter);
         member.push(if text.is_empty() {
-            events::progress(reader.revision())
+            events::progress(calls.bucket, reader.revision())
         } else {
             text
         });
