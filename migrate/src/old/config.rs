@@ -163,6 +163,8 @@ impl BucketEntry {
 /// A bucket with the old release's defaults.
 fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
     Bucket {
+        restore: 0,
+        is_hidden: false,
         id: BucketId(id),
         name: name.into(),
         mode,

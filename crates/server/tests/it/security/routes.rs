@@ -29,20 +29,21 @@ const TABLE: [(&str, &str); 9] = [
     ("rwbma", "showBucket"),
     (
         "rwba",
-        "getValue listSortKeys listKeys inspect exportRecords exportRecord",
+        "getValue listSortKeys listKeys inspect exportRecords exportRecord watch",
     ),
     ("wba", "putValue deleteValue acquireLock renewLock releaseLock"),
     ("ba", "importRecord putBucket dropBucket"),
     (
         "ma",
-        "metrics status showSecurity cluster mayStop ring partitions stats slow \
+        "metrics status showSecurity cluster mayStop ring partitions stats slow showBackup \
          showHintsPace showAntiEntropyPace showScrubPace \
          showReapingPace showTransfersPace",
     ),
     (
         "a",
         "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace \
-         setScrubPace setReapingPace setTransfersPace showFaults setFaults",
+         setScrubPace setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
+         verifyBackup planRestore restore",
     ),
     (
         "a",
