@@ -156,8 +156,10 @@ fn a_cache_keeps_to_its_size_while_each_node_dies() {
         (set.status, &cluster[1].json("/v1/buckets/strong")["eviction"]),
         (200, &"allkeys-lru".into())
     );
+    cluster[0].database(1).insist(&[b"DEL", b"none"]);
     for dead in 0..3 {
-        cluster.await_voters();
+        // The bucket's group needs its three voters too.
+        cluster.roles("strong");
         cluster[dead].kill();
         let mut client = cluster[(dead + 1) % 3].database(1);
         (0..300).for_each(|number| client.insist(&[b"SET", format!("{dead}:{number}").as_bytes(), &[b'v'; 1_000]]));
