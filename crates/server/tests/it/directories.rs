@@ -52,7 +52,9 @@ fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_an
     cluster[0].start_with(&["--join", &other[0].peer_address()]);
     cluster.await_ready();
     assert_eq!(cluster[0].json("/v1/cluster")["partitions"], 256);
-    assert!(cluster[0].log().contains("`dc` and `rack` are ignored"));
+    crate::harness::eventually("the log has its warning", std::time::Duration::from_secs(20), || {
+        cluster[0].log().contains("`dc` and `rack` are ignored")
+    });
     assert_eq!(cluster[0].get("/v1/kv/default/k").expect(200).text(), "kept");
     assert_eq!(check(&cluster[0]).status.code(), Some(0), "a node may run on it");
 }
