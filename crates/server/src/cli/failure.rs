@@ -81,6 +81,11 @@ impl Failure {
         self.error["error"] == "connection_lost"
     }
 
+    /// No node has given a real answer: it was down, lost the connection, or could not serve for now.
+    pub fn is_inconclusive(&self) -> bool {
+        self.is_temporary() || self.is_lost() || self.error["error"] == "unreachable"
+    }
+
     /// No answer at all.
     pub fn unanswered(error: CallError, intent: Intent) -> Self {
         match error {
@@ -156,8 +161,7 @@ pub fn retry<T>(
             Err(failure) => failure,
         };
         let is_last = !goes_on(&latest);
-        let says_nothing = latest.is_temporary() || latest.error["error"] == "unreachable" || latest.is_lost();
-        let failure = unknown.filter(|_| says_nothing).unwrap_or(latest);
+        let failure = unknown.filter(|_| latest.is_inconclusive()).unwrap_or(latest);
         if is_last {
             return Err(failure);
         }

@@ -75,9 +75,8 @@ pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
         }
         Ok(())
     };
-    let is_passing = |why: &Failure| why.is_temporary() || why.is_lost() || why.error["error"] == "unreachable";
     failure::retry(follow, |why| {
-        is_passing(why) && heard_at.get().is_some_and(|at: Instant| at.elapsed() < OUTAGE_MAX)
+        why.is_inconclusive() && heard_at.get().is_some_and(|at: Instant| at.elapsed() < OUTAGE_MAX)
     })
 }
 

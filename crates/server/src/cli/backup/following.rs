@@ -69,8 +69,7 @@ fn look(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
                 false => Failure::local("not_found", "the job has ended, and so has a later one of its kind"),
             })
     };
-    let is_passing = |why: &Failure| why.is_temporary() || why.is_lost() || why.error["error"] == "unreachable";
-    failure::retry(read, |why| is_passing(why) && began.elapsed() < SILENCE_MAX)
+    failure::retry(read, |why| why.is_inconclusive() && began.elapsed() < SILENCE_MAX)
 }
 
 /// One line.
