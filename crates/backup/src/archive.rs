@@ -165,7 +165,12 @@ impl Archive {
                     "is missing; if the target is a folder, all nodes must share it",
                 ));
             }
-            Ok(Err(error)) => error.to_string().chars().take(600).collect(),
+            Ok(Err(error)) => {
+                // After its message, S3 repeats parts of the request, such as the session token.
+                let text = error.to_string();
+                let said = text.split_inclusive("</Message>").next().unwrap_or_default();
+                said.chars().take(600).collect()
+            }
             Err(_) => format!("no answer in {} s", 3 * self.patience.as_secs()),
         };
         Err(Error::Target(format!("can't {verb} {what} at {}: {why}", self.name)))

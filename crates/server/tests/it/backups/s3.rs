@@ -1,6 +1,6 @@
 //! S3 as the target: a SeaweedFS of the test's own, and ports of its own that refuse or say nothing.
 
-use std::io::ErrorKind;
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
@@ -107,6 +107,33 @@ fn a_server_that_is_down_or_silent_is_named_and_without_credentials_none_is_aske
     cluster[0].start();
     assert!(!cluster[0].await_end().success());
     assert_has(&cluster[0].log(), "needs one source of credentials");
+}
+
+#[test]
+fn an_error_does_not_repeat_the_session_token_that_s3_sends_back() {
+    let (cluster, file) = aimed_at_spare_port(1, "");
+    write_secret(&file, &format!("{CREDENTIALS}aws_session_token = dummy-token\n"));
+    let s3 = TcpListener::bind(("127.0.0.1", cluster.spare_ports())).expect("our port");
+    let answer = std::thread::spawn(move || {
+        let (mut stream, _) = s3.accept().expect("a connection");
+        let head = BufReader::new(&stream).lines().map_while(Result::ok);
+        let head = Vec::from_iter(head.take_while(|line| !line.is_empty()));
+        let token = head.iter().find_map(|line| line.strip_prefix("x-amz-security-token: "));
+        let body = format!(
+            "<Error><Code>ExpiredToken</Code><Message>It is too old.</Message><Token-0>{}</Token-0></Error>",
+            token.expect("a token")
+        );
+        let length = body.len();
+        write!(
+            stream,
+            "HTTP/1.1 400 Bad Request\r\ncontent-length: {length}\r\n\r\n{body}"
+        )
+        .expect("sent");
+    });
+    let failure = refused(&cluster, "backup now");
+    answer.join().expect("it has answered");
+    assert_has(&failure, "<Code>ExpiredToken</Code><Message>It is too old.");
+    assert!(!failure.contains("dummy-token"), "{failure}");
 }
 
 #[test]
