@@ -43,18 +43,6 @@ fn group(node: &Node) -> Value {
     node.json("/v1/status")["groups"][0].take()
 }
 
-/// The leader and the two other nodes, once all three are sound.
-fn roles(cluster: &Cluster) -> [usize; 3] {
-    run(cluster, 0, "cluster wait --timeout 40");
-    let name = group(&cluster[0])["leader"].take();
-    let leader = cluster
-        .nodes
-        .iter()
-        .position(|node| name == node.name)
-        .expect("a leader");
-    [leader, (leader + 1) % 3, (leader + 2) % 3]
-}
-
 /// Counts at one node while something happens. No step may fail, get lost, or be done twice.
 fn count_during(cluster: &mut Cluster, at: usize, count: &mut i64, fault: impl FnOnce(&mut Cluster) + Send) {
     let mut client = redis(&cluster[at], "strong");
@@ -83,7 +71,7 @@ fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
     let (mut cluster, mut count) = (start(3), 0);
     let token = run(&cluster, 0, "lock acquire job --ttl 600");
 
-    let [leader, second, third] = roles(&cluster);
+    let [leader, second, third] = cluster.roles("strong");
     count_during(&mut cluster, second, &mut count, |cluster| cluster[leader].kill());
     assert_eq!(group(&cluster[second])["missing"], json!([cluster[leader].name]));
     assert!(run(&cluster, second, "cluster status").contains("Bucket strong is degraded"));
@@ -100,7 +88,7 @@ fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
     cluster.await_ready();
 
     // A leader that is cut off neither writes nor reads, while the others go on.
-    let [leader, second, third] = roles(&cluster);
+    let [leader, second, third] = cluster.roles("strong");
     cluster[leader].faults(&json!({ "cut": [cluster[second].name, cluster[third].name] }).to_string());
     let hasty = format!("{COUNTER}?timeout_ms=200");
     assert_eq!(
@@ -115,12 +103,12 @@ fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
     cluster.start_all();
 
     // In the end no disk of the beginning is left.
-    for at in roles(&cluster) {
+    for at in cluster.roles("strong") {
         count_during(&mut cluster, (at + 1) % 3, &mut count, |cluster| {
             wipe(&mut cluster[at]);
             cluster[at].start();
             cluster.await_ready();
-            roles(cluster);
+            cluster.roles("strong");
         });
     }
     refused(&cluster, 1, "lock acquire job", "lock_held");
@@ -184,7 +172,7 @@ fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
 fn one_rescue_is_enough_when_two_of_three_nodes_are_back_with_empty_disks() {
     let mut cluster = start(3);
     cluster[2].ask("PUT", COUNTER, &[], b"7").expect(204);
-    roles(&cluster);
+    cluster.roles("strong");
     (0..2).for_each(|at| cluster[at].kill());
     for at in 0..2 {
         std::fs::remove_dir_all(&cluster[at].dir).expect("a directory of this test");
@@ -274,7 +262,7 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
 fn a_follower_answers_stale_reads_by_itself_while_its_records_are_recent() {
     let mut cluster = start(3);
     run(&cluster, 0, "put strong counter 7");
-    let [leader, follower, other] = roles(&cluster);
+    let [leader, follower, other] = cluster.roles("strong");
     let stale = format!("{COUNTER}?stale");
     let answered = |cluster: &Cluster| cluster[follower].get("/metrics").metric("torc_stale_reads_total");
     let mut client = redis(&cluster[follower], "strong");

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::harness::{Cluster, Reply, Settings};
+use crate::harness::{Cluster, Reply, Settings, eventually};
 
 fn one_node() -> Cluster {
     Cluster::start(&Settings {
@@ -36,7 +36,9 @@ fn a_page_that_posts_commands_to_the_redis_port_runs_none_of_them() {
         assert!(told.starts_with("-ERR") && told.contains("HTTP"), "{told}");
         assert_eq!(resp.call("GET k"), Reply::bulk("v"), "after {head}");
     }
-    assert!(cluster[0].log().contains("HTTP"), "{}", cluster[0].log());
+    eventually("it is logged", Duration::from_secs(20), || {
+        cluster[0].log().contains("HTTP")
+    });
 }
 
 #[test]

@@ -113,6 +113,20 @@ fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
 }
 
 #[test]
+fn a_backup_fails_if_its_key_changes_meanwhile() {
+    let (target, keys) = (Target::new(), Target::new());
+    let file = keys.0.path().join("backup.key");
+    write_secret(&file, "the first key, of enough letters");
+    let cluster = target.cluster(1, &format!("backup.key_file = {file:?}"));
+    fill(&cluster[0], 0..3_000, 0);
+    run(&cluster, "backup now --rate 200KiB --no-wait");
+    await_copying(&cluster[0]);
+    write_secret(&file, "the second key, of enough letters");
+    assert_has(&refused(&cluster, "backup status --wait"), "the key has changed");
+    assert_eq!(listed(&cluster).len(), 0);
+}
+
+#[test]
 fn old_backups_go_but_neither_after_failures_nor_by_a_wrong_clock() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "backup.keep_days = 1\nbackup.full_every_days = 0");
