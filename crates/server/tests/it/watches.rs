@@ -157,10 +157,7 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
     cluster[0].get("/v1/watch/strong?key=a&prefix=b").expect(400);
     done(&torc(&cluster, &["bucket", "drop", "strong", "--yes"]));
     let failure = std::iter::from_fn(|| all.next()).last().expect("a last event");
-    assert_eq!(
-        (&*failure.0, &failure.1["error"]),
-        ("failure", &json!("no_such_bucket"))
-    );
+    assert_eq!((&*failure.0, &failure.1["error"]), ("failure", &json!("revision_gone")));
     cluster.make_bucket("strong", r#"{"mode":"consistent"}"#);
     let (_on, mut redis) = (Events::at(&cluster[0], ""), cluster[0].database(1));
     (0..20).for_each(|_| redis.insist(&[b"INCR", b"a"]));

@@ -10,7 +10,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
 use torc_core::model::bucket::{Mode, POOL_ID};
 use torc_core::model::command::{Call, Command, Options};
-use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_txn::feed::Refusal;
 use torc_txn::{Job, Replies};
 
@@ -118,6 +118,10 @@ pub fn call(bucket: BucketId, job: Job, wait_ms: u32) -> Command {
 pub fn read<T>(outcome: Outcome, read: impl FnOnce(&Replies) -> Result<T, Refusal>) -> Result<T, Problem> {
     match outcome {
         Outcome::Replies(replies, _) => read(&replies).map_err(refused),
+        // Another bucket may have its name now.
+        Outcome::Failed(failure) if failure.cause == Cause::NoSuchBucket => {
+            Err(gone("the bucket was dropped or replaced".into()))
+        }
         Outcome::Failed(mut failure) => {
             failure.certainty = Certainty::NotApplied;
             Err(failed(failure))
