@@ -1,11 +1,16 @@
-//! The envelope of files, manifests and retention. Process tests have the rest.
+//! The envelope of files, manifests, retention and the pace. Process tests have the rest.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use torc_core::access::Secret;
 
-use crate::archive::Listing;
+use crate::archive::{Archive, Listing};
 use crate::error::Error;
 use crate::retention::expired;
 use crate::sealing::Keys;
+use crate::target::Target;
+use crate::worker::Worker;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -93,4 +98,15 @@ fn old_folders_go_but_for_the_two_newest_verified_ones_whatever_the_clocks_say()
     // Backups have failed for longer than they are kept.
     let failing = [(1, 0, true), (2, 7, true), (3, 14, false), (4, 90, false)];
     assert_eq!(folders_that_go(&failing, 30, 90), ["c/T-3"]);
+}
+
+#[tokio::test]
+async fn records_that_wait_for_the_pace_do_not_count_as_done() {
+    let archive = Archive::open(&Target::Folder(std::env::temp_dir()), keys(&[]), Duration::ZERO).unwrap();
+    let worker = Worker::new(archive, 1_000, Arc::default(), tokio::sync::mpsc::unbounded_channel().0);
+    let an_hour = worker.count(3_600, 3_240_000);
+    tokio::time::timeout(Duration::from_millis(10), an_hour)
+        .await
+        .unwrap_err();
+    assert!(worker.progress().records < 3_600);
 }

@@ -61,19 +61,24 @@ impl Worker {
         self.progress().bytes += bytes;
     }
 
-    /// Counts records as done, and waits until the pace allows more.
+    /// Waits until the pace allows these records. It counts them second by second, so that the time left is true.
     pub(crate) async fn count(&self, records: usize, bytes: usize) {
-        self.progress().records += records as u64;
-        let weight = bytes as u64 + records as u64 * RECORD_BYTES;
-        let Some(us) = (weight * 1_000_000).checked_div(self.bytes_per_second) else {
-            return;
-        };
-        let until = {
-            let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
-            *paid_until = (*paid_until).max(Instant::now() - BURST) + Duration::from_micros(us);
-            *paid_until
-        };
-        sleep_until(until).await;
+        let records = records as u64;
+        let us = ((bytes as u64 + records * RECORD_BYTES) * 1_000_000).checked_div(self.bytes_per_second);
+        let steps = us.unwrap_or(0) / 1_000_000 + 1;
+        for step in 0..steps {
+            if let Some(us) = us {
+                sleep_until(self.pay(Duration::from_micros(us / steps))).await;
+            }
+            self.progress().records += records * (step + 1) / steps - records * step / steps;
+        }
+    }
+
+    /// When the pace has made up for so much more work.
+    fn pay(&self, time: Duration) -> Instant {
+        let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
+        *paid_until = (*paid_until).max(Instant::now() - BURST) + time;
+        *paid_until
     }
 
     /// Repeats a command, which must be safe to repeat, until it is done.

@@ -69,8 +69,9 @@ impl<'a> Batches<'a> {
                 self.loader.pass(&last);
             } else if let Some((bucket, copier)) = &mut self.live {
                 let replies = self.worker.call_feed(*bucket, copier.job()).await?;
-                if let Copied::Feed(records, mark) = copier.on_replies(&replies).map_err(refused)? {
-                    (records.iter().try_for_each(|record| self.loader.push_feed(record))).map_err(refused)?;
+                if let Copied::Feed(page, mark) = copier.on_replies(&replies).map_err(refused)? {
+                    (page.iter().try_for_each(|record| self.loader.push_feed(record))).map_err(refused)?;
+                    records += page.len();
                     self.live.take_if(|_| mark.is_some());
                 }
             } else {

@@ -216,9 +216,9 @@ impl Planned {
         }
         // One table may be any part of the pool's files.
         let is_whole = self.plan.tables.as_ref().is_none_or(|tables| tables.names.is_none());
-        let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64) * u64::from(is_whole);
+        let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64);
         for file in content.files() {
-            self.bytes.0 = sum([self.bytes.0, file.bytes.saturating_mul(copies)]);
+            self.bytes.0 = sum([self.bytes.0, file.bytes.saturating_mul(copies * u64::from(is_whole))]);
             self.bytes.1 = sum([self.bytes.1, file.unpacked_bytes.saturating_mul(copies)]);
         }
         Ok(())

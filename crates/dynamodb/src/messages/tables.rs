@@ -116,6 +116,11 @@ pub(crate) fn no_table_to_back_up(table: &str) -> Error {
     Error::new(ErrorKind::TableNotFound, format!("Table not found: {table}"))
 }
 
+pub(crate) fn protected_from_restore(table: &str) -> Error {
+    let text = format!("table '{table}' has deletion protection; turn that off, or restore it beside it with --as");
+    Error::new(ErrorKind::ResourceInUse, text)
+}
+
 pub(crate) fn table_exists(table: &str) -> Error {
     Error::new(ErrorKind::ResourceInUse, format!("Table already exists: {table}"))
 }

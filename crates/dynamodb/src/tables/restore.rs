@@ -180,7 +180,7 @@ async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result
 async fn replaced(pool: &Pool, name: &str, replaces: bool) -> Result<Option<Table>> {
     match pool.find(name).await? {
         Some(_) if !replaces => Err(messages::table_exists(name)),
-        Some(old) if old.is_protected => Err(messages::protected()),
+        Some(old) if old.is_protected => Err(messages::protected_from_restore(name)),
         old => Ok(old.as_deref().cloned()),
     }
 }

@@ -92,8 +92,10 @@ fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {
     lines.extend((request.until.iter()).map(|until| format!("Consistent buckets and tables come back as of {until}.")));
     for (former, name) in &plan.names {
         let fate = match plan.replaced.contains(name) {
-            true => ": REPLACES the bucket that is there, with all its later writes",
-            false if request.replace && name.starts_with(TABLE_PREFIX) => ": REPLACES a table of that name",
+            true => ": REPLACES the bucket that is there, with its settings and all its later writes",
+            false if request.replace && name.starts_with(TABLE_PREFIX) => {
+                ": REPLACES an unprotected table of that name"
+            }
             false => "",
         };
         let renamed = if former == name {

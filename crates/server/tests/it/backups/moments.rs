@@ -131,6 +131,10 @@ fn a_flush_and_a_deleted_table_are_undone_with_until() {
     put_order(node, "c");
     assert_eq!(orders(node, "Orders"), ["a", "b", "c"]);
 
+    let plan = json!({ "backup": "latest", "bucket": "ddb.Then", "replace": true });
+    assert_ne!(node.at_socket("POST", "/v1/restore/plan", &plan).json()["bytes"], 0);
+    let protection = json!({ "TableName": "Then", "DeletionProtectionEnabled": true });
+    dynamodb(node, "UpdateTable", &protection);
     for (flags, cause) in [
         (
             format!("--bucket then --as other --until {too_early}"),
@@ -146,6 +150,7 @@ fn a_flush_and_a_deleted_table_are_undone_with_until() {
         ),
         ("--bucket strong --as other --until 10:30".into(), "with Z or an offset"),
         ("--bucket ddb.Then".into(), "Table already exists: Then"),
+        ("--all --replace".into(), "table 'Then' has deletion protection"),
         ("--bucket none".into(), "lacks 'none'"),
         ("--bucket strong --as Other".into(), "a-z"),
         (
