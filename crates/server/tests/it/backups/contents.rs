@@ -172,7 +172,7 @@ fn users_return_only_from_an_encrypted_backup_and_only_if_asked_for() {
 }
 
 #[test]
-fn the_drill_of_the_manual_works() {
+fn the_drill_of_the_manual_passes_only_with_the_right_values() {
     let page = include_str!("../../../../../docs/operations/backup.md");
     let drill = page
         .split("## A drill")
@@ -181,15 +181,13 @@ fn the_drill_of_the_manual_works() {
     let target = Target::new();
     let cluster = target.cluster(3, "");
     let folder = Path::new(TORC).parent().expect("a folder").display();
-    let mut shell = Command::new("sh");
-    shell
-        .args(["-ec", drill.expect("a block")])
-        .env("TORC_ADDR", cluster[0].http_address());
-    let shown = done(
-        &shell
-            .env("PATH", format!("{folder}:/usr/bin:/bin"))
-            .output()
-            .expect("sh starts"),
-    );
-    assert_has(&shown, "The drill has passed.");
+    let paste = |lines: &str| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", lines]).env("TORC_ADDR", cluster[0].http_address());
+        (shell.env("PATH", format!("{folder}:/usr/bin:/bin")).output()).expect("sh starts")
+    };
+    let drill = drill.expect("a block");
+    assert_has(&done(&paste(drill)), "The drill has passed.");
+    let wrong = paste(&drill.replace("answer 42", "answer 41"));
+    assert!(!String::from_utf8_lossy(&wrong.stdout).contains("has passed"));
 }
