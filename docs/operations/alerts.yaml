@@ -159,7 +159,7 @@ groups:
           summary: "{{ $labels.instance }} reaches no majority of the voters: members and buckets can't change"
           action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."
       - alert: TorcBucketStopped
-        expr: max by (bucket) (torc_raft_has_leader) == 0
+        expr: max by (bucket, first_slot) (torc_raft_has_leader) == 0
         for: 1m
         labels: { severity: page }
         annotations:

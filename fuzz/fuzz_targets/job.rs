@@ -12,6 +12,7 @@ use torc_txn::{Language, Languages};
 const STEPS_MAX: usize = 50;
 
 fuzz_target!(|data: &[u8]| {
+    torc_txn::groups::take_untrusted(data);
     let bytes = Bytes::copy_from_slice(data);
     let replies = Replies(bytes.clone());
     replies.decode();
@@ -32,6 +33,8 @@ fuzz_target!(|data: &[u8]| {
     for job in sent.into_iter().chain(lines) {
         job.first_key();
         Redis::default().later_keys(&job);
+        let mut operations = 0..2;
+        Redis::default().declare(&job, &mut |_| operations.next().is_some());
         memory.abort_after = Some(STEPS_MAX);
         memory.replies(&job);
         memory.pass(1);

@@ -53,6 +53,7 @@ impl From<torc_txn::Error> for Error {
             Cause::Damaged => Self::DAMAGED,
             Cause::RequestIdReused => Self::fixed("REUSED the request id was used for another write of this key"),
             Cause::OverReplyLimit => Self::fixed("ERR the reply exceeds the caller's limit"),
+            Cause::OutOfReach => Self::fixed("ERR the command runs again in another group"),
             Cause::Unreadable => {
                 Self::fixed("IOERR the leader could not read a record from its disk; the command has written nothing")
             }

@@ -11,9 +11,11 @@ use torc_txn::{Job, JobWriter, Language};
 
 use crate::caller::Caller;
 use crate::flags::SCRIPT;
+use crate::key_places::key_places;
 use crate::language::Redis;
 use crate::limits::{LOOKED_AT_WORDS_MAX, WORDS_MAX};
-use crate::table::{NONE, Spec, find};
+use crate::memcached;
+use crate::table::{NONE, ONE, Spec, find};
 
 /// A job as a pipeline or a transaction.
 ///
@@ -151,8 +153,47 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
     keys
 }
 
+/// See [`Language::declare`].
+pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+    let (mut keys, mut words, mut may_write) = (Vec::new(), Vec::new(), false);
+    let mut reader = open(job, |key, _| keys.push(key))?;
+    while !reader.is_empty() {
+        let left = reader.left().len();
+        words.clear();
+        for _ in 0..count(&mut reader)? {
+            words.push(reader.slice()?);
+        }
+        let spec = words.first().and_then(|name| find(Caller::name_in(name)));
+        if let Some(spec) = spec.filter(|spec| spec.takes(words.len())) {
+            add_keys(spec, &words, &mut keys);
+        }
+        if !job.is_transaction() {
+            if !visit(&keys) {
+                return Some(job.without_last(left, may_write).declaring(first_key));
+            }
+            keys.clear();
+        }
+        may_write |= spec.is_some_and(Spec::may_write);
+    }
+    if job.is_transaction() {
+        visit(&keys);
+    }
+    None
+}
+
+fn add_keys<'a>(spec: &Spec, words: &[&'a [u8]], keys: &mut Vec<&'a [u8]>) {
+    if spec.keys == ONE && !crate::are_movable(spec.name) {
+        keys.extend(words.get(1));
+    } else if spec.name.starts_with("torc.mc") {
+        keys.extend(memcached::keys_in(words[1]));
+    } else {
+        let places = key_places(spec.name, spec.keys, words).unwrap_or_default();
+        keys.extend(places.into_iter().filter_map(|place| words.get(place)));
+    }
+}
+
 /// Reads up to the first command.
-fn open(job: &Job, mut on_watched: impl FnMut(&[u8], u64)) -> Option<Reader<'_>> {
+fn open<'a>(job: &'a Job, mut on_watched: impl FnMut(&'a [u8], u64)) -> Option<Reader<'a>> {
     let mut reader = job.body();
     if job.is_transaction() {
         for _ in 0..count(&mut reader)? {

@@ -35,6 +35,10 @@ impl Language for Redis {
         job::later_keys(job)
     }
 
+    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        job::declare(job, visit)
+    }
+
     async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {
         let tx = Tx::new(tx, self);
         notify_of_deletions(&tx);

@@ -14,6 +14,7 @@ pub mod flags;
 pub mod glob;
 pub mod interpreter;
 mod job;
+mod key_places;
 mod language;
 pub mod limits;
 pub mod memcached;
@@ -35,6 +36,7 @@ pub use channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, r
 pub use commands::collections::streams::{pin_job, pinned};
 pub use commands::keys::type_name;
 pub use job::{JobBuilder, RedisJob};
+pub use key_places::{are_movable, key_places};
 pub use language::Redis;
 pub use memory::Memory;
 pub use reply::{RedisReplies, Reply};

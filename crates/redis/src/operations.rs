@@ -77,7 +77,11 @@ impl Operation<'_> {
     /// The same for a read that is to tell the bucket's revision too. See [`result_at_revision`].
     pub fn job_at_revision(self) -> Job {
         let mut builder = self.added_to(&JobBuilder::transaction(&[]));
-        builder.push([&b"TORC.WATCH"[..], if let Self::Get(key) = self { key } else { b"" }]);
+        let key = match self {
+            Self::Get(key) | Self::List(_, Some(key)) => key,
+            _ => b"",
+        };
+        builder.push([&b"TORC.WATCH"[..], key]);
         builder.finish()
     }
 

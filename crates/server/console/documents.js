@@ -24,6 +24,7 @@
 /**
  * @typedef {object} Group
  * @property {string} bucket
+ * @property {string} [slots]
  * @property {string} state
  * @property {string} message
  * @property {string | null} leader
@@ -93,6 +94,7 @@
  * @property {string} storage
  * @property {number | null} ttl
  * @property {number} value_bytes_max
+ * @property {number} [groups]
  * @property {string | Record<string, number>} placement
  * @property {number} [items]
  * @property {number} [bytes]

@@ -71,6 +71,7 @@ fn ordinary_sweep_command(seeds: u64) -> ExitCode {
     for (subject, first) in [
         ("access", access::SEEDS_FROM),
         ("tables", consistent::tables::SEEDS_FROM),
+        ("split buckets", consistent::split::SEEDS_FROM),
     ] {
         if code == ExitCode::SUCCESS {
             println!("about {subject}:");

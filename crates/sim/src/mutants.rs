@@ -40,6 +40,7 @@ impl Bug {
             .map(Self::Available)
             .chain(consistent)
             .chain(commands::Mutant::ALL.map(Self::Command))
+            .chain(commands::Mutant::OF_SPLIT_BUCKETS.map(Self::Command))
             .chain(tables::Mutant::ALL.iter().copied().map(Self::Table))
     }
 
@@ -77,6 +78,9 @@ impl Bug {
                 }
             }
             Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,
+            Self::Command(mutant) if commands::Mutant::OF_SPLIT_BUCKETS.contains(&mutant) => {
+                run(consistent::split::SEEDS_FROM + seed, 0).violation
+            }
             Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
         }
     }

@@ -2,12 +2,13 @@
 //! run twice.
 //!
 //! ```text
-//! number of the call | group's time | 1 if it timed out, else 0 | replies
+//! number of the call | group's time | 0, 1 if it timed out, or 2 if it was redirected | replies
 //! ```
 
 use bytes::Bytes;
 
 use crate::codec::{Reader, put_number};
+use crate::groups::Redirect;
 use crate::job::Replies;
 use crate::step::Ending;
 
@@ -25,16 +26,24 @@ pub struct CallId {
 pub(crate) struct Answer {
     pub number: u64,
     pub time_ms: u64,
-    pub is_timed_out: bool,
+    pub kind: AnswerKind,
     pub replies: Replies,
+}
+
+/// The numbers are stored.
+#[derive(Clone, Copy)]
+pub(crate) enum AnswerKind {
+    Done = 0,
+    TimedOut = 1,
+    Redirected = 2,
 }
 
 impl Answer {
     pub(crate) fn ending(self) -> Ending {
-        if self.is_timed_out {
-            Ending::TimedOut(self.replies)
-        } else {
-            Ending::Answered(self.replies)
+        match self.kind {
+            AnswerKind::Done => Ending::Answered(self.replies),
+            AnswerKind::TimedOut => Ending::TimedOut(self.replies),
+            AnswerKind::Redirected => Redirect::from_bytes(&self.replies.0).map_or(Ending::Stale, Ending::Redirected),
         }
     }
 
@@ -42,7 +51,7 @@ impl Answer {
         let mut out = Vec::with_capacity(21 + self.replies.0.len());
         put_number(&mut out, self.number);
         put_number(&mut out, self.time_ms);
-        out.push(self.is_timed_out.into());
+        out.push(self.kind as u8);
         out.extend_from_slice(&self.replies.0);
         out.into()
     }
@@ -52,7 +61,7 @@ impl Answer {
         Some(Self {
             number: reader.number()?,
             time_ms: reader.number()?,
-            is_timed_out: reader.byte()? != 0,
+            kind: *[AnswerKind::Done, AnswerKind::TimedOut, AnswerKind::Redirected].get(usize::from(reader.byte()?))?,
             replies: Replies(reader.rest()),
         })
     }

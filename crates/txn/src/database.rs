@@ -8,8 +8,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use crate::answers::{Answer, CallId};
+use crate::answers::{Answer, AnswerKind, CallId};
 use crate::error::{Error, Result};
+use crate::groups::{self, Errand, GROUP_LANGUAGE, Obstacle, Redirect};
 use crate::job::{Job, Replies};
 use crate::language::{Language, LanguageId, Languages};
 use crate::limits::KEY_BYTES_MAX;
@@ -30,7 +31,7 @@ pub(crate) type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>
 /// [`Done`], or drop the database.
 pub struct Database {
     languages: Languages,
-    tx: Rc<Tx>,
+    pub(crate) tx: Rc<Tx>,
     running: Option<Coroutine>,
     /// The running call and its language; `None` for the expiry sweep.
     call: Option<(CallId, LanguageId)>,
@@ -42,7 +43,7 @@ impl Database {
     /// It reads the root with its first job.
     pub fn new(languages: Languages) -> Self {
         Self {
-            languages: languages.with_feed(),
+            languages: languages.with_builtin(),
             tx: Rc::new(Tx::new()),
             running: None,
             call: None,
@@ -75,6 +76,25 @@ impl Database {
     /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
     pub fn begin_sweep(&mut self, moment: Moment) {
         self.start(None, moment, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
+        self.tx.state().draft.is_unchecked = true;
+    }
+
+    /// In a split bucket: the transactions that their coordinators seem to have left unfinished.
+    pub fn take_errands(&mut self) -> Vec<Errand> {
+        let mut state = self.tx.state();
+        (state.scope.group_mut()).map_or_else(Vec::new, |group| std::mem::take(&mut group.errands))
+    }
+
+    /// In a split bucket: the size of the group's keys, unless it is being counted or some have just left.
+    pub fn group_bytes(&self) -> Option<u64> {
+        let state = self.tx.state();
+        let is_settled = state.scope.group().is_some_and(|group| !group.stored.has_leftovers);
+        state.root.bytes.filter(|_| is_settled)
+    }
+
+    /// In a split bucket: how many transactions have locks in the group.
+    pub fn lock_count(&self) -> usize {
+        self.tx.state().scope.group().map_or(0, |group| group.locks.len())
     }
 
     /// Runs the job until it needs something, or is done.
@@ -89,6 +109,8 @@ impl Database {
             },
         };
         self.running = None;
+        let is_stopped = self.tx.state().draft.obstacle.is_some();
+        let result = if is_stopped { Err(Error::OutOfReach) } else { result };
         let ending = result.unwrap_or_else(|error| {
             self.refuse(error);
             None
@@ -125,7 +147,7 @@ impl Database {
         let mut state = self.tx.state();
         state.abort();
         let language = self.call.and_then(|(_, language)| self.languages.find(language));
-        if let Some(language) = language.filter(|_| error != Error::OverReplyLimit) {
+        if let Some(language) = language.filter(|_| !matches!(error, Error::OverReplyLimit | Error::OutOfReach)) {
             language.refuse(error, &mut state.draft.replies);
         }
     }
@@ -139,30 +161,45 @@ impl Database {
         state.update_size();
         let draft = std::mem::take(&mut state.draft);
         let mut writes = draft.writes.finish();
+        signals.extend(draft.plain_signals);
+        let is_coordinated = state.scope.granted().is_some();
+        state.note_for_copy(&writes);
         if state.list_changes(&writes) {
             signals.push(changed::SIGNAL);
         }
         if state.write_feed(draft.fed, &mut writes) {
             signals.push(feed::SIGNAL);
         }
-        if state.stored_root.is_some_and(|stored| stored != state.root) {
+        if state.stored_root.is_some_and(|stored| stored != state.root) && !is_coordinated {
             state.stored_root = Some(state.root);
             writes.push((names::ROOT, Some(state.root.encode())));
         }
         let is_timed_out = !draft.waits.is_empty();
+        // A pipeline just ends early.
+        let obstacle = draft.obstacle.filter(|_| draft.replies.is_empty());
         let ending = match (ending, self.call) {
             (Some(ending), _) => ending,
             (None, None) => Ending::Swept { is_more: false },
             (None, Some(_)) if !draft.is_new => Ending::Stale,
+            (None, Some(_)) if let Some(Obstacle::Locked(slot)) = obstacle => Ending::Blocked(state.await_slot(slot)),
             (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(draft.waits),
             (None, Some((CallId { caller, lane, number }, _))) => {
+                let (kind, replies) = match obstacle {
+                    Some(Obstacle::Needs(need)) => {
+                        let end = state.scope.group().map_or(0, |group| group.slots().end);
+                        (AnswerKind::Redirected, Redirect { need, end }.to_bytes())
+                    }
+                    _ if is_timed_out => (AnswerKind::TimedOut, draft.replies.into()),
+                    _ => (AnswerKind::Done, draft.replies.into()),
+                };
                 let answer = Answer {
                     number,
                     time_ms: state.moment.time_ms,
-                    is_timed_out,
-                    replies: Replies(draft.replies.into()),
+                    kind,
+                    replies: Replies(replies),
                 };
-                if draft.may_write {
+                let is_unstored = obstacle.is_some() && active(Mutant::RedirectUnstored);
+                if draft.may_write && !is_coordinated && !is_unstored {
                     if self.numbers.len() >= NUMBERS_MAX {
                         self.numbers.clear();
                     }
@@ -178,6 +215,8 @@ impl Database {
             signals,
             published: draft.published,
             deleted: draft.deleted,
+            is_provisional: draft.is_provisional,
+            wakes_all: draft.wakes_all,
         }
     }
 }
@@ -193,7 +232,8 @@ impl fmt::Debug for Database {
 
 async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
-    if tx.state().root.restored.is_loading() {
+    tx.state().look_at_locks();
+    if tx.state().root.restored.is_loading() || tx.state().awaits_slots() {
         return Ok(None);
     }
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
@@ -201,6 +241,7 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     is_more |= languages.sweep(&tx).await;
     tx.settle();
     is_more |= feed::trim(&tx).await;
+    is_more |= groups::delete_leftovers(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }
 
@@ -227,6 +268,9 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         }
     }
     if !job.body().is_empty() {
+        if job.language() != GROUP_LANGUAGE {
+            tx.state().check_serving()?;
+        }
         language.run(tx, &job).await?;
     }
     Ok(None)
@@ -242,11 +286,15 @@ async fn open(tx: &Tx) -> Result<()> {
                 ..Root::default()
             },
         };
+        if tx.moment().split.is_some() {
+            Box::pin(groups::open(tx)).await?;
+        }
         let mut state = tx.state();
         state.root = root;
         state.deletions.any = root.revision;
     }
     let mut state = tx.state();
+    state.follow_map();
     state.root.revision = state.root.revision.max(state.revision_min());
     state.moment.time_ms = state.moment.time_ms.wrapping_add(state.root.restored.time_shift_ms);
     (state.draft.fed.is_on, state.draft.fed.revision) = (state.root.feed.is_on(), state.root.revision);

@@ -25,6 +25,9 @@ pub enum Error {
     /// The replies exceed [`Job::replies_bytes_max`](crate::Job::replies_bytes_max). No client sees this: the job ends
     /// without the reply, and the caller may ask again with a higher limit.
     OverReplyLimit,
+    /// In a split bucket: a slot is locked, or belongs to another group. No client sees this: the job ends before the
+    /// operation, which runs again later or elsewhere.
+    OutOfReach,
     /// An operation holds more than [`HELD_BYTES_MAX`](crate::limits::HELD_BYTES_MAX) in memory.
     HoldsTooMuch,
     /// The expiry sweep must delete the records of earlier flushes first.

@@ -157,7 +157,7 @@ pub(crate) async fn make_room(tx: &Tx) -> bool {
         }
         let keys_over = (bytes - bytes_max).div_ceil((bytes / root.keys.max(1)).max(1));
         evict(tx, eviction, keys_over, bytes - bytes_max).await;
-        if tx.key_count() == root.keys {
+        if tx.state().root.keys == root.keys {
             tx.state().draft.is_out_of_room = true;
             break;
         }

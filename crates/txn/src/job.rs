@@ -114,6 +114,13 @@ impl Job {
         }
     }
 
+    /// The job without so many bytes at its end, and without a declared key.
+    pub fn without_last(&self, bytes: usize, may_write: bool) -> Self {
+        let mut rest = self.bytes[..self.bytes.len() - bytes].to_vec();
+        rest[flags_at(&self.bytes)] &= !MAY_WRITE | u8::from(may_write);
+        JobWriter(rest).finish()
+    }
+
     /// A job that does nothing. As a repeat of this one's call it gets the stored answer, or stores an empty one.
     pub fn emptied(&self) -> Self {
         let mut writer = JobWriter::new(self.language());

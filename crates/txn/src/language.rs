@@ -9,6 +9,7 @@ use crate::answers::CallId;
 use crate::database::{self, Coroutine};
 use crate::error::{Error, Result};
 use crate::feed::{FEED_LANGUAGE, FeedLanguage};
+use crate::groups::{GROUP_LANGUAGE, GroupLanguage};
 use crate::job::Job;
 use crate::tx::Tx;
 
@@ -27,6 +28,12 @@ pub trait Language: 'static {
     /// Names the keys that a job will probably read after its first, in that order. Only speed depends on it.
     fn later_keys<'a>(&self, _job: &'a Job) -> Vec<&'a [u8]> {
         Vec::new()
+    }
+
+    /// For a split bucket: calls `visit` with the keys that each operation names, until that answers false. Answers the
+    /// job up to there, if that is shorter. A transaction is one operation. Only speed depends on the keys.
+    fn declare<'a>(&self, _job: &'a Job, _visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        None
     }
 
     /// Runs a job whose call has not run before, and gives its replies to [`Tx::reply`].
@@ -56,12 +63,12 @@ impl Languages {
         self
     }
 
-    /// Every database has the feed's.
-    pub(crate) fn with_feed(self) -> Self {
-        if self.has(FEED_LANGUAGE) {
+    /// Every database has the feed's, and that in which groups are coordinated.
+    pub(crate) fn with_builtin(self) -> Self {
+        if self.has(FEED_LANGUAGE) && self.has(GROUP_LANGUAGE) {
             self
         } else {
-            self.with(FeedLanguage)
+            self.with(FeedLanguage).with(GroupLanguage)
         }
     }
 
@@ -111,6 +118,7 @@ impl fmt::Debug for Languages {
 pub(crate) trait DynLanguage {
     fn check(&self, job: Job) -> Option<Job>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
+    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
     fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
@@ -123,6 +131,10 @@ impl<L: Language> DynLanguage for L {
 
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]> {
         Language::later_keys(self, job)
+    }
+
+    fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        Language::declare(self, job, visit)
     }
 
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {

@@ -25,6 +25,62 @@ pub enum Mutant {
     BackupEndsAtFirstMark,
     /// A restore's batch is written again after later ones.
     LateLoadApplies,
+    /// A call that was sent on to another group can still run in the first.
+    RedirectUnstored,
+    /// A job within one group writes a slot that a transaction has locked.
+    WritePassesLock,
+    /// The same for a read.
+    ReadPassesLock,
+    /// The expiry sweep deletes a key that a transaction has locked.
+    SweepPassesLock,
+    /// A transaction's revision follows that of its first group alone.
+    OwnRevisionOnly,
+    /// A lock that was lost and granted again passes for the first one.
+    TicketUnchecked,
+    /// A group prepares a transaction whose lock it has lost.
+    PrepareWithoutLock,
+    /// A group says that it is prepared before that is committed.
+    YesBeforeCommit,
+    /// A new leader does not lock the slots of prepared transactions.
+    PreparedNotRelocked,
+    /// A transaction that only reads trusts its locks.
+    ReadUnconfirmed,
+    /// A decision is told before it is committed.
+    ToldBeforeCommit,
+    /// A group that a transaction has only read keeps its revision.
+    RevisionNotRaised,
+    /// A decision is forgotten though some group has not applied it.
+    DecisionDroppedEarly,
+    /// A group says that it has applied a transaction before that is committed.
+    AppliedBeforeCommit,
+    /// A prepared group waits for the coordinator for ever.
+    NeverAsks,
+    /// A transaction that is still undecided counts as aborted.
+    RunningIsAborted,
+    /// A deposed leader says that a transaction is aborted.
+    AbortUnconfirmed,
+    /// A prepared lock lapses like any other.
+    PreparedLapses,
+    /// A transaction stores expiries in the time of another group.
+    TimeUntranslated,
+    /// The feed is handed on past a transaction that has yet to be applied.
+    ClosedIgnoresLocks,
+    /// A group forgets that it has raised its revision for a reader.
+    CloseUnlogged,
+    /// A reader of the feed does not notice that a group has split.
+    ChildSkipped,
+    /// Slots are handed over while a transaction has locked them.
+    SplitIgnoresLocks,
+    /// A split's copy lacks what was written behind its cursor.
+    SplitMissesWrites,
+    /// The revisions of a new group begin at 0.
+    ChildCountsAnew,
+    /// A new group judges the expiries that it has got by its own time.
+    ChildKeepsOwnTime,
+    /// A second attempt at a split leaves the records of the first.
+    OldCopyKept,
+    /// A piece of an earlier attempt at a split is stored.
+    LatePieceTaken,
 }
 
 impl Mutant {
@@ -40,6 +96,36 @@ impl Mutant {
         Self::WatchRepeatsEntries,
         Self::BackupEndsAtFirstMark,
         Self::LateLoadApplies,
+    ];
+    pub const OF_SPLIT_BUCKETS: [Self; 28] = [
+        Self::RedirectUnstored,
+        Self::WritePassesLock,
+        Self::ReadPassesLock,
+        Self::SweepPassesLock,
+        Self::OwnRevisionOnly,
+        Self::TicketUnchecked,
+        Self::PrepareWithoutLock,
+        Self::YesBeforeCommit,
+        Self::PreparedNotRelocked,
+        Self::ReadUnconfirmed,
+        Self::ToldBeforeCommit,
+        Self::RevisionNotRaised,
+        Self::DecisionDroppedEarly,
+        Self::AppliedBeforeCommit,
+        Self::NeverAsks,
+        Self::RunningIsAborted,
+        Self::AbortUnconfirmed,
+        Self::PreparedLapses,
+        Self::TimeUntranslated,
+        Self::ClosedIgnoresLocks,
+        Self::CloseUnlogged,
+        Self::ChildSkipped,
+        Self::SplitIgnoresLocks,
+        Self::SplitMissesWrites,
+        Self::ChildCountsAnew,
+        Self::ChildKeepsOwnTime,
+        Self::OldCopyKept,
+        Self::LatePieceTaken,
     ];
 }
 

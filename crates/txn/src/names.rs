@@ -9,12 +9,21 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::page::Range;
+use crate::slots::slot_of;
 
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
 
 pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
+/// The state of a split bucket's group.
+pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
+pub(crate) const LEDGER: &[u8] = b"\0\0B";
+pub(crate) const NOTES: &[u8] = b"\0\0N";
+/// The lasting space whose names are a time and a key.
+pub const TIMED_KEYS: u8 = b'e';
+/// In a split bucket, the 14 bits of a place above these are the slot.
+const BITS_BELOW_SLOT: u32 = 26;
 /// Places are below this.
 pub const PLACES: u64 = 1 << 40;
 /// The bytes that all records under one id have in common.
@@ -63,6 +72,15 @@ pub(crate) fn note(number: u64) -> Name {
     joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
 }
 
+/// A note in a split bucket. It belongs to the slot of its id.
+pub(crate) fn note_at(revision: u64, id: u64) -> Name {
+    joined(&front(0, b'N', 0), &[&revision.to_be_bytes(), &id.to_be_bytes()])
+}
+
+pub(crate) fn ledger_entry(index: u32) -> Name {
+    joined(&front(0, b'B', 0), &[&index.to_be_bytes()])
+}
+
 pub(crate) fn answer(caller: u64, lane: u32) -> Name {
     let place = mixed(mixed(caller) ^ u64::from(lane));
     joined(&front(0, b'A', place), &[&caller.to_be_bytes(), &lane.to_be_bytes()])
@@ -99,10 +117,16 @@ pub(crate) fn split_feed_record(name: &[u8]) -> Option<(u64, u32)> {
     Some((u64::from_be_bytes(*revision), part))
 }
 
+/// True if a record can have this name.
+#[inline]
+pub fn is_name(name: &[u8]) -> bool {
+    (8..=4096).contains(&name.len())
+}
+
 /// True for a name that the feed and backups have: any but those of root, answers and the feed itself.
 #[inline]
 pub fn is_data(name: &[u8]) -> bool {
-    (8..=4096).contains(&name.len()) && !matches!(name, [0, 0, ..b'L' | b'R', ..] | [0xff, ..])
+    is_name(name) && !matches!(name, [0, 0, ..b'L' | b'R', ..] | [0xff, ..])
 }
 
 /// The next range of such names, and where the one after it begins.
@@ -114,6 +138,59 @@ pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
     } else {
         (Range::forwards(from.max(second), start_of(&[0xff]), records_max), None)
     }
+}
+
+/// Which groups of a split bucket have a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Home {
+    /// The one that owns this slot.
+    Slot(u16),
+    /// All have the same: scripts and libraries.
+    Everywhere,
+    /// Each has its own: root, answers, feed and ledger.
+    Group,
+}
+
+pub fn home_of(name: &[u8]) -> Home {
+    match name {
+        [0, 0, b'L', 0, 0, 0, 0, TIMED_KEYS, _, _, _, _, _, _, _, _, key @ ..] => Home::Slot(slot_of(key)),
+        [0, 0, b'L', ..] => Home::Everywhere,
+        [0, 0, b'A', ..] if name.get(16..23) == Some(b"request") => Home::Slot(slot_of(&name[23..])),
+        [0, 0, b'N', ..] if let Some(id) = name.get(16..).and_then(<[u8]>::first_chunk) => {
+            Home::Slot((mixed(u64::from_be_bytes(*id)) >> 50) as u16)
+        }
+        [0, 0, ..] => Home::Group,
+        [_, _, b'H' | b'E', high, low, ..] => Home::Slot(u16::from_be_bytes([*high, *low]) >> 2),
+        [_, _, b'X', ..] => name.get(16..).map_or(Home::Group, |key| Home::Slot(slot_of(key))),
+        _ => Home::Group,
+    }
+}
+
+/// The generation of a head, an element or an expiry; 0 for all else.
+pub(crate) fn generation_of(name: &[u8]) -> u16 {
+    name.first_chunk().map_or(0, |bytes| u16::from_be_bytes(*bytes))
+}
+
+#[inline]
+pub(crate) fn is_head(name: &[u8]) -> bool {
+    generation_of(name) > 0 && name.get(2) == Some(&b'H')
+}
+
+pub(crate) fn is_expiry(name: &[u8]) -> bool {
+    generation_of(name) > 0 && name.get(2) == Some(&b'X')
+}
+
+/// The place of a head in a split bucket.
+#[inline]
+pub(crate) fn place_in(slot: u16, hash: u64) -> u64 {
+    (u64::from(slot) << BITS_BELOW_SLOT) | (hash % (1 << BITS_BELOW_SLOT))
+}
+
+/// The id whose elements lie in this slot. Each revision below 2^50 gives another one. Only many rescues lead beyond
+/// that, and then ids go on at a place that is as good as random.
+pub(crate) fn id_in(slot: u16, revision: u64) -> u64 {
+    let revision = revision ^ mixed(revision >> 50);
+    unmixed((u64::from(slot) << 50) | (revision.reverse_bits() >> 14))
 }
 
 /// The lowest name that begins with `prefix`.
@@ -137,6 +214,13 @@ pub(crate) fn mixed(number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
+/// The inverse of [`mixed`].
+fn unmixed(number: u64) -> u64 {
+    let number = (number ^ (number >> 31) ^ (number >> 62)).wrapping_mul(0x3196_42b2_d24d_8ec3);
+    let number = (number ^ (number >> 27) ^ (number >> 54)).wrapping_mul(0x96de_1b17_3f11_9089);
+    number ^ (number >> 30) ^ (number >> 60)
+}
+
 fn front(generation: u16, space: u8, place: u64) -> [u8; 8] {
     ((u64::from(generation) << 48) | (u64::from(space) << 40) | (place % PLACES)).to_be_bytes()
 }
@@ -146,4 +230,37 @@ fn joined(first: &[u8], parts: &[&[u8]]) -> Name {
     name.extend_from_slice(first);
     parts.iter().for_each(|part| name.extend_from_slice(part));
     name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_records_of_a_key_have_its_slot() {
+        let (key, slot) = (b"key", slot_of(b"key"));
+        let id = id_in(slot, 77);
+        for name in [
+            head(3, place_in(slot, u64::MAX), key).to_vec().into(),
+            element(3, id, &[b"part"]),
+            expiry(3, 9, key),
+            note_at(78, id),
+            request(5, key),
+            lasting(TIMED_KEYS, b"12345678key"),
+        ] {
+            assert_eq!(home_of(&name), Home::Slot(slot), "{name:?}");
+        }
+        assert_ne!(id, id_in(slot, 77 + (1 << 50)));
+        assert_eq!(home_of(&lasting(b's', b"0123456789")), Home::Everywhere);
+        for name in [
+            ROOT,
+            GROUP,
+            answer(1, 2),
+            ledger_entry(1),
+            topic(0),
+            feed_record(0, 1, 2),
+        ] {
+            assert_eq!(home_of(&name), Home::Group, "{name:?}");
+        }
+    }
 }

@@ -3,11 +3,12 @@
 use std::cmp::Ordering;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::names::Name;
 
 /// The order in which a range is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Direction {
     /// From the lowest name up.
     Forwards,
@@ -36,7 +37,7 @@ impl Direction {
 }
 
 /// Asks for records in the order of their names. The bounds are the same in both directions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
     /// The lowest name.
     pub start: Bytes,
@@ -82,7 +83,7 @@ impl Range {
 }
 
 /// The first records of a range. A page may be short, or empty, before the range ends.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// All records of the range below `next`, in order. Backwards: all from `next` up, the highest first.
     pub records: Vec<(Name, Bytes)>,
@@ -119,6 +120,15 @@ impl Page {
         }
         records.extend(older);
         Page { records, next }.cut(records_max, direction)
+    }
+
+    /// For a page that another node has sent.
+    pub(crate) fn fits(&self, range: &Range) -> bool {
+        let is_inside = |name: &Name| crate::names::is_name(name) && range.names().contains(&name);
+        let goes_on = |next: &Name| (&range.start..=&range.end).contains(&next);
+        self.records.len() <= range.records_max as usize
+            && self.records.iter().all(|(name, _)| is_inside(name))
+            && self.next.as_ref().is_none_or(goes_on)
     }
 
     fn cut(mut self, records_max: usize, direction: Direction) -> Page {

@@ -6,6 +6,7 @@ use twox_hash::XxHash3_64;
 
 use crate::codec::{Reader, put_number};
 use crate::names;
+use crate::slots::slot_of;
 
 const VERSION: u8 = 2;
 /// Generations are used in turn. The expiry sweep empties one before it is used again.
@@ -33,6 +34,8 @@ pub(crate) struct Root {
     /// In version 2, this and `restored` stand before the two fields above.
     pub feed: Feed,
     pub restored: Restored,
+    /// Heads lie in the order of their slots. It is not stored: the bucket's settings say it.
+    pub is_split: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,7 +55,8 @@ pub(crate) struct Restored {
     pub stage: u64,
     /// Rescues raise revisions from here.
     pub revision_min: u64,
-    /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from.
+    /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from. A split sets it
+    /// too.
     pub time_shift_ms: u64,
 }
 
@@ -79,7 +83,21 @@ impl Root {
     }
 
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
-        XxHash3_64::oneshot_with_seed(self.salt, key)
+        let hash = XxHash3_64::oneshot_with_seed(self.salt, key);
+        if self.is_split {
+            names::place_in(slot_of(key), hash)
+        } else {
+            hash
+        }
+    }
+
+    /// Keys of one class share their last deletion. There are as many classes as slots.
+    pub(crate) fn class(&self, key: &[u8]) -> u16 {
+        if self.is_split {
+            slot_of(key)
+        } else {
+            self.hash(key) as u16 % crate::slots::SLOTS
+        }
     }
 
     pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {

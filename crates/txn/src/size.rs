@@ -1,8 +1,10 @@
-//! The size of a bucket that has a limit: the bytes of the names and records of its keys, before compression.
+//! The size of a bucket that has a limit, and of a split bucket's group: the bytes of the names and records of its keys,
+//! before compression.
 //!
 //! The root holds the sum. Each job adds what it writes, less what it has found under the same names. When a bucket
 //! gets a limit, the expiry sweep counts what is there. A new leader begins an unfinished count anew.
 
+use crate::groups::Scope;
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Name};
 use crate::page::Range;
@@ -38,16 +40,24 @@ impl State {
         self.moment.size.bytes_max > 0
     }
 
+    #[inline]
+    pub(crate) fn counts_bytes(&self) -> bool {
+        self.has_size() || matches!(self.scope, Scope::Group(_))
+    }
+
     /// A record had this length before the job.
     #[inline]
     pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
-        if self.has_size() {
+        if self.counts_bytes() {
             self.draft.lengths.insert(name.clone(), length);
         }
     }
 
     /// What the job's writes add to the size, or only those below a name.
     fn growth(&self, below: Option<&Name>) -> i64 {
+        if self.draft.writes.bytes() == 0 {
+            return 0;
+        }
         let (start, end) = names::of_keys(self.root.generation());
         let range = Range::forwards(start, below.cloned().unwrap_or(end), 1);
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
@@ -62,7 +72,7 @@ impl State {
     /// The job is over, and its writes count.
     pub(crate) fn update_size(&mut self) {
         let count = self.count.take();
-        if !self.has_size() {
+        if !self.counts_bytes() {
             if self.draft.writes.bytes() > 0 {
                 self.root.bytes = None;
             }
@@ -83,7 +93,7 @@ impl State {
 pub(crate) async fn count(tx: &Tx) -> bool {
     let (from, end, before) = {
         let state = tx.state();
-        if !state.has_size() || state.root.bytes.is_some() {
+        if !state.counts_bytes() || state.root.bytes.is_some() {
             return false;
         }
         let (start, end) = names::of_keys(state.root.generation());

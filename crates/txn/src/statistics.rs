@@ -2,7 +2,9 @@
 //! If there are many, their share is estimated from the first heads, which are in hash order and so are a fair sample.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
+use crate::error::Result;
 use crate::head::Head;
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Name};
@@ -16,7 +18,7 @@ const PAGES_MAX: usize = 4;
 const KEPT_MS: u64 = 1_000;
 
 /// The keys of a bucket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statistics {
     /// Exact, with expired keys that are not deleted yet.
     pub keys: u64,
@@ -38,7 +40,17 @@ pub(crate) struct Expiring {
 
 impl Tx {
     /// Counts the keys, with a bounded number of reads.
-    pub async fn statistics(&self) -> Statistics {
+    pub async fn statistics(&self) -> Result<Statistics> {
+        let keys = self.key_count()?;
+        let of_groups = self.state().scope.granted().map(|granted| granted.statistics(keys));
+        match of_groups {
+            Some(statistics) => Ok(statistics),
+            None => Ok(self.own_statistics().await),
+        }
+    }
+
+    /// The same for this group alone.
+    pub(crate) async fn own_statistics(&self) -> Statistics {
         let now_ms = self.moment().time_ms;
         let root = self.state().root;
         let is_good = |known: &Expiring| {
@@ -52,9 +64,10 @@ impl Tx {
             None => count(self, root, now_ms).await,
         };
         self.state().expiring = Some(expiring);
+        let keys = self.state().own_keys();
         Statistics {
-            keys: root.keys,
-            expiring_keys: expiring.keys.min(root.keys),
+            keys,
+            expiring_keys: expiring.keys.min(keys),
             mean_ttl_ms: expiring.mean_at_ms.saturating_sub(now_ms),
         }
     }
@@ -62,6 +75,7 @@ impl Tx {
 
 async fn count(tx: &Tx, root: Root, now_ms: u64) -> Expiring {
     let generation = root.generation();
+    let was_unchecked = std::mem::replace(&mut tx.state().draft.is_unchecked, true);
     let index = [now_ms, u64::MAX].map(|at_ms| names::expiry(generation, at_ms, &[]));
     let of_index = read(tx, index.into(), |name, _| Some(names::split_expiry(name)?.0)).await;
     let mut keys = of_index.times.len() as u64;
@@ -74,6 +88,7 @@ async fn count(tx: &Tx, root: Root, now_ms: u64) -> Expiring {
             (keys, times) = (estimate as u64, sample.times);
         }
     }
+    tx.state().draft.is_unchecked = was_unchecked;
     let sum: u128 = times.iter().copied().map(u128::from).sum();
     Expiring {
         root,

@@ -4,10 +4,12 @@ use bytes::Bytes;
 
 use crate::events::Deleted;
 use crate::eviction::Size;
+use crate::groups::Redirect;
 use crate::job::Replies;
 use crate::limits::JobLimits;
 use crate::names::Name;
 use crate::page::{Page, Range};
+use crate::slots::SlotRange;
 
 /// The circumstances of a job. They stay the same while it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,6 +46,17 @@ pub struct Moment {
     pub may_wait: bool,
     /// A key whose ttl has ended stays. For a reader that can't log its deletion.
     pub keeps_expired: bool,
+    /// `None` in a whole bucket.
+    pub split: Option<Split>,
+}
+
+/// What the cluster knows of a split bucket's group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Split {
+    /// The same in all its groups.
+    pub salt: u64,
+    /// The group has got these slots, and may have given some away since. Empty until then.
+    pub slots: SlotRange,
 }
 
 /// What the database needs next.
@@ -84,6 +97,10 @@ pub struct Done {
     pub published: Vec<(Bytes, Bytes)>,
     /// For the statistics.
     pub deleted: Deleted,
+    /// The answer may leave before anything is committed: the caller checks it later.
+    pub is_provisional: bool,
+    /// All jobs that wait should run again.
+    pub wakes_all: bool,
 }
 
 /// How a job has ended.
@@ -95,6 +112,10 @@ pub enum Ending {
     Waits(Vec<Bytes>),
     /// It would wait, and may not.
     TimedOut(Replies),
+    /// It has met a lock, and runs again at this signal.
+    Blocked(Bytes),
+    /// It needs slots that the group lacks. This call has done nothing, and never will.
+    Redirected(Redirect),
     /// It did not run now, and its answer is not known: the caller has made a later call, or the record is unreadable.
     Stale,
     /// A piece of the expiry sweep is over.

@@ -27,9 +27,17 @@ pub(crate) struct Progress {
     expiries_added: u32,
     answers_due_ms: u64,
     answers_from: Bytes,
+    /// In a split bucket: no note lies below this name, and none at all if it is `None`.
+    notes_from: Option<Name>,
+    /// In a split bucket: the oldest flushed generation has nothing below this name.
+    flushed_from: Name,
 }
 
 impl Progress {
+    pub(crate) fn on_note(&mut self, name: &Name) {
+        self.notes_from = Some(self.notes_from.as_ref().map_or(name, |from| from.min(name)).clone());
+    }
+
     pub(crate) fn on_expiry(&mut self, at_ms: u64) {
         self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_PIECE);
         if at_ms <= self.expiries_from.0 {
@@ -86,10 +94,21 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     // An abort takes the deletions back, so the progress counts only at the end.
     let mut progress = tx.state().sweep.clone();
     let may_expire = !tx.keeps_expired();
+    let mut is_more = false;
     if may_expire && progress.expiries_from.0 < now_ms {
-        progress.expiries_from = expire_keys(tx, &progress.expiries_from, now_ms, keys_max).await;
+        let next = expire_keys(tx, &progress.expiries_from, now_ms, keys_max).await;
+        // It stands still at a locked key.
+        is_more = next.0 < now_ms && (next != progress.expiries_from || !tx.is_split());
+        progress.expiries_from = next;
     }
-    follow_notes(tx).await;
+    if tx.is_split() {
+        // Expired keys may have added notes.
+        progress.notes_from.clone_from(&tx.state().sweep.notes_from);
+        is_more |= follow_slotted_notes(tx, &mut progress.notes_from).await;
+        is_more |= empty_flushed(tx, &mut progress.flushed_from).await;
+    } else {
+        follow_notes(tx).await;
+    }
     if progress.answers_due_ms <= now_ms {
         progress.answers_from = forget_answers(tx, &progress.answers_from, now_ms)
             .await
@@ -99,7 +118,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         }
     }
     let mut state = tx.state();
-    let is_more = (may_expire && progress.expiries_from.0 < now_ms) || !progress.answers_from.is_empty();
+    is_more |= !progress.answers_from.is_empty();
     state.sweep = progress;
     is_more || state.root.notes_swept < state.root.notes
 }
@@ -117,6 +136,7 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
     for (name, _) in page.records {
         match names::split_expiry(&name) {
             Some((at_ms, _)) if at_ms >= now_ms => return (at_ms, Bytes::new()),
+            Some((at_ms, key)) if !tx.may_clean(&name) => return (at_ms, Bytes::copy_from_slice(key)),
             // Reading the key deletes it. A head that can't be decoded stays, and must not hold up the others.
             Some((_, key)) => drop(tx.head(key).await),
             None => {}
@@ -152,11 +172,51 @@ pub(crate) async fn follow_notes(tx: &Tx) {
     }
 }
 
+/// The notes of a split bucket move with their slots, so they have no numbers. True if more is due.
+async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>) -> bool {
+    let Some(start) = from else { return false };
+    let notes = tx.scan(rest_under(names::NOTES, start, NOTES_PER_PIECE as u32)).await;
+    let mut records_left = PAGE_RECORDS_MAX;
+    for (name, record) in notes.records {
+        *from = Some(name.clone());
+        if records_left == 0 || !tx.may_clean(&name) {
+            return records_left == 0;
+        }
+        if let Some(note) = Note::decode(&record) {
+            let page = tx.scan(note.rest(records_left)).await;
+            records_left -= page.records.len() as u32;
+            page.records.into_iter().for_each(|(name, _)| tx.delete(name));
+            if let Some(from) = page.next {
+                tx.put(name, Note { from, ..note }.encode());
+                return true;
+            }
+        }
+        tx.delete(name);
+    }
+    *from = notes.next;
+    from.is_some()
+}
+
+/// Each group of a split bucket empties its flushed generations in turn. True if more is due.
+async fn empty_flushed(tx: &Tx, from: &mut Name) -> bool {
+    let root = tx.state().root;
+    if root.flushes_swept >= root.flushes {
+        return false;
+    }
+    let generation = (root.flushes_swept % GENERATIONS) as u16 + 1;
+    let page = (tx.scan(rest_under(&generation.to_be_bytes(), from, PAGE_RECORDS_MAX))).await;
+    page.records.into_iter().for_each(|(name, _)| tx.delete(name));
+    tx.state().root.flushes_swept += u64::from(page.next.is_none());
+    *from = page.next.unwrap_or_default();
+    true
+}
+
 /// Answers where to go on.
 async fn forget_answers(tx: &Tx, from: &Bytes, now_ms: u64) -> Option<Name> {
     let page = tx.scan(rest_under(names::ANSWERS, from, PAGE_RECORDS_MAX)).await;
     for (name, record) in page.records {
-        if Answer::decode(&record).is_some_and(|answer| now_ms.saturating_sub(answer.time_ms) > ANSWER_KEPT_MS) {
+        let is_old = |answer: Answer| now_ms.saturating_sub(answer.time_ms) > ANSWER_KEPT_MS;
+        if Answer::decode(&record).is_some_and(is_old) && tx.may_clean(&name) {
             tx.delete(name);
         }
     }

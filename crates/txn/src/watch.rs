@@ -3,43 +3,52 @@
 
 use crate::error::Result;
 use crate::mutants::{Mutant, active};
+use crate::slots::{SLOTS, slot_of};
 use crate::tx::Tx;
-
-/// 128 KiB for a bucket in which keys are deleted.
-const CLASSES: usize = 1 << 14;
 
 /// The revisions at which keys were last deleted.
 #[derive(Default)]
 pub(crate) struct Deletions {
     /// Any key may have been deleted up to this revision: by an earlier leader, or by a flush.
     pub any: u64,
+    /// 128 KiB for a group in which keys are deleted.
     classes: Vec<u64>,
 }
 
 impl Deletions {
-    pub(crate) fn note(&mut self, hash: u64, revision: u64) {
-        self.classes.resize(CLASSES, 0);
-        self.classes[hash as usize % CLASSES] = revision;
+    pub(crate) fn note(&mut self, class: u16, revision: u64) {
+        self.classes.resize(SLOTS.into(), 0);
+        self.classes[usize::from(class)] = revision;
     }
 
-    fn last(&self, hash: u64) -> u64 {
-        self.classes
-            .get(hash as usize % CLASSES)
-            .map_or(self.any, |&last| last.max(self.any))
+    pub(crate) fn last(&self, class: u16) -> u64 {
+        let last = self.classes.get(usize::from(class));
+        last.map_or(self.any, |&last| last.max(self.any))
     }
 }
 
 impl Tx {
-    /// True if the key has certainly not changed since the bucket was at `revision`.
+    /// True if the key has certainly not changed since its group was at `revision`.
     pub async fn is_unchanged(&self, key: &[u8], revision: u64) -> Result<bool> {
         let head = self.head(key).await?;
         let state = self.state();
+        let grant = state.scope.granted().and_then(|granted| granted.grant_of(slot_of(key)));
         let changed = match head {
             Some(head) => head.renewal.unwrap_or(head.revision),
             None if active(Mutant::WatchMissesDeletion) => 0,
-            None => state.deletions.last(state.root.hash(key)),
+            None => (state.deletions.last(state.root.class(key))).max(grant.map_or(0, |grant| grant.deleted)),
         };
         // A rescue or a restore may have lost what the client has read.
-        Ok((changed.max(state.revision_min())..=state.root.revision).contains(&revision))
+        let revision_min = grant.map_or(state.revision_min(), |grant| grant.revision_min);
+        Ok((changed.max(revision_min)..=state.root.revision).contains(&revision))
+    }
+
+    /// A revision below those of all later changes of a key that was just read.
+    pub fn revision_for(&self, key: &[u8]) -> u64 {
+        let state = self.state();
+        // A transaction that writes takes all its groups up to its own revision.
+        let granted = state.scope.granted().filter(|granted| !granted.is_exclusive());
+        let grant = granted.and_then(|granted| granted.grant_of(slot_of(key)));
+        grant.map_or(state.root.revision, |grant| grant.revision)
     }
 }

@@ -158,6 +158,11 @@ fn source<'a>(
         (Some(_), None) if request.bucket.is_some() => refused(format!(
             "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
         )),
+        (Some(_), Some(_)) if Bucket::from_saved(&saved.settings.0).is_some_and(|(bucket, _)| bucket.groups > 0) => {
+            refused(format!(
+                "bucket '{name}' is split, and comes back only as of a backup; leave --until out, or name other buckets"
+            ))
+        }
         (Some(until_ms), Some(group)) if until_ms < group.first.wall_ms => {
             let first = date(group.first.wall_ms);
             refused(format!(

@@ -206,7 +206,10 @@ impl Plan {
             };
             let whole = ranges.remove(&id).filter(|ranges| ranges.len() == RANGES);
             let content = (all.groups.remove(&id).map(Content::Consistent)).or(whole.map(Content::Available));
-            let (name, settings) = (bucket.name.to_string(), Binary(bucket.to_saved(wanted)));
+            // A restore fills all of a split bucket's groups side by side, since no node may have room for the whole.
+            let mut saved = (**bucket).clone();
+            saved.groups = saved.groups.max(cluster.groups_of(saved.id).count() as u16);
+            let (name, settings) = (bucket.name.to_string(), Binary(saved.to_saved(wanted)));
             match content {
                 Some(content) => manifest.buckets.push(SavedBucket {
                     name,

@@ -24,6 +24,9 @@ pub const KEYSPACE: u64 = 1 << 7;
 /// Consistent buckets may have a change feed, and the cluster group keeps backups and restores.
 pub const FEED: u64 = 1 << 8;
 
+/// Consistent buckets may be split over several groups (`cluster/splits.rs`).
+pub const SPLITS: u64 = 1 << 9;
+
 /// The features of this release.
 pub const ALL: u64 =
-    DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE | FEED;
+    DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE | FEED | SPLITS;

@@ -30,13 +30,14 @@ pub struct Epoch(pub u64);
 pub struct GroupId(pub u64);
 
 impl GroupId {
-    /// The group that holds a consistent bucket.
+    /// The group that holds a whole consistent bucket, or the first slots of a split one.
     #[must_use]
     pub const fn of(bucket: BucketId) -> Self {
         Self(bucket.0 as u64)
     }
 
-    /// The bucket that this group holds; `None` for the cluster group, and for a number that no bucket can have.
+    /// The id under which the store has this group's records. The later groups of a split bucket each have one that no
+    /// bucket has. `None` for the cluster group, and for a number that is too high.
     #[must_use]
     pub fn bucket(self) -> Option<BucketId> {
         u32::try_from(self.0)

@@ -189,6 +189,10 @@ pub(crate) const WAITERS_MAX: usize = 65_536;
 /// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the
 /// default deadline.
 pub(crate) const JOB_MS_MAX: u64 = 4_000;
+/// The most groups of all split buckets together. Each costs heartbeats, and a place in the cluster state.
+pub const GROUPS_MAX: u16 = 4_096;
+/// By default a split bucket's group is split above this size, so that moving one takes minutes.
+pub const GROUP_BYTES_MAX: u64 = 4 << 30;
 /// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.
 pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
 /// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.

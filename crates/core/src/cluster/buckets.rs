@@ -3,8 +3,8 @@
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::{
-    BUCKETS_MAX, DATABASES_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX,
-    VALUE_BYTES_MAX_MAX,
+    BUCKETS_MAX, DATABASES_MAX, GROUPS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX,
+    TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
@@ -63,6 +63,15 @@ pub enum Flaw {
     /// A member of an older release could not read the setting.
     #[error("sizes of buckets and keyspace notifications can be set once all nodes are upgraded")]
     KeyspaceNotUpgraded,
+    /// A member of an older release could not read the setting.
+    #[error("buckets can have 'groups' once all nodes are upgraded")]
+    SplitsNotUpgraded,
+    /// An available bucket or one with a size was to be split.
+    #[error(
+        "only a consistent bucket without 'bytes_max' can have 'groups'; an available bucket is spread over all nodes \
+         anyway"
+    )]
+    OnlyWhole,
     /// A setting under which the bucket's records were written.
     #[error(
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
@@ -97,12 +106,15 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
             VALUE_BYTES_MAX_MAX.into(),
         ),
         ("siblings_max", bucket.siblings_max.into(), SIBLINGS_MAX_MAX.into()),
+        ("groups", bucket.groups.max(1).into(), GROUPS_MAX.into()),
     ] {
         if !(1..=max).contains(&value) {
             return Err(Flaw::Range(name, max));
         }
     }
-    if bucket.mode == Mode::Consistent {
+    if bucket.groups > 0 && (bucket.mode != Mode::Consistent || bucket.size != Size::default()) {
+        return Err(Flaw::OnlyWhole);
+    } else if bucket.mode == Mode::Consistent {
         check_consistent(bucket)?;
     } else if bucket.size != Size::default() {
         return Err(Flaw::OnlyConsistent);
@@ -148,6 +160,7 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
         ("mode", old.mode == new.mode),
         ("conflict", old.conflict == new.conflict),
         ("storage", old.storage == new.storage),
+        ("groups", (old.groups == 0) == (new.groups == 0)),
         ("durability", old.durability == new.durability),
         ("name", (old.restore, old.is_hidden) == (new.restore, new.is_hidden)),
     ];
@@ -277,6 +290,9 @@ impl Cluster {
         if *bucket.name == *POOL && !self.has_feature(features::TABLES) {
             return Err(Flaw::PoolNotUpgraded.into());
         }
+        if bucket.groups > 0 && !self.has_feature(features::SPLITS) {
+            return Err(Flaw::SplitsNotUpgraded.into());
+        }
         if self.bucket_named(&bucket.name).is_some() && !bucket.is_hidden {
             return Err(Refusal::NameTaken);
         }
@@ -296,6 +312,7 @@ impl Cluster {
         });
         let id = bucket.id;
         self.buckets.insert(id, (bucket, placement));
+        self.grow(id);
         self.check_counts()?;
         Ok(Answer::Bucket(id))
     }
@@ -306,6 +323,9 @@ impl Cluster {
         }
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
         self.descriptors.remove(&GroupId::of(id));
+        for (group, _) in self.slot_groups.extract_if(.., |_, group| group.bucket == id) {
+            self.descriptors.remove(&group);
+        }
         self.last_bucket -= u32::from(active(Mutant::BucketIdReused));
         self.drop_placements();
         Ok(Answer::Done)
@@ -371,7 +391,9 @@ impl Cluster {
         } else {
             self.resize(placement.clone(), wanted)?
         };
-        self.buckets.insert(bucket.id, (bucket, id));
+        let bucket_id = bucket.id;
+        self.buckets.insert(bucket_id, (bucket, id));
+        self.grow(bucket_id);
         self.drop_placements();
         self.check_counts()?;
         Ok(Answer::Done)

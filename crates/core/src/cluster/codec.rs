@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_txn::slots::SlotRange;
 
 use crate::base::cursor::{Cursor, Malformed, push_bytes};
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
@@ -10,20 +11,22 @@ use crate::base::packed::{Packed, enums, from_bytes, structs, to_bytes};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{
     Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
-    PlacementId, Stage, Step,
+    PlacementId, SlotGroup, Stage, Step,
 };
 use crate::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
 const COMMAND_VERSION: u8 = 1;
-const CLUSTER_VERSION: u8 = 5;
-/// The bytes of the fields that versions 2 to 5 have added at the end of a cluster. An empty field is one zero.
-const ADDED_BYTES: [usize; 4] = [2, 1, 1, 1];
+const CLUSTER_VERSION: u8 = 6;
+/// The bytes of the fields that versions 2 to 6 have added at the end of a cluster. An empty field is one zero.
+const ADDED_BYTES: [usize; 5] = [2, 1, 1, 1, 1];
 /// Added to the id of a bucket whose size follows its other settings.
 const WITH_SIZE: u64 = 1 << 32;
-/// The same for one that comes from a backup, which says so last.
+/// The same for one that comes from a backup, which says so next.
 const RESTORED: u64 = 1 << 33;
+/// The same for a split one, whose groups come last.
+const SPLIT: u64 = 1 << 34;
 
 impl Command {
     #[must_use]
@@ -43,7 +46,8 @@ impl Cluster {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let version = match (self.events, self.is_secured()) {
-            _ if self.backups.is_some() => CLUSTER_VERSION,
+            _ if !self.slot_groups.is_empty() => CLUSTER_VERSION,
+            _ if self.backups.is_some() => 5,
             (0, false) => 2,
             (0, true) => 3,
             _ => 4,
@@ -85,7 +89,8 @@ impl Packed for Bucket {
     fn pack(&self, out: &mut Vec<u8>) {
         let has_size = self.size != Size::default();
         let is_restored = self.restore != 0 || self.is_hidden;
-        (u64::from(self.id.0) + WITH_SIZE * u64::from(has_size) + RESTORED * u64::from(is_restored)).pack(out);
+        let flags = WITH_SIZE * u64::from(has_size) + RESTORED * u64::from(is_restored);
+        (u64::from(self.id.0) + flags + SPLIT * u64::from(self.groups > 0)).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
         (self.r, self.w, self.conflict).pack(out);
         (self.durability, self.storage, self.ttl_seconds).pack(out);
@@ -96,11 +101,18 @@ impl Packed for Bucket {
         if is_restored {
             (self.restore, self.is_hidden).pack(out);
         }
+        if self.groups > 0 {
+            self.groups.pack(out);
+        }
     }
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
-        let id = BucketId((first & !(WITH_SIZE | RESTORED)).try_into().map_err(|_| Malformed)?);
+        let id = BucketId(
+            (first & !(WITH_SIZE | RESTORED | SPLIT))
+                .try_into()
+                .map_err(|_| Malformed)?,
+        );
         let (name, mode, n) = Packed::unpack(from)?;
         let (r, w, conflict) = Packed::unpack(from)?;
         let (durability, storage, ttl_seconds) = Packed::unpack(from)?;
@@ -117,6 +129,7 @@ impl Packed for Bucket {
         } else {
             Packed::unpack(from)?
         };
+        let groups = if first & SPLIT == 0 { 0 } else { Packed::unpack(from)? };
         Ok(Self {
             id,
             name,
@@ -131,6 +144,7 @@ impl Packed for Bucket {
             value_bytes_max,
             siblings_max,
             size,
+            groups,
             restore,
             is_hidden,
         })
@@ -151,10 +165,12 @@ structs! {
     Placement { wanted parts }
     MemberId { node number }
     GroupDescriptor { era rescues voters }
+    SlotRange { first end }
+    SlotGroup { bucket slots partition is_serving }
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases descriptors access events backups
+        databases descriptors access events backups slot_groups
     }
 }
 
@@ -178,6 +194,8 @@ enums! {
         16 Access { expected expected change change }
         17 SetEvents { expected expected events events }
         18 Job { number number change change }
+        19 Split { group group first first }
+        20 SplitDone { 0 group }
     }
     Step {
         1 Join { source source target target }

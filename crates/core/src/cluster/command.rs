@@ -129,6 +129,10 @@ pub enum Command {
         number: u64,
         change: JobChange,
     },
+    /// Orders a split: a new group is to take over a group's slots from `first` on.
+    Split { group: GroupId, first: u16 },
+    /// This new group has taken over its slots.
+    SplitDone(GroupId),
 }
 
 impl Command {

@@ -4,7 +4,6 @@
 use crate::base::id::GroupId;
 use crate::base::limits::REPLICAS_MAX;
 use crate::base::mutants::{Mutant, active};
-use crate::cluster::ring::{Partitions, placement_hash};
 use crate::cluster::{Answer, Cluster, PartId, Refusal};
 use crate::model::bucket::Mode;
 use crate::raft::MemberId;
@@ -16,7 +15,7 @@ const RESCUE_STEP: u64 = 1 << 44;
 pub struct GroupDescriptor {
     /// The metadata log entry that created it. Members of different eras ignore one another.
     pub era: u64,
-    /// How many group descriptors the bucket had before.
+    /// How many rescues its bucket had then.
     pub rescues: u16,
     /// The first voters.
     pub voters: Vec<MemberId>,
@@ -52,11 +51,11 @@ impl Cluster {
     pub fn place_of_group(&self, group: GroupId) -> Option<PartId> {
         let (bucket, placement) = self
             .buckets
-            .get(&group.bucket()?)
+            .get(&self.bucket_of(group)?)
             .filter(|known| known.0.mode == Mode::Consistent)?;
         Some(PartId {
             placement: *placement,
-            partition: Partitions::new(self.partitions.into()).of_hash(placement_hash(&bucket.name, &[])),
+            partition: (self.slot_group(group)).map_or_else(|| self.first_partition(bucket), |group| group.partition),
         })
     }
 
@@ -71,7 +70,13 @@ impl Cluster {
         if before.map_or(0, |descriptor| descriptor.era) != after {
             return Err(Refusal::Stale);
         }
-        let rescues = before.map_or(0, |descriptor| descriptor.rescues.saturating_add(1));
+        // The groups of a split bucket hand their revisions on to one another.
+        let siblings = self
+            .bucket_of(group)
+            .into_iter()
+            .flat_map(|bucket| self.groups_of(bucket));
+        let most = siblings.filter_map(|(id, _)| Some(self.descriptor(id)?.rescues)).max();
+        let rescues = before.map_or(0, |descriptor| most.unwrap_or(descriptor.rescues).saturating_add(1));
         let is_once = |member_id: &MemberId| voters.iter().filter(|other| other.node == member_id.node).count() == 1;
         if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
             return Err(Refusal::Unsound);

@@ -44,6 +44,9 @@ impl Cluster {
             cluster.last_bucket = bucket.id.0.max(cluster.last_bucket);
             cluster.buckets.insert(bucket.id, (bucket, placement));
         }
+        Vec::from_iter(cluster.buckets.keys().copied())
+            .into_iter()
+            .for_each(|id| cluster.grow(id));
         cluster
     }
 

@@ -1,11 +1,18 @@
 //! Status of a consistent bucket's Raft group, as one node reports it.
 
-use crate::base::id::{BucketId, NodeId};
+use torc_txn::slots::SlotRange;
 
-/// The group of one bucket.
+use crate::base::id::{BucketId, GroupId, NodeId};
+
+/// One group of a bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupView {
     pub bucket: BucketId,
+    pub id: GroupId,
+    /// In a split bucket: the slots that it has, or is to get.
+    pub slots: Option<SlotRange>,
+    /// It is new, and is getting its records from another group.
+    pub is_filling: bool,
     /// False until the bucket is used.
     pub is_founded: bool,
     /// The nodes that are to vote.
@@ -22,6 +29,10 @@ pub struct GroupView {
     pub waiters: usize,
     /// At the leader: entries that it has proposed in this term.
     pub proposals: u64,
+    /// At the leader of a split bucket's group: the size of its keys, if that is known.
+    pub bytes: Option<u64>,
+    /// The same: how many transactions hold or await locks.
+    pub locks: usize,
 }
 
 impl GroupView {

@@ -30,6 +30,7 @@ pub mod routing;
 pub mod scaling;
 mod securing;
 pub(crate) mod snapshot;
+mod splits;
 mod survey;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -60,6 +61,7 @@ pub use crate::cluster::rescue::NoRescue;
 pub use crate::cluster::securing::{LinkSecurity, Unready};
 pub use crate::cluster::snapshot::Snapshot;
 pub(crate) use crate::cluster::snapshot::drawn_member_id;
+pub use crate::cluster::splits::SlotGroup;
 pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
 
@@ -94,6 +96,8 @@ pub struct Cluster {
     events: u16,
     /// `None` until the first backup or restore.
     backups: Option<Box<backups::Backups>>,
+    /// The groups of split buckets.
+    slot_groups: BTreeMap<GroupId, SlotGroup>,
 }
 
 impl Cluster {
@@ -144,10 +148,15 @@ impl Cluster {
             self.epoch = index;
             return Ok(answer);
         }
-        // A client's first command founds a group. Neither that nor a new user must make an operator's plan stale.
+        // A client's first command founds a group. Neither that, a split nor a new user must make an operator's plan
+        // stale.
         if matches!(
             command,
-            Command::Found { .. } | Command::Secure { .. } | Command::Access { .. }
+            Command::Found { .. }
+                | Command::Split { .. }
+                | Command::SplitDone(_)
+                | Command::Secure { .. }
+                | Command::Access { .. }
         ) {
             return self.judge(index, command);
         }
@@ -235,6 +244,8 @@ impl Cluster {
             Command::Steps(steps) => self.steps(index, steps),
             Command::Job { number, change } => self.change_job(index, number, change),
             Command::Found { group, after, voters } => self.found_group(index, group, after, voters),
+            Command::Split { group, first } => self.order_split(index, group, first),
+            Command::SplitDone(group) => self.end_split(index, group),
             Command::Secure { expected, authority } => self.secure(index, expected, authority),
             Command::Access { expected, change } => self.change_access(index, expected, change),
         }

@@ -71,7 +71,7 @@ impl Plan {
                 continue;
             }
             let before: Vec<Before> = placement.parts.iter().map(|part| before(part, conditions)).collect();
-            let next = cluster.place_anew(&before, &placement.wanted);
+            let next = cluster.place_apart(*id, &before, &placement.wanted);
             for (at, (part, mut copies)) in placement.parts.iter().zip(next).enumerate() {
                 let place = PartId {
                     placement: *id,
@@ -152,6 +152,18 @@ impl Cluster {
     #[must_use]
     pub(crate) fn place_new(&self, wanted: &Wanted) -> Vec<Copies> {
         self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
+    }
+
+    /// The partitions that have groups of split buckets are shared out by themselves, and so are the others. Otherwise
+    /// it would be chance how many groups a node gets.
+    fn place_apart(&self, id: PlacementId, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
+        let (groups, mut next) = (self.groups_by_partition(id), vec![Copies::default(); before.len()]);
+        let (with, without): (Vec<usize>, _) = (0..before.len()).partition(|at| groups[*at] > 0);
+        for class in [with, without].into_iter().filter(|class| !class.is_empty()) {
+            let placed = self.place_anew(&Vec::from_iter(class.iter().map(|at| before[*at].clone())), wanted);
+            class.into_iter().zip(placed).for_each(|(at, copies)| next[at] = copies);
+        }
+        next
     }
 
     fn place_anew(&self, before: &[Before], wanted: &Wanted) -> Vec<Copies> {

@@ -81,6 +81,7 @@ impl Cluster {
         let mut buckets = self.buckets.iter();
         (PARTITIONS_MIN..=PARTITIONS_MAX).contains(&u32::from(self.partitions))
             && self.members.len() <= CLUSTER_MEMBERS_MAX
+            && self.are_maps_sound()
             && self.access().is_none_or(|access| access.is_sound())
             && self.last_node.max(self.last_bucket).max(self.last_placement) < u32::MAX / 2
             && self

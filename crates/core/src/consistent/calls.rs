@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use torc_txn::groups::{Needs, Redirect};
 use torc_txn::{CallId, Job};
 
-use crate::base::id::{NodeId, RequestId};
+use crate::base::id::{BucketId, NodeId, RequestId};
 use crate::base::limits::{CALLS_MAX, WAITERS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::model::command::Call;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::protocol::effect::Effect;
@@ -35,18 +35,27 @@ pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 /// A leader: its era, its term and its node. The greater one is the later one.
 pub(crate) type Leader = (u64, u64, NodeId);
 
+/// A job that somebody wants run. In a split bucket it may take several calls.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub origin: Origin,
+    pub bucket: BucketId,
+    pub job: Job,
+    pub needs: Needs,
+    pub since: Time,
+    /// The client waits for an element until then.
+    pub waits_until: Time,
+    /// The answer may take this many milliseconds longer.
+    pub timeout_ms: u64,
+    pub is_stale: bool,
+}
+
 #[derive(Debug)]
 struct Pending {
-    origin: Origin,
-    job: Job,
+    request: Request,
     number: u64,
-    since: Time,
-    /// The client waits for an element until then.
-    waits_until: Time,
     /// This call waits until then.
     wait_ends: Time,
-    /// The answer may take this many milliseconds longer.
-    timeout_ms: u64,
     attempts: u64,
     /// The client waits no longer, and `job` is empty.
     is_given_up: bool,
@@ -76,6 +85,8 @@ pub(crate) struct Calls {
     blocking: BTreeMap<RequestId, u32>,
     /// Blocking requests that have ended, until they are removed from the index of all groups.
     pub unblocked: Vec<RequestId>,
+    /// Requests that the group has sent elsewhere, until they are routed again.
+    pub redirected: Vec<(Request, Redirect)>,
     /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
     /// The stale reads that this node is to run, in order. Some may have ended.
@@ -102,32 +113,28 @@ impl Calls {
     }
 
     /// Starts a client's call. `serves_stale` says whether this node can run a stale read now.
-    pub(crate) fn begin(&mut self, origin: Origin, call: Call, deadline: Time, serves_stale: bool, site: &mut Site) {
-        let is_full = match call.wait_ms {
-            0 => self.len() - self.blocking.len() >= CALLS_MAX,
-            _ => self.blocking.len() >= WAITERS_MAX,
+    pub(crate) fn begin(&mut self, request: Request, serves_stale: bool, site: &mut Site) {
+        let is_full = match request.may_block() {
+            false => self.len() - self.blocking.len() >= CALLS_MAX,
+            true => self.blocking.len() >= WAITERS_MAX,
         };
         if is_full {
             site.stats.busy += 1;
-            return refuse(origin, Cause::Busy { retry_after_ms: 100 }, site);
+            return refuse(request.origin, Cause::Busy { retry_after_ms: 100 }, site);
         }
         let lane = self.free.pop().unwrap_or_else(|| {
             self.lanes.push(None);
             self.lanes.len() as u32 - 1
         });
-        if let (Origin::Client(request), 1..) = (origin, call.wait_ms) {
-            self.blocking.insert(request, lane);
+        if let (Origin::Client(id), true) = (request.origin, request.may_block()) {
+            self.blocking.insert(id, lane);
         }
-        let is_stale = call.options.stale && call.wait_ms == 0 && !call.job.may_write();
+        let is_stale = request.is_stale && !request.may_block() && !request.job.may_write();
         let now = site.now.time;
         self.lanes[lane as usize] = Some(Pending {
-            origin,
-            job: call.job,
+            request,
             number: 0,
-            since: now,
-            waits_until: now.plus_ms(call.wait_ms),
             wait_ends: now,
-            timeout_ms: now.ms_until(deadline),
             attempts: 0,
             is_given_up: false,
             again_at: None,
@@ -162,7 +169,7 @@ impl Calls {
         loop {
             let call = *self.local.front()?;
             if self.local_pending(call).is_some() {
-                return Some((call, &self.lanes[call.lane as usize].as_ref()?.job));
+                return Some((call, &self.lanes[call.lane as usize].as_ref()?.request.job));
             }
             self.local.pop_front();
         }
@@ -200,7 +207,7 @@ impl Calls {
         };
         self.last_number += 1;
         (pending.number, pending.attempts, pending.again_at) = (self.last_number, 0, None);
-        pending.wait_ends = pending.waits_until.min(now.plus_ms(WAIT_MS_MAX));
+        pending.wait_ends = pending.request.waits_until.min(now.plus_ms(WAIT_MS_MAX));
         self.unsent.push(lane);
     }
 
@@ -230,15 +237,15 @@ impl Calls {
                 self.last_number += 1;
                 pending.number = self.last_number;
             }
-            let steps = pending.attempts + (pending.job.as_bytes().len() / AGAIN_BYTES) as u64;
+            let steps = pending.attempts + (pending.request.job.as_bytes().len() / AGAIN_BYTES) as u64;
             pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * steps)));
             let (caller, number) = (self.caller, pending.number);
             send(CallRequest {
                 call: CallId { caller, lane, number },
-                job: pending.job.clone(),
+                job: pending.request.job.clone(),
                 left_ms: now.ms_until(pending.deadline()) as u32,
                 wait_ms: pending.wait_ends.0.saturating_sub(now.0).div_ceil(1_000) as u32,
-                waited_ms: pending.since.ms_until(now),
+                waited_ms: pending.request.since.ms_until(now),
             });
         }
     }
@@ -255,11 +262,15 @@ impl Calls {
             return self.end(call.lane, given_up(), site);
         }
         match answer {
-            Answer::TimedOut(_) if site.now.time < pending.waits_until && !active(Mutant::WaitEndsEarly) => {
+            Answer::TimedOut(_) if site.now.time < pending.request.waits_until && !active(Mutant::WaitEndsEarly) => {
                 self.renew(call.lane, site.now.time)
             }
             Answer::Done(replies) | Answer::TimedOut(replies) => {
                 self.end(call.lane, Outcome::Replies(replies, answered), site);
+            }
+            Answer::Redirected(redirect) => {
+                let request = self.take(call.lane);
+                self.redirected.extend(request.map(|request| (request, redirect)));
             }
         }
     }
@@ -311,7 +322,7 @@ impl Calls {
         if pending.certainty() == Certainty::NotApplied {
             self.end(lane, given_up(), site);
         } else {
-            pending.job = pending.job.emptied();
+            pending.request.job = pending.request.job.emptied();
             pending.wait_ends = pending.wait_ends.min(site.now.time);
             (pending.is_given_up, pending.again_at) = (true, None);
             self.unsent.push(lane);
@@ -331,26 +342,41 @@ impl Calls {
     }
 
     fn end(&mut self, lane: u32, outcome: Outcome, site: &mut Site) {
-        let Some(pending) = self.lanes[lane as usize].take() else {
-            return;
-        };
-        if let Origin::Client(request) = pending.origin
-            && self.blocking.remove(&request).is_some()
+        if let Some(request) = self.take(lane) {
+            finish(request.origin, outcome, site);
+        }
+    }
+
+    /// Frees a lane.
+    fn take(&mut self, lane: u32) -> Option<Request> {
+        let request = self.lanes[lane as usize].take()?.request;
+        if let Origin::Client(id) = request.origin
+            && self.blocking.remove(&id).is_some()
         {
-            self.unblocked.push(request);
+            self.unblocked.push(id);
         }
         self.free.push(lane);
-        finish(pending.origin, outcome, site);
+        Some(request)
+    }
+}
+
+impl Request {
+    pub(crate) fn may_block(&self) -> bool {
+        self.waits_until > self.since
+    }
+
+    pub(crate) fn deadline(&self) -> Time {
+        self.waits_until.plus_ms(self.timeout_ms)
     }
 }
 
 impl Pending {
     fn deadline(&self) -> Time {
-        self.wait_ends.plus_ms(self.timeout_ms)
+        self.wait_ends.plus_ms(self.request.timeout_ms)
     }
 
     fn certainty(&self) -> Certainty {
-        if self.attempts > 0 && !active(Mutant::SilenceIsRefusal) && self.job.may_write() {
+        if self.attempts > 0 && !active(Mutant::SilenceIsRefusal) && self.request.job.may_write() {
             Certainty::Unknown
         } else {
             Certainty::NotApplied
@@ -358,7 +384,7 @@ impl Pending {
     }
 }
 
-fn given_up() -> Outcome {
+pub(crate) fn given_up() -> Outcome {
     Outcome::Failed(Failure::refused(Cause::Unavailable("the wait was given up".into())))
 }
 
@@ -369,9 +395,11 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
 
 /// Client calls bypass the node's admission control: while they wait for a leader or an element, other requests need
 /// the capacity.
-fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
+pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),
-        Origin::Forwarder(..) | Origin::Child(..) | Origin::Nobody => site.finish(origin, outcome),
+        Origin::Forwarder(..) | Origin::Child(..) | Origin::Routine(..) | Origin::Nobody => {
+            site.finish(origin, outcome)
+        }
     }
 }

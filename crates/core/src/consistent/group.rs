@@ -1,4 +1,4 @@
-//! One consistent bucket at this node: its clients' calls, and the node's member of the Raft group if it has one. The
+//! One group of a consistent bucket at this node: its clients' calls, and the node's member of it if it has one. The
 //! ring decides whether the node becomes a member. It remains one until the leader dismisses it.
 
 use std::collections::BTreeMap;
@@ -10,21 +10,19 @@ use crate::base::time::Time;
 use crate::cluster;
 use crate::cluster::role::{Role, role_of};
 use crate::consistent::budget::Held;
-use crate::consistent::calls::{Calls, Leader};
+use crate::consistent::calls::{Calls, Leader, Request};
 use crate::consistent::census::{Census, holders};
 use crate::consistent::clearing::Clearing;
 use crate::consistent::journal::Journal;
 use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
 use crate::consistent::{Settings, bucket_of, index, part_of, publish, say};
-use crate::model::command::Call;
 use crate::model::outcome::Answered;
 use crate::model::storage::{AtHand, GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
 use crate::protocol::effect::Effect;
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
-use crate::site::local::Origin;
 
 /// How often a group with pending calls is checked, in milliseconds.
 const LOOK_MS: u64 = 50;
@@ -163,7 +161,7 @@ impl BucketGroup {
         told.or(followed).filter(|leader| site.is_reachable(leader.2))
     }
 
-    fn service(&mut self) -> Option<&mut Service> {
+    pub(crate) fn service(&mut self) -> Option<&mut Service> {
         self.member.as_mut()?.service.as_mut()
     }
 
@@ -173,9 +171,9 @@ impl BucketGroup {
             .is_some_and(|member| member.stale_reader.serves(&member.journal, now))
     }
 
-    pub(crate) fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
-        let serves_stale = call.options.stale && self.serves_stale_reads(site.now.time);
-        self.calls.begin(origin, call, deadline, serves_stale, site);
+    pub(crate) fn call(&mut self, request: Request, site: &mut Site) {
+        let serves_stale = request.is_stale && self.serves_stale_reads(site.now.time);
+        self.calls.begin(request, serves_stale, site);
     }
 
     /// Does what follows from the last event.

@@ -1,5 +1,5 @@
-//! Consistent buckets: one Raft group per bucket. The leader runs commands on the state machine and replicates the
-//! records that result, so followers apply records, not commands.
+//! Consistent buckets: one Raft group for a whole bucket, and several for a split one. The leader runs commands on the
+//! state machine and replicates the records that result, so followers apply records, not commands.
 //!
 //! ```text
 //! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ overlay ──────▶ each member:  journal ──▶ records
@@ -18,41 +18,44 @@ mod journal;
 mod leadership_transfer;
 mod loader;
 mod member;
+mod moment;
 mod overlay;
 mod queue;
 pub mod records;
+mod requests;
+mod routines;
 mod service;
 mod snapshot_transfer;
+mod splits;
 mod stale_reads;
 mod view;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::feed::FEED_LANGUAGE;
-use torc_txn::{JobLimits, LanguageId, Languages};
+use torc_txn::slots::slot_of;
+use torc_txn::{JobLimits, Languages};
 
-use crate::base::features;
-use crate::base::id::{BucketId, GroupId, NodeId, Place, RequestId, Token};
+use crate::base::id::{BucketId, GroupId, NodeId, Place, Token};
+use crate::base::limits::GROUP_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::ring::Ring;
 use crate::cluster::role::{Role, role_of};
-use crate::cluster::{self, Part};
+use crate::cluster::{self, Part, SlotGroup};
 use crate::consistent::balance::Balance;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::index::Index;
 use crate::consistent::member::GroupMember;
-use crate::model::bucket::{Bucket, Mode, POOL_ID, language_of};
-use crate::model::command::Call;
-use crate::model::outcome::Cause;
+use crate::consistent::requests::Router;
+use crate::consistent::routines::Routines;
+use crate::consistent::splits::Splits;
 use crate::model::storage::{AtHand, GroupLog, StoreReply};
 use crate::protocol::consistent::{ConsistentMessage, GroupMessage};
 use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
 use crate::site::Site;
-use crate::site::local::Origin;
 
 pub use crate::consistent::budget::Budget;
 pub use crate::consistent::census::{NoRescue, Rescue};
@@ -63,6 +66,8 @@ pub struct Settings {
     /// What runs jobs.
     pub languages: Languages,
     pub budget: Budget,
+    /// A split bucket's group is split above this size, and much sooner while its bucket has few groups.
+    pub group_bytes_max: u64,
     /// The node is about to stop.
     pub is_leaving: bool,
     /// The store is discarding a damaged file, and might remove records that a snapshot transfer writes meanwhile.
@@ -86,16 +91,26 @@ pub struct Groups {
     /// The one of them whose turn it is.
     served: Option<GroupId>,
     balance: Balance,
+    router: Router,
+    routines: Routines,
+    splits: Splits,
     due: Time,
 }
 
-/// The place whose replicas are the voters of a consistent bucket; `None` for any other bucket.
+/// The places whose replicas are the voters of a consistent bucket's groups, or of the one that has this key. There are
+/// none for any other bucket.
 #[must_use]
-pub fn place_of(ring: &Ring, bucket: BucketId) -> Option<Place> {
-    Some((ring.cluster().place_of_group(GroupId::of(bucket))?.partition, bucket))
+pub fn places_of(ring: &Ring, bucket: BucketId, key: Option<&[u8]>) -> Vec<Place> {
+    let cluster = ring.cluster();
+    let has_key = |group: &SlotGroup| key.is_none_or(|key| group.is_serving && group.slots.contains(slot_of(key)));
+    let groups = cluster.all_groups_of(bucket).into_iter();
+    let groups = groups.filter(|id| cluster.slot_group(*id).is_none_or(has_key));
+    let places = groups.filter_map(|id| Some((cluster.place_of_group(id)?.partition, bucket)));
+    BTreeSet::from_iter(places).into_iter().collect()
 }
 
-/// A node keeps only groups that hold a bucket: those that the ring places, and those whose logs pass [`can_read`].
+/// The id of a group's records in the store. A node keeps only groups that have one: those that the ring places, and
+/// those whose logs pass [`can_read`].
 fn bucket_of(group: GroupId) -> BucketId {
     group.bucket().expect("the group holds a bucket")
 }
@@ -155,6 +170,7 @@ impl Groups {
             settings: Settings {
                 languages,
                 budget: Budget::default(),
+                group_bytes_max: GROUP_BYTES_MAX,
                 is_leaving: false,
                 is_discarding: false,
             },
@@ -166,6 +182,9 @@ impl Groups {
             starved: VecDeque::new(),
             served: None,
             balance: Balance::default(),
+            router: Router::default(),
+            routines: Routines::default(),
+            splits: Splits::default(),
             due: Time::NEVER,
         };
         of_buckets(logs).for_each(|log| groups.add(log.group, Some(log), site));
@@ -218,6 +237,9 @@ impl Groups {
         self.due = self.due.min(group.due);
         self.index.note_tokens(id, before, site.last_token());
         self.index.follow(id, group);
+        if !group.calls.redirected.is_empty() {
+            self.router.on_redirected(id, &mut group.calls.redirected, site);
+        }
         result
     }
 
@@ -269,76 +291,6 @@ impl Groups {
         Some((member.journal.era, member.service.as_ref()?.term))
     }
 
-    pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
-        let cause = match site.catalog.bucket(call.bucket) {
-            Some(bucket) if let Some(cause) = self.misunderstanding(bucket, call.job.language(), site) => cause,
-            Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
-                let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
-                Cause::NotEnoughReplicas { needed, answered, n }
-            }
-            Some(bucket) if bucket.mode == Mode::Consistent => {
-                let bytes_max = self.job_limits(site).job_bytes;
-                if call.job.as_bytes().len() <= bytes_max {
-                    return self.begin(origin, call, deadline, site);
-                }
-                // The leader might take it for a broken message.
-                Cause::BadRequest(format!(
-                    "a command in a consistent bucket may have {bytes_max} bytes; split it"
-                ))
-            }
-            Some(bucket) => Cause::WrongMode(format!(
-                "bucket '{}' is available, and this needs a consistent bucket such as 'strong'",
-                bucket.name
-            )),
-            None => Cause::NoSuchBucket,
-        };
-        calls::refuse(origin, cause, site);
-    }
-
-    /// Why a job in this language can't run in the bucket.
-    fn misunderstanding(&self, bucket: &Bucket, language: LanguageId, site: &Site) -> Option<Cause> {
-        let name = &bucket.name;
-        if language == FEED_LANGUAGE {
-            let text = "watches and backups can be used once all nodes are upgraded";
-            let has_feed = site.routing.ring().cluster().has_feature(features::FEED);
-            return (!has_feed).then(|| Cause::Unavailable(text.into()));
-        }
-        if language == language_of(bucket.id) {
-            let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));
-            return (!self.settings.languages.has(language)).then(lacks);
-        }
-        Some(Cause::WrongMode(if bucket.id == POOL_ID {
-            format!("bucket '{name}' holds DynamoDB's tables; use the DynamoDB port, or another bucket")
-        } else {
-            format!("bucket '{name}' holds keys, not tables")
-        }))
-    }
-
-    fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
-        let (id, may_block) = (GroupId::of(call.bucket), call.wait_ms > 0);
-        match self.groups.get_mut(&id) {
-            // The call only waits for the end of the turn, which is due already.
-            Some(group) if group.due <= site.now.time && !call.options.stale => {
-                group.call(origin, call, deadline, site);
-                self.index.follow(id, group);
-            }
-            _ => self.with(id, site, |group, site| group.call(origin, call, deadline, site)),
-        }
-        if may_block
-            && let Origin::Client(request) = origin
-            && self.groups[&id].calls.is_blocking(request)
-        {
-            self.index.blocking.insert(request, id);
-        }
-    }
-
-    /// The client of a blocking request has gone.
-    pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
-        if let Some(&id) = self.index.blocking.get(&request) {
-            self.with(id, site, |group, site| group.abandon(request, site));
-        }
-    }
-
     pub fn on_message(&mut self, from: NodeId, message: ConsistentMessage, site: &mut Site) {
         match message {
             ConsistentMessage::Group(id, message) if self.groups.contains_key(&id) || part_of(id, site).is_some() => {
@@ -371,12 +323,20 @@ impl Groups {
     /// When `end_turn` is due.
     #[must_use]
     pub fn due(&self, now: Time) -> Time {
-        if self.next_starved().is_some() { now } else { self.due }
+        let of_split = self.router.due().min(self.routines.due()).min(self.splits.look_at);
+        if self.next_starved().is_some() {
+            now
+        } else {
+            self.due.min(of_split)
+        }
     }
 
     /// Runs the calls that have gathered, sends what was batched, and acts on timers.
     pub fn end_turn(&mut self, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         self.serve_starved(site);
+        self.look_after_splits(site);
+        self.route_again(site);
+        self.run_routines(site);
         for (id, node) in self.balance.next_step(&self.groups, site) {
             self.with(id, site, |group, site| group.pass_to(node, site));
         }
@@ -396,8 +356,11 @@ impl Groups {
         }
         self.with_each(site, BucketGroup::follow_ring);
         self.balance.follow_ring(site.id, site.routing.ring().cluster());
-        let is_gone =
-            |id: &GroupId, group: &mut BucketGroup| group.is_clear() && site.catalog.bucket(bucket_of(*id)).is_none();
+        self.router.follow_ring(site.routing.ring().cluster());
+        self.splits.follow_ring(site);
+        let is_gone = |id: &GroupId, group: &mut BucketGroup| {
+            group.is_clear() && part_of(*id, site).is_none() && site.catalog.bucket(bucket_of(*id)).is_none()
+        };
         for (id, group) in self.groups.extract_if(.., is_gone) {
             self.index.update(id, group.indexed, index::Entry::ABSENT);
         }
@@ -493,6 +456,6 @@ impl Groups {
     /// Calls of this node's clients that have no answer yet.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.index.calls()
+        self.index.calls() + self.router.len() + self.routines.len()
     }
 }

@@ -53,7 +53,8 @@ pub(crate) struct Queue {
     arrivals: u64,
     ready: VecDeque<Task>,
     ready_bytes: usize,
-    waiters: BTreeMap<Rank, (Task, Vec<Bytes>)>,
+    /// Each with its signals, and the end of its wait.
+    waiters: BTreeMap<Rank, (Task, Vec<Bytes>, Time)>,
     waiting_bytes: usize,
     by_signal: BTreeSet<(Bytes, Rank)>,
     by_end: BTreeSet<(Time, Rank)>,
@@ -178,6 +179,18 @@ impl Queue {
             // The key is empty again.
             self.signals.pop_front_if(|(signal, _)| Kind::is_taken_once(signal));
         }
+        let until = task.wait_ends;
+        self.park(task, signals, until, share);
+    }
+
+    /// A task has met a lock. It waits for this signal for as long as its caller does.
+    pub(crate) fn block(&mut self, mut task: Task, signal: Bytes, share: &Share) {
+        task.is_woken = false;
+        let until = task.deadline.plus_ms(1);
+        self.park(task, vec![signal], until, share);
+    }
+
+    fn park(&mut self, task: Task, signals: Vec<Bytes>, until: Time, share: &Share) {
         if !self.is_open(&task) {
             return;
         }
@@ -194,8 +207,8 @@ impl Queue {
         self.waiting_bytes += bytes;
         self.by_signal
             .extend(signals.iter().map(|signal| (signal.clone(), task.rank)));
-        self.by_end.insert((task.wait_ends, task.rank));
-        self.waiters.insert(task.rank, (task, signals));
+        self.by_end.insert((until, task.rank));
+        self.waiters.insert(task.rank, (task, signals, until));
     }
 
     /// The element that woke a task exceeded its reply budget. The same holds for the other waiters, which should not
@@ -210,9 +223,9 @@ impl Queue {
     }
 
     fn end_wait(&mut self, rank: Rank) -> Option<Task> {
-        let (task, signals) = self.waiters.remove(&rank)?;
+        let (task, signals, until) = self.waiters.remove(&rank)?;
         self.waiting_bytes -= weight(&task.job, &signals);
-        self.by_end.remove(&(task.wait_ends, rank));
+        self.by_end.remove(&(until, rank));
         for signal in signals {
             self.by_signal.remove(&(signal, rank));
         }
@@ -223,6 +236,12 @@ impl Queue {
     pub(crate) fn signal(&mut self, signals: Vec<Bytes>) {
         self.signals
             .extend(signals.into_iter().map(|signal| (signal, (i64::MIN, 0))));
+    }
+
+    /// Lets all waiters run again.
+    pub(crate) fn signal_all(&mut self) {
+        let signals = BTreeSet::from_iter(self.by_signal.iter().map(|(signal, _)| signal.clone()));
+        self.signal(signals.into_iter().collect());
     }
 
     /// A call is answered, or nobody waits for it any more.

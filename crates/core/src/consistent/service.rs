@@ -9,21 +9,21 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::{CallId, Database, Done, Ending, Error, Given, Languages, Moment, Range, Step};
+use torc_txn::groups::GROUP_LANGUAGE;
+use torc_txn::{CallId, Database, Done, Ending, Error, Given, Moment, Range, Step};
 
-use crate::base::features;
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::journal::Journal;
+use crate::consistent::moment::moment;
 use crate::consistent::overlay::Overlay;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
-use crate::model::bucket::language_of;
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, DiskSpace, StoreError, StoreReply};
+use crate::model::storage::{AtHand, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
 
@@ -85,7 +85,7 @@ pub(crate) struct Service {
     bucket: BucketId,
     /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
     first: u64,
-    database: Database,
+    pub database: Database,
     overlay: Overlay,
     running: Option<Running>,
     steps_left: usize,
@@ -95,6 +95,8 @@ pub(crate) struct Service {
     /// The same for the processor's cache.
     prefetched: u64,
     gathering: Round,
+    /// Answers that wait for nothing.
+    provisional: Round,
     rounds: VecDeque<Round>,
     /// The next entry waits until then.
     next_entry_at: Time,
@@ -119,6 +121,7 @@ impl Service {
             looked_ahead: 0,
             prefetched: 0,
             gathering: Round::default(),
+            provisional: Round::default(),
             rounds: VecDeque::new(),
             next_entry_at: Time(0),
         }
@@ -253,7 +256,7 @@ impl Service {
     }
 
     fn may_begin(&self, journal: &Journal) -> bool {
-        let gathered = (self.overlay.open_bytes() + self.gathering.bytes) as u64;
+        let gathered = (self.overlay.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
         (journal.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
     }
 
@@ -291,11 +294,17 @@ impl Service {
             None => self.database.begin_sweep(moment),
         }
         let keys = task.iter().flat_map(|task| self.database.later_keys(&task.job));
+        // A prepared transaction must be applied, however long that takes.
+        let is_endless = task.as_ref().is_some_and(|task| task.job.language() == GROUP_LANGUAGE);
         Some(Running {
             ahead: keys.map(|key| self.key_of_head(key)).collect(),
             has_told: false,
             task,
-            deadline: now.plus_ms(JOB_MS_MAX),
+            deadline: if is_endless {
+                Time::NEVER
+            } else {
+                now.plus_ms(JOB_MS_MAX)
+            },
             state: State::Ready(Given::Nothing),
         })
     }
@@ -367,6 +376,9 @@ impl Service {
             .sum::<usize>();
         self.gathering.published.extend(done.published);
         self.queue.signal(done.signals);
+        if done.wakes_all {
+            self.queue.signal_all();
+        }
         let Some(task) = task else {
             (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
             return;
@@ -375,14 +387,22 @@ impl Service {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
             Ending::Waits(signals) => return self.queue.wait(task, signals, share),
+            Ending::Blocked(signal) => return self.queue.block(task, signal, share),
+            Ending::Redirected(redirect) => Answer::Redirected(redirect),
             Ending::Stale | Ending::Swept { .. } => return self.queue.close(task.call),
         };
-        let (Answer::Done(replies) | Answer::TimedOut(replies)) = &answer;
-        if replies.0.is_empty() {
-            self.queue.on_no_room(&task, now);
+        let round = if done.is_provisional {
+            &mut self.provisional
+        } else {
+            &mut self.gathering
+        };
+        if let Answer::Done(replies) | Answer::TimedOut(replies) = &answer {
+            if replies.0.is_empty() {
+                self.queue.on_no_room(&task, now);
+            }
+            round.bytes += replies.0.len();
         }
-        self.gathering.bytes += replies.0.len();
-        self.gathering.answers.push((task.from, task.call, answer));
+        round.answers.push((task.from, task.call, answer));
     }
 
     fn has_round(&self, journal: &Journal) -> bool {
@@ -457,59 +477,27 @@ impl Service {
     /// The next round whose answers may leave.
     pub(crate) fn take_round(&mut self, journal: &Journal) -> Option<Round> {
         let is_over = |round: &mut Round| round.index <= journal.raft.committed() && round.heartbeat <= self.confirmed;
-        let round = self.rounds.pop_front_if(is_over)?;
+        let round = if self.provisional.answers.is_empty() {
+            self.rounds.pop_front_if(is_over)?
+        } else {
+            std::mem::take(&mut self.provisional)
+        };
         round.answers.iter().for_each(|answer| self.queue.close(answer.1));
         Some(round)
     }
 
     /// When the next turn is to end.
     pub(crate) fn due(&self, journal: &Journal, now: Time) -> Time {
-        if self.steps_left == 0 {
+        let may_go_on = self.running.is_none() && self.may_begin(journal) && self.may_write(journal);
+        // Provisional answers may have filled a round, and left.
+        if self.steps_left == 0 || (may_go_on && self.queue.has_work()) {
             now
         } else if self.has_round(journal) {
             now.max(self.next_entry_at)
-        } else if self.running.is_none() && self.may_begin(journal) && self.may_write(journal) {
+        } else if may_go_on {
             self.queue.due()
         } else {
             Time::NEVER
         }
     }
-}
-
-/// It knows only the language of its bucket: any other would misread the records.
-pub(crate) fn database_of(journal: &Journal, languages: &Languages) -> Database {
-    Database::new(languages.only(language_of(journal.bucket())))
-}
-
-/// The circumstances of a job that begins now; `None` if the bucket is gone.
-pub(crate) fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
-    let bucket = site.catalog.bucket(journal.bucket())?;
-    let descriptor = site.routing.ring().cluster().descriptor(journal.group)?;
-    let databases = if site.catalog.events() == 0 {
-        0
-    } else {
-        site.catalog.databases_of(bucket)
-    };
-    Some(Moment {
-        size: bucket.size,
-        events: if databases == 0 { 0 } else { site.catalog.events() },
-        databases,
-        time_ms: if active(Mutant::ByCalendar) {
-            site.now.wall.0
-        } else {
-            journal.time_ms(site.now.time)
-        },
-        wall_ms: site.agreed_wall().0,
-        is_wall_unsound: !site.is_clock_sound(),
-        seed: site.random.next_u64(),
-        revision_min: descriptor.revision_min(),
-        value_bytes_max: bucket.value_bytes_max,
-        limits: journal.share.budget.job_limits(site.routing.ring().cluster()),
-        default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
-        is_full: site.health.space != DiskSpace::Enough,
-        has_old_members: !site.routing.ring().cluster().has_feature(features::STREAM_GROUPS),
-        lacks_feed: !site.routing.ring().cluster().has_feature(features::FEED),
-        may_wait: false,
-        keeps_expired: false,
-    })
 }

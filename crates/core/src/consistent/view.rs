@@ -12,11 +12,17 @@ impl Groups {
     #[must_use]
     pub fn views(&self, site: &Site) -> Vec<GroupView> {
         let buckets = site.catalog.iter().filter(|bucket| bucket.mode == Mode::Consistent);
-        buckets.map(|bucket| self.view(bucket.id, site)).collect()
+        let whole = buckets.filter(|bucket| bucket.groups == 0);
+        let of_split = site.routing.ring().cluster().slot_groups();
+        let all = whole.map(|bucket| (bucket.id, GroupId::of(bucket.id)));
+        let all = all.chain(of_split.map(|(id, group)| (group.bucket, id)));
+        let mut views = Vec::from_iter(all.map(|(bucket, id)| self.view(bucket, id, site)));
+        views.sort_by_key(|view| (view.bucket, view.slots.map(|slots| slots.first)));
+        views
     }
 
-    fn view(&self, bucket: BucketId, site: &Site) -> GroupView {
-        let id = GroupId::of(bucket);
+    fn view(&self, bucket: BucketId, id: GroupId, site: &Site) -> GroupView {
+        let mapped = site.routing.ring().cluster().slot_group(id);
         let group = self.groups.get(&id);
         let member = group.and_then(|group| group.member.as_ref());
         let service = member.and_then(|member| member.service.as_ref());
@@ -26,6 +32,9 @@ impl Groups {
         let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
         GroupView {
             bucket,
+            id,
+            slots: mapped.map(|group| group.slots),
+            is_filling: mapped.is_some_and(|group| !group.is_serving),
             is_founded: site.routing.ring().cluster().descriptor(id).is_some(),
             replicas: part_of(id, site)
                 .map(|part| part.next_replicas().to_vec())
@@ -36,6 +45,8 @@ impl Groups {
             calls: group.map_or(0, |group| group.calls.len()),
             waiters: service.map_or(0, |service| service.queue.waiters()),
             proposals: service.map_or(0, |service| service.proposals),
+            bytes: service.and_then(|service| service.database.group_bytes()),
+            locks: service.map_or(0, |service| service.database.lock_count()),
         }
     }
 }

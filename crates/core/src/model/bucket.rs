@@ -34,7 +34,7 @@ pub fn language_of(bucket: BucketId) -> LanguageId {
 pub enum Mode {
     /// Leaderless: never refuses a write while enough replicas can take it.
     Available,
-    /// One Raft group: linearizable, refuses what a majority has not agreed to.
+    /// Raft groups: linearizable, refuses what a majority has not agreed to.
     Consistent,
 }
 
@@ -91,6 +91,8 @@ pub struct Bucket {
     pub siblings_max: u32,
     /// Only a consistent bucket has a limit.
     pub size: Size,
+    /// 0 for a whole bucket. A split one has so many groups at least.
+    pub groups: u16,
     /// Drawn by the restore that made it, else 0. Seals cover it, so the contexts of its original are refused.
     pub restore: u64,
     /// A restore fills it, and no request finds it by its name, which another bucket may have.
@@ -136,6 +138,7 @@ impl Bucket {
             value_bytes_max: VALUE_BYTES_MAX,
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),
+            groups: 0,
             restore: 0,
             is_hidden: false,
         }

@@ -1,7 +1,7 @@
 //! Readiness: whether this node can serve clients, and if not, what it waits for. `/readyz` and `TORC.READY` say this.
 
 use super::Node;
-use crate::base::id::{GroupId, NodeId};
+use crate::base::id::NodeId;
 use crate::gossip::liveness::Liveness;
 
 impl Node {
@@ -85,9 +85,7 @@ impl Node {
     fn group_being_copied(&self) -> Option<&str> {
         let cluster = self.ring().cluster();
         let lacking = self.groups().into_iter().find(|group| {
-            let part = cluster
-                .place_of_group(GroupId::of(group.bucket))
-                .and_then(|place| cluster.part(place));
+            let part = cluster.place_of_group(group.id).and_then(|place| cluster.part(place));
             let stays =
                 part.is_some_and(|part| part.replicas.contains(&self.id())) && group.replicas.contains(&self.id());
             stays && group.leader.is_some() && !group.is_sound_here()

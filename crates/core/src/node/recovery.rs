@@ -7,10 +7,10 @@ use std::sync::Arc;
 use super::Node;
 use crate::available::coordinator::repair_damage::Repair;
 use crate::available::coordinator::{Meta, Operation};
-use crate::base::id::{NodeId, OpId, Place};
+use crate::base::id::{GroupId, NodeId, OpId, Place};
 use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
 use crate::base::mutants::{Mutant, active};
-use crate::model::bucket::{Bucket, Durability, Mode, StorageClass};
+use crate::model::bucket::{Bucket, Durability, StorageClass};
 use crate::model::key::RecordKey;
 use crate::model::storage::{BootState, Corruption, Range, ReplicaState, StoreError, StoreReply};
 use crate::protocol::effect::Notice;
@@ -109,9 +109,10 @@ impl Node {
     pub(super) fn repair(&mut self) {
         for key in self.site.damage.take_due(self.site.now.time) {
             if self
-                .site
-                .bucket(key.bucket())
-                .is_some_and(|bucket| bucket.mode == Mode::Consistent)
+                .ring()
+                .cluster()
+                .place_of_group(GroupId::of(key.bucket()))
+                .is_some()
             {
                 self.repair_in_group(&key);
                 continue;

@@ -218,13 +218,18 @@ impl Node {
     ///
     /// # Errors
     /// Why it is not rescued.
-    pub fn bucket_rescue(&self, bucket: BucketId) -> Result<consistent::Rescue, consistent::NoRescue> {
-        self.consistent.rescue(GroupId::of(bucket), &self.site)
+    pub fn bucket_rescue(&self, group: GroupId) -> Result<consistent::Rescue, consistent::NoRescue> {
+        self.consistent.rescue(group, &self.site)
     }
 
     /// Changes how many bytes of its log a consistent bucket keeps for members that lag.
     pub fn set_log_bytes_max(&mut self, bytes: u64) {
         self.consistent.settings.budget.log = bytes;
+    }
+
+    /// Changes the size above which a split bucket's group is split.
+    pub fn set_group_bytes_max(&mut self, bytes: u64) {
+        self.consistent.settings.group_bytes_max = bytes;
     }
 
     /// Sets the memory that the consistent buckets share.

@@ -1,6 +1,7 @@
 //! Peer messages for consistent buckets, and their wire encoding.
 
 use bytes::Bytes;
+use torc_txn::groups::Redirect;
 use torc_txn::{CallId, Job, Replies};
 
 use crate::base::cursor::{Cursor, Malformed};
@@ -105,6 +106,8 @@ pub enum Answer {
     Done(Replies),
     /// It timed out waiting for an element, and will take none later.
     TimedOut(Replies),
+    /// In a split bucket: it has not run, and never will under this number.
+    Redirected(Redirect),
 }
 
 /// A request for one page of a snapshot transfer.
@@ -171,7 +174,7 @@ enums! {
         7 Pull { 0 pull }
         8 Pulled { 0 nonce 1 page }
     }
-    Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } }
+    Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } 3 Redirected { 0 redirect } }
 }
 
 impl Packed for Job {
@@ -181,6 +184,16 @@ impl Packed for Job {
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         Self::from_bytes(Bytes::unpack(from)?).ok_or(Malformed)
+    }
+}
+
+impl Packed for Redirect {
+    fn pack(&self, out: &mut Vec<u8>) {
+        self.to_bytes().pack(out);
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        Self::from_bytes(&Bytes::unpack(from)?).ok_or(Malformed)
     }
 }
 

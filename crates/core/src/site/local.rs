@@ -23,6 +23,8 @@ pub enum Origin {
     Forwarder(NodeId, OpId),
     /// A batch of this node.
     Child(OpId, usize),
+    /// A routine of this node that works on a split bucket, and which of its calls this is.
+    Routine(u64, u32),
     /// Nobody: the node works for itself.
     Nobody,
 }

@@ -9,6 +9,8 @@ pub struct Stats {
     pub busy: u64,
     /// Jobs that this node has answered from its own records as a follower.
     pub stale_reads: u64,
+    /// Jobs over several groups that this node has coordinated.
+    pub transactions: u64,
     /// Keys that this node has deleted as a leader, because their ttl had ended.
     pub expired_keys: u64,
     /// The same because their bucket was above its size.

@@ -6,7 +6,7 @@ mod stale_reads;
 mod weather;
 
 use torc_core::base::features;
-use torc_core::base::id::{BucketId, NodeId, RequestId};
+use torc_core::base::id::{BucketId, GroupId, NodeId, RequestId};
 use torc_core::cluster;
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::NoRescue;
@@ -100,7 +100,7 @@ impl Cluster {
         self.deliver();
         assert_eq!(self.view(at).leader, None, "nobody serves");
         let rescue = self.nodes[&at]
-            .bucket_rescue(STRONG)
+            .bucket_rescue(GroupId::of(STRONG))
             .expect("no copy is whole and recent");
         self.decide(|_| rescue.command);
         self.run_for_ms(1_000);
@@ -210,7 +210,7 @@ fn a_survivor_goes_on_only_after_a_rescue_and_its_tokens_pass_those_that_it_miss
     cluster.run_until(|cluster| cluster.nodes[&survivor].rescue_plan().is_ok());
     let rescue = |cluster: &mut Cluster| {
         cluster.step(survivor, Input::LookAtGroups);
-        cluster.nodes[&survivor].bucket_rescue(STRONG)
+        cluster.nodes[&survivor].bucket_rescue(GroupId::of(STRONG))
     };
     assert!(matches!(rescue(&mut cluster), Err(NoRescue::Unheard(_))));
     let lost = cluster.nodes[&survivor].rescue_plan().expect("no leader");

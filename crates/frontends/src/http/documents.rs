@@ -3,7 +3,7 @@
 use torc_core::base::id::{NodeId, Place};
 use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
-use torc_core::consistent::place_of;
+use torc_core::consistent::places_of;
 use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, StorageClass};
 
 use crate::http::api::{
@@ -61,6 +61,7 @@ impl BucketView {
             siblings_max: bucket.siblings_max,
             bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
             eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
+            groups: Some(bucket.groups).filter(|groups| *groups > 0),
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
             items: None,
             bytes: None,
@@ -94,11 +95,13 @@ impl MoveView {
 }
 
 impl RingView {
-    /// A key's preference list. All keys of a consistent bucket are on its group's nodes, and have no fallbacks.
+    /// A key's preference list. A consistent bucket's key is on its group's nodes, and has no fallbacks.
     #[must_use]
     pub fn of(bucket: &Bucket, key: &[u8], ring: &Ring) -> Self {
         let of_key = ring.partitions().of_hash(placement_hash(&bucket.name, key));
-        let partition = place_of(ring, bucket.id).map_or(of_key, |place| place.0);
+        let partition = places_of(ring, bucket.id, Some(key))
+            .first()
+            .map_or(of_key, |place| place.0);
         let preference = ring.preference_list((partition, bucket.id));
         Self {
             partition: partition.0,
@@ -123,9 +126,9 @@ impl PartitionsView {
     /// Where a bucket's partitions are on this ring.
     #[must_use]
     pub fn of(bucket: &Bucket, ring: &Ring) -> Self {
-        let places = match place_of(ring, bucket.id) {
-            Some(place) => vec![place],
-            None => Vec::from_iter(ring.partitions().all().map(|partition| (partition, bucket.id))),
+        let places = match bucket.mode {
+            Mode::Consistent => places_of(ring, bucket.id, None),
+            Mode::Available => Vec::from_iter(ring.partitions().all().map(|partition| (partition, bucket.id))),
         };
         let row = |place: Place| PartitionRow {
             partition: place.0.0,

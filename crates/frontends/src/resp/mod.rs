@@ -14,7 +14,6 @@ mod errand;
 mod hash_cursors;
 mod host;
 mod inline;
-mod key_places;
 mod mailbox;
 mod matcher;
 mod memcached;

@@ -38,9 +38,9 @@ impl Watches {
     }
 
     /// Adds the keys of a WATCH. A key that is watched already keeps its first revision.
-    pub(crate) fn add(&mut self, bucket: BucketId, watch: Args<'_>, revision: u64) {
+    pub(crate) fn add(&mut self, bucket: BucketId, watch: Args<'_>, revisions: impl Iterator<Item = u64>) {
         self.bucket = Some(bucket);
-        for key in watch.words().skip(1) {
+        for (key, revision) in watch.words().skip(1).zip(revisions) {
             if !self.keys.contains_key(key) {
                 self.keys.insert(Bytes::copy_from_slice(key), revision);
                 self.bytes += KEY_BYTES + key.len();

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use torc_txn::Kind;
 use torc_txn::codec::Reader;
 use torc_txn::limits::LABEL_BYTES_MAX;
+use torc_txn::slots::{slot_of, tag_of};
 use twox_hash::XxHash3_64;
 
 use crate::backup::{Element, Piece, UNFINISHED};
@@ -34,7 +35,9 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return add_library(tx, &piece).await;
     };
     let hash = XxHash3_64::oneshot_with_seed(piece.stamp, key);
-    let awaiting = |number| Bytes::from([UNFINISHED, format!("{hash:016x}:{number}").as_bytes()].concat());
+    // The key takes over the records of the one that awaits its next piece.
+    let tag = || tx.is_split().then(|| tag_of(slot_of(key)).to_vec()).unwrap_or_default();
+    let awaiting = |number| Bytes::from([UNFINISHED, format!("{hash:016x}:{number}").as_bytes(), &tag()].concat());
     let before = if piece.number == 0 {
         key.clone()
     } else {

@@ -1,5 +1,6 @@
 //! The expiry of single fields of a hash. A command removes those that are due when it opens the hash, and the expiry
 //! sweep opens the hashes that nobody asks for. The sweep's index may still name keys that are gone.
+//! A split bucket has the calendar for the group's time here: rows go from group to group unread.
 //!
 //! ```text
 //! rows of `sequence`:  0, field → group's time, calendar        1 + group's time, field → nothing
@@ -10,7 +11,7 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use torc_txn::codec::Reader;
-use torc_txn::names::{Name, end_of, lasting};
+use torc_txn::names::{Name, TIMED_KEYS, end_of, lasting};
 use torc_txn::{Expiry, Kind, Range};
 
 use crate::backup::UNFINISHED;
@@ -22,7 +23,6 @@ use crate::notifications::notify;
 use crate::tx::Tx;
 
 const BY_FIELD: u64 = 0;
-const INDEX: u8 = b'e';
 /// Each may remove many fields, and clients wait meanwhile.
 const HASHES_PER_PIECE: u32 = 64;
 
@@ -41,7 +41,7 @@ impl<'a> Collection<'a> {
     }
 
     pub(super) fn has_due_fields(&self) -> bool {
-        self.indexed_ms.is_some_and(|at_ms| at_ms < self.tx.moment().time_ms) && !self.tx.keeps_expired()
+        self.indexed_ms.is_some_and(|at_ms| at_ms < now_ms(self.tx)) && !self.tx.keeps_expired()
     }
 
     pub(crate) fn has_field_expiry(&self) -> bool {
@@ -52,7 +52,17 @@ impl<'a> Collection<'a> {
         if !self.has_field_expiry() {
             return Ok(None);
         }
-        self.sequence.get(BY_FIELD, field).await?.map(decode).transpose()
+        let (stored, moment) = (self.sequence.get(BY_FIELD, field).await?, self.tx.moment());
+        let in_group_time = |expiry: Expiry| Expiry {
+            at_ms: (moment.time_ms.saturating_add(expiry.at_ms)).saturating_sub(moment.wall_ms),
+            ..expiry
+        };
+        let stored = stored.map(decode).transpose()?;
+        Ok(if self.tx.is_split() {
+            stored.map(in_group_time)
+        } else {
+            stored
+        })
     }
 
     /// Changes the expiry of a field that exists.
@@ -62,6 +72,7 @@ impl<'a> Collection<'a> {
         }
         if let Some(Expiry { at_ms, wall_ms }) = expiry {
             self.tx.check_members("the expiry of fields")?;
+            let at_ms = if self.tx.is_split() { wall_ms } else { at_ms };
             self.sequence
                 .set(BY_FIELD, field, &packed(&[at_ms, wall_ms], b""))
                 .await?;
@@ -81,7 +92,7 @@ impl<'a> Collection<'a> {
 
     /// Removes the fields that are due, and saves that.
     pub(super) async fn without_expired_fields(mut self) -> Result<Self> {
-        let now_ms = self.tx.moment().time_ms;
+        let now_ms = now_ms(self.tx);
         for _ in 0..EXPIRED_FIELDS_MAX {
             if self.first_expiry_ms().await?.is_none_or(|at_ms| at_ms >= now_ms) {
                 break;
@@ -93,9 +104,10 @@ impl<'a> Collection<'a> {
     }
 
     async fn without_due_among(mut self, fields: &[Bytes]) -> Result<Self> {
-        let now_ms = self.tx.moment().time_ms;
+        let now_ms = now_ms(self.tx);
         for field in fields {
-            if self.expiry_of(field).await?.is_some_and(|expiry| expiry.at_ms < now_ms) {
+            let expiry = self.sequence.get(BY_FIELD, field).await?.map(decode).transpose()?;
+            if expiry.is_some_and(|expiry| expiry.at_ms < now_ms) {
                 self.remove(field).await?;
             }
         }
@@ -131,11 +143,11 @@ impl<'a> Collection<'a> {
 
 /// Does a piece of the expiry sweep; true if more is due.
 pub(crate) async fn sweep(tx: &Tx) -> bool {
-    let (prefix, swept) = (lasting(INDEX, b""), tx.memo::<Swept>());
-    let (from, now) = (
-        swept.0.borrow().clone().max(prefix.clone()),
-        name_of(tx.moment().time_ms, b""),
-    );
+    let (prefix, swept) = (lasting(TIMED_KEYS, b""), tx.memo::<Swept>());
+    if let Some(brought) = tx.take_lowest_timed_key() {
+        swept.0.replace_with(|from| from.clone().min(brought));
+    }
+    let (from, now) = (swept.0.borrow().clone().max(prefix.clone()), name_of(now_ms(tx), b""));
     if from >= now || tx.keeps_expired() {
         return false;
     }
@@ -149,6 +161,9 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         .into_iter()
         .take_while(|(name, _)| *name < now && !tx.should_yield())
     {
+        if !tx.may_clean(&name) {
+            return false;
+        }
         let key = name.slice(name.len().min(now.len())..);
         tx.delete(name);
         if !key.starts_with(UNFINISHED) {
@@ -162,8 +177,17 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     from < now
 }
 
+/// The time by which fields expire. A clock that is far off expires none.
+fn now_ms(tx: &Tx) -> u64 {
+    match tx.moment() {
+        moment if !tx.is_split() => moment.time_ms,
+        moment if moment.is_wall_unsound => 0,
+        moment => moment.wall_ms,
+    }
+}
+
 fn name_of(at_ms: u64, key: &[u8]) -> Name {
-    lasting(INDEX, &[&at_ms.to_be_bytes(), key].concat())
+    lasting(TIMED_KEYS, &[&at_ms.to_be_bytes(), key].concat())
 }
 
 fn decode(value: Bytes) -> Result<Expiry> {

@@ -121,6 +121,7 @@ impl<'a> Collection<'a> {
         let id = Cell::new(head.as_ref().and_then(|head| head.id));
         let parts = Rc::new(Parts {
             tx,
+            key,
             id,
             last: Cell::new(body.last_part),
         });

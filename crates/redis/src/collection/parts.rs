@@ -13,6 +13,7 @@ use crate::tx::Tx;
 /// Reads and writes the parts of one collection.
 pub(crate) struct Parts<'a> {
     pub tx: &'a Tx,
+    pub key: &'a [u8],
     /// The id that their names begin with. The first part draws it.
     pub id: Cell<Option<u64>>,
     /// The highest number that a part has had.
@@ -32,7 +33,7 @@ impl Parts<'_> {
     }
 
     pub(crate) fn put(&self, part: u64, record: Bytes) {
-        let id = self.id.get().unwrap_or_else(|| self.tx.new_id());
+        let id = self.id.get().unwrap_or_else(|| self.tx.new_id(self.key));
         self.id.set(Some(id));
         self.tx.put(self.name(id, part), record);
     }

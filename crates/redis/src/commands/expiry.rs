@@ -153,7 +153,7 @@ async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .ok()
         .filter(|ms| *ms <= EXPIRY_HELD_MS_MAX);
     tx.check_members("holding expiry")?;
-    tx.hold_expiry(ms.ok_or_else(too_long)?);
+    tx.hold_expiry(ms.ok_or_else(too_long)?)?;
     Ok(Reply::OK)
 }
 

@@ -66,12 +66,21 @@ async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     // Keys that have expired are deleted now. Later, their deletion would look like a change.
     exists(tx, words).await?;
-    Ok(Reply::unsigned(tx.last_revision()))
+    let revisions = Vec::from_iter(words[1..].iter().map(|key| Reply::unsigned(tx.revision_for(key))));
+    Ok(if revisions.iter().all(|revision| *revision == revisions[0]) {
+        revisions[0].clone()
+    } else {
+        Reply::Array(revisions)
+    })
 }
 
 async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let head = tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
-    if words[1] != words[2] {
+    if !tx.shares_ids(&words[1], &words[2]) {
+        let copy = duplicate(tx, head, &words[2]).await;
+        tx.remove(&words[1]).await?;
+        arrive(tx, &words[2], &copy).await?;
+    } else if words[1] != words[2] {
         tx.detach(&words[1], &head);
         arrive(tx, &words[2], &head).await?;
     }
@@ -100,21 +109,29 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         None if words[1] == words[2] => return Err(Error::fixed("ERR source and destination objects are the same")),
         None => {}
     }
-    let Some(mut head) = tx.head(&words[1]).await? else {
+    let Some(head) = tx.head(&words[1]).await? else {
         return Ok(Reply::flag(false));
     };
     if words.len() == 3 && tx.head(&words[2]).await?.is_some() {
         return Ok(Reply::flag(false));
     }
+    arrive(tx, &words[2], &duplicate(tx, head, &words[2]).await).await?;
+    Ok(Reply::flag(true))
+}
+
+/// A head for another key, with copies of the further records.
+async fn duplicate(tx: &Tx, mut head: Head, key: &[u8]) -> Head {
+    if let Some(expiry) = &mut head.expiry {
+        expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
+    }
     if let Some(id) = &mut head.id {
         let mut walk = Walk::under(tx.name(*id, &[]), PAGE_RECORDS_MAX);
-        *id = tx.new_id();
+        *id = tx.new_id(key);
         while let Some((name, record)) = walk.next(tx).await {
             tx.put(tx.name(*id, &[&name[ELEMENT_PREFIX_BYTES..]]), record);
         }
     }
-    arrive(tx, &words[2], &head).await?;
-    Ok(Reply::flag(true))
+    head
 }
 
 /// Puts a whole value at a key, and wakes the clients that wait there.

@@ -18,7 +18,7 @@ pub(crate) const SPECS: &[Spec] = &[
 ];
 
 async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    let counted = tx.statistics().await;
+    let counted = tx.statistics().await?;
     let numbers = [counted.keys, counted.expiring_keys, counted.mean_ttl_ms];
     Ok(Reply::Array(
         numbers
@@ -31,6 +31,10 @@ async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
 
 /// `list number`: answers the next cursor, and the keys that have changed after this one, or nil for any key.
 async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    if tx.is_split() {
+        // The node then invalidates each key as it is read.
+        return Err(crate::error::Error::fixed("ERR a split bucket lists no changed keys"));
+    }
     let (list, number) = (words[1].integer()? as u64, words[2].integer()? as u64);
     let (keys, next) = tx.changed_after(ChangeCursor { list, number });
     let keys = keys.map_or(Reply::Nil, |keys| {

@@ -38,7 +38,7 @@ struct Listing<'a> {
 impl Listing<'_> {
     /// Looks at about `count` keys from the cursor on. Answers the next cursor; 0 at the end.
     async fn go_on(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
-        if cursor >= PLACES || tx.key_count() == 0 {
+        if cursor >= PLACES || (!tx.is_split() && tx.key_count()? == 0) {
             return Ok(0);
         }
         let (mut start, end) = tx.heads_from(cursor);
@@ -102,6 +102,7 @@ async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    tx.need_survey()?;
     let mut listing = Listing {
         pattern: Some(&words[1]),
         ..Listing::default()
@@ -116,6 +117,7 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
+    tx.need_survey()?;
     let (mut listing, mut pages) = (Listing::default(), 0);
     for mut cursor in [tx.random() % PLACES, 0] {
         while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {

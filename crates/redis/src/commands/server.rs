@@ -25,7 +25,7 @@ pub(crate) const SPECS: &[Spec] = &[
 ];
 
 async fn dbsize(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::unsigned(tx.key_count()))
+    Ok(Reply::unsigned(tx.key_count()?))
 }
 
 async fn flush(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

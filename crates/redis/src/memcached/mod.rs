@@ -43,6 +43,18 @@ pub fn writes(line: &[u8]) -> bool {
     }
 }
 
+/// The keys of a line, unless they are in base 64.
+pub(crate) fn keys_in(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut words = words_of(line);
+    let (skipped, taken) = match words.next() {
+        Some(b"get" | b"gets") => (0, usize::MAX),
+        Some(b"gat" | b"gats") => (1, usize::MAX),
+        Some(b"stats" | b"flush_all") => (0, 0),
+        _ => (0, 1),
+    };
+    words.skip(skipped).take(taken)
+}
+
 /// What the client gets, and what the node counts for `stats`.
 #[derive(Debug, Default)]
 pub struct Answer {

@@ -22,7 +22,7 @@ pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, ans
                 .unwrap_or_default();
             answer.line(&[
                 data,
-                format!("STAT curr_items {}\r\n{size}END", tx.key_count()).as_bytes(),
+                format!("STAT curr_items {}\r\n{size}END", tx.key_count()?).as_bytes(),
             ]);
             Ok(())
         }

@@ -51,8 +51,8 @@ function* outages(cluster, down, lacksMajority) {
   ])) {
     const groups = cluster.groups.filter((group) => group.state === state);
     if (groups.length === 0) continue;
-    const buckets = names(groups.map(({ bucket }) => (bucket === "ddb." ? "DynamoDB's tables" : bucket)));
-    const text = `Consistent ${groups.length === 1 ? "bucket" : "buckets"} ${buckets}: ${state}`;
+    const buckets = [...new Set(groups.map(({ bucket }) => (bucket === "ddb." ? "DynamoDB's tables" : bucket)))];
+    const text = `Consistent ${buckets.length === 1 ? "bucket" : "buckets"} ${names(buckets)}: ${state}`;
     const [{ bucket, message }] = groups;
     yield { level, text, advice: sentence(message.replace(`${state}: `, groups.length > 1 ? `${bucket}: ` : "")) };
   }

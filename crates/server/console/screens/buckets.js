@@ -86,7 +86,7 @@ function bucketTable({ buckets }) {
         ["r / w", (bucket) => (isAvailable(bucket) ? `${bucket.r} / ${bucket.w}` : muted("majority"))],
         ["Conflicts", (bucket) => (isAvailable(bucket) ? conflicts(bucket) : muted("none"))],
         ["Storage", ({ storage, durability }) => `${storage}, ${durability}`],
-        ["Leader", (bucket) => (isAvailable(bucket) ? muted("leaderless") : leadership(groupOf(bucket.name)))],
+        ["Leader", (bucket) => (isAvailable(bucket) ? muted("leaderless") : leaders(bucket))],
         ["Redis", ({ name }) => muted(databasesOf(name))],
         BROWSE,
       ],
@@ -148,6 +148,7 @@ function one(name, { buckets, pool, tables = [] }) {
           ]),
         ),
     ),
+    bucket.groups !== undefined && groups(name),
     !isTable(bucket) &&
       card(
         "Change it",
@@ -177,6 +178,7 @@ function settings(bucket) {
     ["Quorums", bucket.mode === "available" && `r = ${bucket.r}, w = ${bucket.w}`],
     ["Conflicts", bucket.mode === "available" && conflicts(bucket)],
     ["Storage", `${bucket.storage}, ${bucket.durability}`],
+    ["Groups", bucket.groups !== undefined && `${bucket.groups} or more`],
     ["Time to live", !isTable(bucket) && (ttl === null ? "none" : duration(ttl))],
     ["Longest value", size(bucket.value_bytes_max)],
     ["Redis", databasesOf(bucket.name) || false],
@@ -197,7 +199,42 @@ function databasesOf(bucket) {
 }
 
 /** @param {string} name */
-export const groupOf = (name) => cluster().data?.groups.find(({ bucket }) => bucket === name);
+const groupsOf = (name) => cluster().data?.groups.filter(({ bucket }) => bucket === name) ?? [];
+
+/**
+ * The one group of a whole bucket.
+ * @param {string} name
+ */
+export const groupOf = (name) => groupsOf(name).find(({ slots }) => slots === undefined);
+
+/** @param {Bucket} bucket */
+function leaders(bucket) {
+  if (bucket.groups === undefined) return leadership(groupOf(bucket.name));
+  const all = groupsOf(bucket.name);
+  const states = [...new Set(all.map(({ state }) => state))].filter((state) => state !== "serving");
+  return h(
+    "span.row",
+    {},
+    muted(plural(all.length, "group")),
+    states.map((state) => badge(GROUP_LEVELS[state] ?? "quiet", state)),
+  );
+}
+
+/**
+ * The groups of a split bucket.
+ * @param {string} name
+ */
+function groups(name) {
+  return card(
+    "Raft groups",
+    "torc bucket show has their sizes",
+    table("Raft groups", groupsOf(name), [
+      ["Slots", (group) => h("span.data", {}, group.slots ?? "")],
+      ["Leader", leadership],
+      ["Voters", (group) => h("span.row", {}, group.voters.map(nodeLink))],
+    ]),
+  );
+}
 
 /** @param {Group | undefined} group */
 function leadership(group) {

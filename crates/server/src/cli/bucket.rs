@@ -1,10 +1,13 @@
 //! `torc bucket`: show, create, change and drop buckets.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, Subcommand};
 use comfy_table::{Table, TableStyle};
 use http::Method;
+use indicatif::HumanBytes;
 use serde_json::{Value, json};
-use torc_core::base::limits::REPLICAS_MAX;
+use torc_core::base::limits::{GROUPS_MAX, REPLICAS_MAX};
 use torc_core::model::bucket::{Eviction, POOL};
 use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
 
@@ -70,6 +73,10 @@ pub struct Settings {
     /// Which keys are evicted at that size, as Redis's maxmemory-policy [new buckets: noeviction]
     #[arg(long, value_name = "POLICY", value_parser = Eviction::NAMES)]
     eviction: Option<String>,
+    /// Spread a consistent bucket over Raft groups that split as it grows; a number is the least that it has [new
+    /// buckets: one group, which never splits]
+    #[arg(long, value_name = "auto|COUNT", value_parser = groups)]
+    groups: Option<u16>,
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
@@ -103,6 +110,7 @@ impl Settings {
             siblings_max: self.siblings_max,
             bytes_max: self.bytes_max.map(|size| size.0),
             eviction: self.eviction.clone(),
+            groups: self.groups,
             placement: self.placement.clone(),
         }
     }
@@ -127,6 +135,12 @@ pub fn placement(text: &str) -> Result<PlacementView, String> {
         .map(PlacementView::ByDc)
 }
 
+fn groups(text: &str) -> Result<u16, String> {
+    let count = if text == "auto" { Some(1) } else { text.parse().ok() };
+    let count = count.filter(|count| (1..=GROUPS_MAX).contains(count));
+    count.ok_or_else(|| format!("write auto, or a number from 1 to {GROUPS_MAX}"))
+}
+
 fn ttl(text: &str) -> Result<Ttl, String> {
     (text != "none").then(|| values::ttl(text)).transpose().map(Ttl)
 }
@@ -149,10 +163,8 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
         BucketCommand::Show { name } => {
             let bucket = session.json_of(&path(name))?;
             show(&bucket, session)?;
-            if !session.json
-                && let Some(group) = session.group_of(tables::named_by(name).map_or(name.as_str(), |_| POOL))?
-            {
-                print_line(&format!("{:16} {}", "group", one_line(&group.message)));
+            if !session.json {
+                show_groups(tables::named_by(name).map_or(name.as_str(), |_| POOL), session)?;
             }
             Ok(())
         }
@@ -190,6 +202,23 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             Ok(())
         }
     }
+}
+
+fn show_groups(bucket: &str, session: &mut Session) -> Result<(), Failure> {
+    let groups = session.groups_of(bucket)?;
+    let sizes = match groups.iter().any(|group| group.slots.is_some()) {
+        true => cluster::group_sizes(bucket, session)?,
+        false => BTreeMap::new(),
+    };
+    for group in groups {
+        let size = group.slots.as_ref().and_then(|slots| sizes.get(slots));
+        let size = size.map_or_else(String::new, |bytes| format!("; {}", HumanBytes(*bytes)));
+        let name = group
+            .slots
+            .map_or_else(|| "group".into(), |slots| format!("slots {slots}"));
+        print_line(&one_line(format!("{name:16} {}{size}", group.message)));
+    }
+    Ok(())
 }
 
 /// The path of a bucket's settings.

@@ -248,13 +248,13 @@ impl Session {
         }
     }
 
-    /// The group of a bucket as the node sees it; `None` unless the bucket is consistent and the key has `monitor`.
-    pub fn group_of(&mut self, bucket: &str) -> Result<Option<BucketGroupView>, Failure> {
-        let mut groups = self
+    /// The groups of a bucket as the node sees them; none unless the bucket is consistent and the key has `monitor`.
+    pub fn groups_of(&mut self, bucket: &str) -> Result<Vec<BucketGroupView>, Failure> {
+        let groups = self
             .cluster_if_granted()?
             .into_iter()
             .flat_map(|cluster| cluster.groups);
-        Ok(groups.find(|group| group.bucket == bucket))
+        Ok(groups.filter(|group| group.bucket == bucket).collect())
     }
 
     /// A GET of one of the API's documents. Unknown fields are dropped, so `--json` prints what `json_of` returns.

@@ -182,6 +182,13 @@ pub const FIELDS: &[Field] = &[
         "How long a consistent bucket keeps its [change feed](../guide/watch.md), and goes on writing it after the \
          last watch or backup; at least twice `backup.every_hours`",
     ),
+    field(
+        "group_bytes_max",
+        Kind::Size(1 << 20, 1 << 40),
+        "4GiB",
+        "The size above which a group of a [split bucket](../guide/split-buckets.md) is split; a sixteenth of it while \
+         the bucket has fewer than four groups for each node",
+    ),
     field("console", Kind::Flag, "true", "Serve the web console at `/console/`"),
     field(
         "allow_faults",

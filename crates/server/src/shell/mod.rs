@@ -166,6 +166,7 @@ fn assemble(
     let mut node = Node::new(seed(), boot, languages, clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
+    node.set_group_bytes_max(config.group_bytes_max.0);
     node.set_group_budget(torc_core::consistent::Budget::of(config.memory_max.0));
     tracing::info!(
         node = config.name,

@@ -52,6 +52,7 @@ mod scaling;
 mod security;
 mod setup;
 mod shards;
+mod split_buckets;
 mod time_to_live;
 mod tombstone_gc;
 mod tour;

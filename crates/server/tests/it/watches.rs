@@ -96,6 +96,41 @@ fn value_in(commit: &Value) -> Vec<u8> {
 }
 
 #[test]
+fn a_watch_of_a_split_bucket_shows_transactions_whole_and_goes_on_across_splits() {
+    let cluster = Cluster::start(&small(3, "partitions = 16"));
+    cluster.split_strong(2);
+    let mut redis = cluster[0].database(1);
+    (0..20).for_each(|_| redis.insist(&[b"INCR", b"b"]));
+    let revision = cluster[1].json("/v1/keys/strong")["revision"].take();
+    let mut events = Events::at(
+        &cluster[2],
+        &format!("?from={}", revision.as_str().expect("a revision")),
+    );
+    redis.call("SET a 1");
+    assert_eq!(events.changes(), "put a string");
+    done(&torc(&cluster, &["bucket", "set", "strong", "--groups", "8"]));
+    let mut rounds = 0;
+    while rounds < 5
+        || cluster[0]
+            .groups()
+            .iter()
+            .filter(|group| group["state"] == "serving")
+            .count()
+            < 8
+    {
+        assert_eq!(redis.call("MSET a 2 b 2 c 2"), Reply::ok());
+        assert_eq!(redis.call("RENAME c d"), Reply::ok());
+        rounds += 1;
+    }
+    redis.call("FLUSHDB");
+    for _ in 0..rounds {
+        assert_eq!(events.changes(), "put a string, put b string, put c string");
+        assert_eq!(events.changes(), "delete c, put d string");
+    }
+    assert_eq!(events.changes(), "flush");
+}
+
+#[test]
 fn a_watch_shows_each_command_as_one_commit_at_every_node() {
     let cluster = Cluster::start(&small(3, "partitions = 16"));
     let mut redis = cluster[0].database(1);

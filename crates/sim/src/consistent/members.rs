@@ -19,7 +19,10 @@ use crate::world::World;
 use crate::world::membership::Standing;
 
 pub(crate) struct Members {
+    /// Of its records in the store.
     bucket: BucketId,
+    /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
+    pub harmed_at: Option<u64>,
     /// The committed entries, each with the digest of all records after it.
     pub log: Vec<(Entry, u64)>,
     /// When the last one was committed.
@@ -44,6 +47,7 @@ impl Members {
     pub(crate) fn new(bucket: BucketId) -> Self {
         Self {
             bucket,
+            harmed_at: Some(0),
             log: Vec::new(),
             committed_us: 0,
             records: Memory::new(None),
@@ -53,6 +57,14 @@ impl Members {
             forgetful: Vec::new(),
             member_ids: Vec::new(),
             lost: Vec::new(),
+        }
+    }
+
+    /// For a group that a split has added to this one's bucket.
+    pub(crate) fn sibling(&self, group: GroupId) -> Self {
+        Self {
+            forgetful: self.forgetful.clone(),
+            ..Self::new(group.bucket().expect("it has records"))
         }
     }
 
@@ -71,13 +83,14 @@ impl Members {
     pub(crate) fn check(
         &mut self,
         host: usize,
+        view: Option<GroupView>,
         world: &mut World,
     ) -> Result<Option<(MemberView, MemberView)>, Violation> {
         let Some(GroupView {
             copy: Some(copy),
             voters,
             ..
-        }) = view(host, world)
+        }) = view
         else {
             let this = &world.hosts[host];
             let is_excused = this.node.is_none() || this.disk.is_out_of_service || self.forgetful.contains(&host);
@@ -100,9 +113,9 @@ impl Members {
         }
         let standing = |copy: MemberView| (copy.term, copy.is_leading, copy.is_voter, copy.is_caught_up);
         if before.map(standing) != Some(standing(copy)) {
-            world
-                .trace
-                .event(world.now_us, host, || format!("{copy:?} among {voters:?}"));
+            world.trace.event(world.now_us, host, || {
+                format!("{:?}: {copy:?} among {voters:?}", self.group())
+            });
         }
         if copy.is_leading && *self.leaders.entry(copy.term).or_insert((host, boot)) != (host, boot) {
             return Violation::new(
@@ -174,6 +187,7 @@ impl Members {
 
     pub(crate) fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
         let held = world.hosts[host].disk.applied().iter();
+        let held = held.filter(|(key, _)| key.bucket() == self.bucket || !world.setup.is_split());
         let sum = held.fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));
         if sum == self.log[..index as usize].last().map_or(0, |last| last.1) {
             return Ok(());
@@ -182,6 +196,21 @@ impl Members {
             "records",
             format!("host {host} is caught up at entry {index}, with other records than the log gives"),
         )
+    }
+
+    /// The group can bear the next loss, if it has recovered from the last.
+    pub(crate) fn tend(&mut self, world: &World) {
+        if self.voters.1.len() >= 3
+            && self
+                .harmed_at
+                .is_some_and(|index| self.weakness(index + 1, world).is_none())
+        {
+            self.harmed_at = None;
+        }
+    }
+
+    pub(crate) fn on_harm(&mut self) {
+        self.harmed_at = Some(self.log.len() as u64);
     }
 
     /// Why the group is not at full strength, which means that the voters are the replicas, are caught up, and know
@@ -204,7 +233,7 @@ impl Members {
         let is_sound =
             |copy: MemberView| copy.is_caught_up && copy.is_voter && copy.committed >= index.max(self.voters.0);
         let is_weak = |host: &usize| {
-            let view = view(*host, world).filter(|view| view.voters.len() == replicas.len());
+            let view = view(*host, self.group(), world).filter(|view| view.voters.len() == replicas.len());
             world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)
         };
         let weak = replicas.iter().map(|replica| world.index_of(*replica)).find(is_weak);

@@ -10,15 +10,18 @@ mod order;
 pub(crate) mod plan;
 mod replay;
 mod shown;
+pub mod split;
 mod strikes;
 pub mod tables;
 mod tracker;
 mod workload;
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use torc_core::base::id::BucketId;
+use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster::group_view::GroupView;
+use torc_core::model::key::RecordKey;
 
 use crate::checkers::{Violation, bounds, damage, moving};
 use crate::consistent::call::Call;
@@ -46,18 +49,21 @@ const STEPS_MAX: u64 = 1_000_000;
 struct Run<W> {
     world: World,
     clients: W,
+    /// Of the bucket's first group.
     members: Members,
+    /// Of its others.
+    siblings: BTreeMap<GroupId, Members>,
     faults: Faults,
     operator: Operator,
     rng: Rng,
     ambushes: Vec<strikes::Moment>,
-    /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
-    harmed_at: Option<u64>,
 }
 
 pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
     if world.setup.has_tables() {
         run_with::<tables::Clients>(plan, world, tells_trace)
+    } else if world.setup.is_split() {
+        run_with::<split::Clients>(plan, world, tells_trace)
     } else {
         run_with::<clients::Clients>(plan, world, tells_trace)
     }
@@ -76,20 +82,26 @@ fn run_with<W: Workload>(plan: &GroupPlan, mut world: World, tells_trace: bool) 
         operator: Operator::new(&mut world, until_us),
         rng: Rng::new(world.setup.seed, STREAM),
         ambushes: Vec::new(),
-        harmed_at: Some(0),
+        siblings: BTreeMap::new(),
         world,
     };
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
-    let views = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", view(host, &run.world)));
-    let lines = run.clients.calls().iter().map(Call::to_string).chain(views);
+    let groups = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", views(host, &run.world)));
+    let lines = run.clients.calls().iter().map(Call::to_string).chain(groups);
     let trace = tells_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
     Report::of(&run.world, ended, trace.into_iter().collect())
 }
 
-/// The group as a running host sees it.
-fn view(host: usize, world: &World) -> Option<GroupView> {
-    let mut views = world.hosts[host].node.as_ref()?.groups().into_iter();
-    views.find(|view| view.bucket == world.setup.called_bucket())
+/// The bucket's groups as a host sees them; none if it is down.
+fn views(host: usize, world: &World) -> Vec<GroupView> {
+    let views = world.hosts[host].node.iter().flat_map(|node| node.groups());
+    views
+        .filter(|view| view.bucket == world.setup.called_bucket())
+        .collect()
+}
+
+fn view(host: usize, group: GroupId, world: &World) -> Option<GroupView> {
+    views(host, world).into_iter().find(|view| view.id == group)
 }
 
 impl<W: Workload> Run<W> {
@@ -128,22 +140,49 @@ impl<W: Workload> Run<W> {
         Ok(())
     }
 
+    fn groups(&self) -> impl Iterator<Item = &Members> {
+        [&self.members].into_iter().chain(self.siblings.values())
+    }
+
+    fn groups_mut(&mut self) -> impl Iterator<Item = &mut Members> {
+        [&mut self.members].into_iter().chain(self.siblings.values_mut())
+    }
+
+    /// True if the loss of a disk could cost some group its majority.
+    fn is_harmed(&self) -> bool {
+        self.groups().any(|members| members.harmed_at.is_some()) || self.world.ring.cluster().splits().next().is_some()
+    }
+
     fn tend(&mut self) {
         self.operator.tend(&mut self.world);
-        let (members, world) = (&self.members, &self.world);
+        let world = &self.world;
         let mut lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
-        if members.voters.1.len() >= 3 && lost.all(|host| world.is_removed(host)) {
-            self.harmed_at
-                .take_if(|index| members.weakness(*index + 1, world).is_none());
+        if lost.all(|host| world.is_removed(host)) {
+            self.members.tend(world);
+            self.siblings.values_mut().for_each(|members| members.tend(world));
         }
     }
 
     /// Checks the effects of the last event.
     fn look(&mut self) -> Result<(), Violation> {
         while let Some(host) = self.world.take_stepped() {
-            if let Some((before, after)) = self.members.check(host, &mut self.world)? {
-                self.on_change(host, before, after);
+            let mut views = BTreeMap::from_iter(views(host, &self.world).into_iter().map(|view| (view.id, view)));
+            for &group in views.keys().filter(|group| **group != self.members.group()) {
+                self.siblings
+                    .entry(group)
+                    .or_insert_with(|| self.members.sibling(group));
             }
+            let mut changes = Vec::new();
+            for members in [&mut self.members].into_iter().chain(self.siblings.values_mut()) {
+                // A node that has restarted may know an older map.
+                let view = views.remove(&members.group());
+                if view.is_some() || !self.world.setup.is_split() {
+                    changes.extend(members.check(host, view, &mut self.world)?);
+                }
+            }
+            changes
+                .into_iter()
+                .for_each(|(before, after)| self.on_change(host, before, after));
             self.interrupt_clearing(host);
         }
         for happening in std::mem::take(&mut self.world.happenings) {
@@ -171,12 +210,12 @@ impl<W: Workload> Run<W> {
         if self.members.log.is_empty() {
             W::found(self, hosts[0])?;
         }
-        self.check_rest()?;
+        self.groups().try_for_each(|members| self.check_rest(members))?;
         W::judge(self, &hosts)
     }
 
-    fn check_rest(&self) -> Result<(), Violation> {
-        let (members, world) = (&self.members, &self.world);
+    fn check_rest(&self, members: &Members) -> Result<(), Violation> {
+        let world = &self.world;
         let unrest = members
             .weakness(members.log.len() as u64, world)
             .or_else(|| moving::unrest(world));
@@ -193,11 +232,12 @@ impl<W: Workload> Run<W> {
                 .logs
                 .get(&members.group())
                 .is_some_and(|log| !log.head.is_empty() || !log.entries.is_empty());
-            match view(host, world).and_then(|view| view.copy) {
+            let is_own = |key: &RecordKey| GroupId::of(key.bucket()) == members.group() || !world.setup.is_split();
+            match view(host, members.group(), world).and_then(|view| view.copy) {
                 Some(copy) if is_voter && copy.stored == copy.last => {
                     members.check_records(host, copy.stored, world)?
                 }
-                None if !has_log && disk.applied().is_empty() => {}
+                None if !has_log && !disk.applied().keys().any(is_own) => {}
                 _ if is_voter => return Violation::new("rest", format!("host {host} has not applied its log")),
                 _ => return Violation::new("rest", format!("host {host} is no replica, and keeps a log or records")),
             }

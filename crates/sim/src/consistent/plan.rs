@@ -1,11 +1,12 @@
 //! The random parameters that a seed draws for the simulation of a consistent bucket.
 
 use torc_core::base::id::BucketId;
+use torc_core::base::limits::GROUP_BYTES_MAX;
 use torc_core::consistent::Budget;
 use torc_core::model::bucket::{Bucket, POOL_ID};
 
 use crate::consistent::model::DRIFT_PPM_MAX;
-use crate::consistent::{BUCKET, tables};
+use crate::consistent::{BUCKET, split, tables};
 use crate::rng::Rng;
 use crate::setup::changes::{Action, RingPlan};
 use crate::setup::{FaultKind, Setup, draw_network};
@@ -13,6 +14,7 @@ use crate::setup::{FaultKind, Setup, draw_network};
 const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
 const STALE_STREAM: u64 = 4_041;
+const SPLIT_STREAM: u64 = 4_044;
 
 /// What only these runs have.
 #[derive(Clone, Debug)]
@@ -32,6 +34,8 @@ pub struct GroupPlan {
     pub reads: u64,
     /// Of those, the ones that ask to be stale.
     pub stale_reads: u64,
+    /// A split bucket's groups are split at a sixteenth of this.
+    pub group_bytes_max: u64,
 }
 
 impl Setup {
@@ -77,10 +81,26 @@ impl Setup {
             first_call_us: rng.pick(&[0, 0, 1_000_000, 3_000_000]),
             reads: rng.pick(&[20, 40, 80]),
             stale_reads: Rng::new(self.seed, STALE_STREAM).pick(&[0, 0, 0, 70]),
+            group_bytes_max: GROUP_BYTES_MAX,
         });
+        if self.is_split() {
+            self.make_split(&mut Rng::new(self.seed, SPLIT_STREAM));
+        }
         if has_losses && rng.percent(10) {
             self.lose_disk_after_disk(rng);
         }
+    }
+
+    /// The bucket begins with some groups, or they come from splits as it grows, or both.
+    fn make_split(&mut self, rng: &mut Rng) {
+        let plan = self.group.as_mut().expect("it was just drawn");
+        self.buckets[0].groups = rng.pick(&[1, 1, 2, 2, 3, 4]);
+        plan.group_bytes_max = 16 * rng.pick(&[300, 600, 1_500, 4_000]);
+        plan.page_records_max = rng.pick(&[7, 20, u32::MAX]);
+        self.partitions = rng.pick(&[1, 2, 4]);
+        self.hostile_us = self.hostile_us.min(16_000_000);
+        self.load.keys = rng.pick(&[2, 4, 8]);
+        self.load.think_us_max = rng.pick(&[100_000, 500_000, 2_000_000]);
     }
 
     /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped
@@ -99,7 +119,13 @@ impl Setup {
     /// True if clients call the pool. It begins with the replicas of the bucket that the setup names.
     #[must_use]
     pub(crate) fn has_tables(&self) -> bool {
-        self.seed >= tables::SEEDS_FROM
+        (tables::SEEDS_FROM..split::SEEDS_FROM).contains(&self.seed)
+    }
+
+    /// True if the bucket may have several groups.
+    #[must_use]
+    pub(crate) fn is_split(&self) -> bool {
+        self.seed >= split::SEEDS_FROM
     }
 
     /// The consistent bucket that clients call.

@@ -6,6 +6,7 @@
 
 use torc_core::cluster::group_view::MemberView;
 
+use crate::consistent::members::Members;
 use crate::consistent::workload::Workload;
 use crate::consistent::{Run, view};
 use crate::setup::FaultKind;
@@ -58,7 +59,7 @@ impl<W: Workload> Run<W> {
     /// The operator does its next action, which may be to lose a node.
     pub(super) fn change_ring(&mut self) {
         let wanted: Vec<usize> = self.world.standing(Standing::Wanted).collect();
-        self.operator.may_lose = self.harmed_at.is_none();
+        self.operator.may_lose = !self.is_harmed();
         self.operator.change_ring(&mut self.world);
         if let Some(host) = wanted
             .into_iter()
@@ -82,7 +83,18 @@ impl<W: Workload> Run<W> {
     }
 
     fn leader(&self) -> Option<usize> {
-        let leadership = |host| Some((view(host, &self.world)?.copy.filter(|copy| copy.is_leading)?.term, host));
+        // Faults aim at one group after another.
+        let turn = (self.world.now_us / 100_000) as usize % (1 + self.siblings.len());
+        let group = self.groups().nth(turn)?.group();
+        let leadership = |host| {
+            Some((
+                view(host, group, &self.world)?
+                    .copy
+                    .filter(|copy| copy.is_leading)?
+                    .term,
+                host,
+            ))
+        };
         (0..self.world.hosts.len())
             .filter_map(leadership)
             .max()
@@ -95,7 +107,7 @@ impl<W: Workload> Run<W> {
             self.rng.log_between(1_000, 6_000_000),
         );
         match kind {
-            FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.harmed_at.is_some() => {}
+            FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.is_harmed() => {}
             FaultKind::Wipe if self.world.hosts[host].node.is_some() && self.world.is_ring_known_beside(host) => {
                 self.world.kill(host, Death::Wipe, down_us);
                 self.note_loss(host);
@@ -152,7 +164,7 @@ impl<W: Workload> Run<W> {
             self.world.trace.event(self.world.now_us, host, || {
                 format!("has damage from {first:?} to {last:?}")
             });
-            self.harmed_at = Some(self.members.log.len() as u64);
+            self.groups_mut().for_each(Members::on_harm);
             if self.rng.percent(60) {
                 self.world.scrub(host);
             }
@@ -160,7 +172,8 @@ impl<W: Workload> Run<W> {
     }
 
     fn note_loss(&mut self, host: usize) {
-        self.members.on_loss(host, self.world.hosts[host].id);
-        self.harmed_at = Some(self.members.log.len() as u64);
+        let node = self.world.hosts[host].id;
+        self.groups_mut().for_each(|members| members.on_loss(host, node));
+        self.groups_mut().for_each(Members::on_harm);
     }
 }

@@ -286,7 +286,7 @@ impl Setup {
             compares_late: false,
             contexts,
         };
-        if seed >= access::SEEDS_FROM && !setup.has_tables() {
+        if (access::SEEDS_FROM..consistent::tables::SEEDS_FROM).contains(&seed) {
             setup.make_about_access();
             return setup;
         }

@@ -61,6 +61,8 @@ impl World {
         let mut languages = torc_txn::Languages::from(torc_redis::Redis::default());
         if self.setup.has_tables() {
             languages = languages.with(crate::consistent::tables::Journaling);
+        } else if self.setup.is_split() {
+            languages = torc_txn::Languages::default().with(crate::consistent::split::Lists);
         }
         let mut node = Node::new(
             seed,
@@ -84,6 +86,7 @@ impl World {
         node.set_short_answer_bytes(self.setup.short_answer_bytes);
         if let Some(plan) = &self.setup.group {
             node.set_group_budget(plan.budget);
+            node.set_group_bytes_max(plan.group_bytes_max);
         }
         let deadline = node.next_deadline();
         this.is_closed = node.ring().epoch().number < this.ring_awaited;

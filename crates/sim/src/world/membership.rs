@@ -44,7 +44,7 @@ fn member(host: usize, setup: &Setup) -> Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
         // Neighbours are in different racks, also those of one data centre.
         rack: format!("r{}", number / dcs % 3).into(),
-        features: if setup.has_tables() {
+        features: if setup.has_tables() || setup.is_split() {
             features::ALL
         } else {
             features::FEED

@@ -1,7 +1,7 @@
 //! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups
 //! or workloads gives them other runs: then they are only seeds among others.
 
-use torc_sim::consistent::{SEEDS_FROM, tables};
+use torc_sim::consistent::{SEEDS_FROM, split, tables};
 use torc_sim::run::run;
 
 fn is_clean(seed: u64) {
@@ -307,4 +307,16 @@ fn writes_that_are_refused_or_kept_waiting_break_no_promise() {
     for seeds in torc_sim::setup::delays::BACKLOG_SEEDS {
         seeds.take(3).for_each(is_clean);
     }
+}
+
+#[test]
+fn the_first_seeds_about_split_buckets_are_clean() {
+    (split::SEEDS_FROM..split::SEEDS_FROM + 20).for_each(is_clean);
+}
+
+/// A transaction that had waited too long for a hot key began again at the end of the queue, until its deadline.
+#[test]
+fn no_transaction_starves() {
+    is_clean(split::SEEDS_FROM + 281);
+    is_clean(split::SEEDS_FROM + 342);
 }

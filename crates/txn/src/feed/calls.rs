@@ -2,6 +2,7 @@
 //! whatever its own language is.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::codec::{Reader, put_bytes, put_number};
 use crate::error::Error;
@@ -40,7 +41,7 @@ pub struct Mark {
 }
 
 /// Why a call was not done. Nothing was written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// The feed has all changes only after this revision.
     TooOld {
@@ -83,7 +84,7 @@ impl Call {
         writer.finish()
     }
 
-    pub(super) fn of(job: &Job) -> Option<Self> {
+    pub(crate) fn of(job: &Job) -> Option<Self> {
         let mut body = job.body();
         let call = match body.byte()? {
             1 => Self::Mark {
@@ -143,7 +144,7 @@ impl Refusal {
         answer(replies, |_| Some(()))
     }
 
-    pub(super) fn encode(self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
         match self {
             Self::TooOld { floor } => put_numbers(out, &[1, floor]),
             Self::TooNew { last } => put_numbers(out, &[2, last]),
@@ -174,7 +175,7 @@ impl Mark {
         Root::decode(&self.root).map_or(0, |root| root.keys)
     }
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_numbers(out, &[self.revision, self.time_ms, self.wall_ms]);
         put_bytes(out, &self.root);
     }
@@ -203,7 +204,7 @@ impl Records {
         })
     }
 
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_numbers(out, &[self.next.revision, self.next.part.into(), self.is_last.into()]);
         for (name, value) in self.records.iter().map(Record::stored) {
             put_write(out, &name, Some(&value));
@@ -223,7 +224,7 @@ pub(super) fn page_of(replies: &Replies) -> Result<Page, Refusal> {
     })
 }
 
-pub(super) fn encode_page(page: &Page, out: &mut Vec<u8>) {
+pub(crate) fn encode_page(page: &Page, out: &mut Vec<u8>) {
     put_bytes(out, page.next.as_deref().unwrap_or_default());
     for (name, value) in &page.records {
         put_write(out, name, Some(value));

@@ -54,6 +54,14 @@ impl Payload {
     }
 }
 
+/// A payload of one entry, changed to say that the next record has more of it.
+pub(crate) fn continued(payload: &Bytes) -> Option<Bytes> {
+    let root_bytes = Payload::decode(payload)?.root.len();
+    let mut changed = payload.to_vec();
+    *changed.get_mut(payload.len().checked_sub(root_bytes + 2)?)? |= CONTINUES;
+    Some(changed.into())
+}
+
 #[inline]
 pub fn put_write(out: &mut Vec<u8>, name: &[u8], value: Option<&[u8]>) {
     put_bytes(out, name);

@@ -20,7 +20,7 @@ use crate::tx::{State, Tx};
 pub const FEED_LANGUAGE: LanguageId = LanguageId(0x7f);
 /// A restored bucket's revisions begin so far above the backup's: a month of 100,000 writes a second, which its
 /// original may have taken since.
-const RESTORE_STEP: u64 = 1 << 38;
+pub(crate) const RESTORE_STEP: u64 = 1 << 38;
 
 pub(crate) struct FeedLanguage;
 
@@ -33,7 +33,8 @@ impl Language for FeedLanguage {
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
         let mut reply = vec![0];
-        let done = match Call::of(job).ok_or(Error::Malformed)? {
+        // The caller's node reads a split bucket group by group.
+        let done = match Call::of(job).filter(|_| !tx.is_split()).ok_or(Error::Malformed)? {
             Call::Mark { kept_ms } => mark(&tx, kept_ms).await.map(|mark| mark.encode(&mut reply)),
             Call::Read(from) => read(&tx, from, &mut reply).await,
             Call::Page(from) => {
@@ -59,17 +60,7 @@ impl Language for FeedLanguage {
 
 async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
     let moment = tx.moment();
-    if kept_ms > 0 {
-        if !tx.state().root.feed.is_on() {
-            tx.open_topic(Topic::BUCKET).await?;
-        }
-        let feed = &mut tx.state().root.feed;
-        // A reader that needs less takes nothing from one that needs more.
-        let until_ms = moment.time_ms.saturating_add(kept_ms);
-        if until_ms >= feed.until_ms {
-            (feed.kept_ms, feed.until_ms) = (kept_ms, until_ms);
-        }
-    }
+    tx.keep_feed(kept_ms, tx.last_revision()).await?;
     let root = tx.state().root;
     Ok(Mark {
         revision: root.revision,
@@ -81,11 +72,7 @@ async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
 
 async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Result<(), Refusal> {
     let last = tx.last_revision();
-    let Some(topic) = tx.topic(Topic::BUCKET).await?.filter(|topic| topic.closed_ms.is_none()) else {
-        return Err(Refusal::TooOld { floor: last });
-    };
-    // A rescue may have lost changes that a reader has seen.
-    let floor = topic.floor.max(tx.state().revision_min());
+    let floor = tx.feed_floor().await?.ok_or(Refusal::TooOld { floor: last })?;
     if from.revision <= floor {
         return Err(Refusal::TooOld { floor });
     } else if from > Position::after(last) {
@@ -99,7 +86,7 @@ async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Resu
     Ok(())
 }
 
-async fn page(tx: &Tx, from: Name) -> Page {
+pub(crate) async fn page(tx: &Tx, from: Name) -> Page {
     let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
     let Page { mut records, next } = tx.scan(range).await;
     let mut bytes = 0;
@@ -113,7 +100,7 @@ async fn page(tx: &Tx, from: Name) -> Page {
 }
 
 /// False if a repeated or late call must change nothing.
-fn is_due(root: &Root, stage: u64) -> std::result::Result<bool, Refusal> {
+pub(crate) fn is_due(root: &Root, stage: u64) -> std::result::Result<bool, Refusal> {
     match root.restored {
         Restored { stage: 0, .. } if root.keys > 0 || root.flushes > 0 => Err(Refusal::Malformed),
         restored => Ok(stage >= restored.stage || (active(Mutant::LateLoadApplies) && restored.is_loading())),

@@ -16,12 +16,15 @@ mod watcher;
 mod writing;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
+pub(crate) use calls::encode_page;
 pub use calls::{Call, Mark, Refusal};
 pub use copier::{Copied, Copier};
+pub(crate) use entries::continued;
 pub use entries::{Write, put_write, take_write, writes_in};
 pub use language::FEED_LANGUAGE;
-pub(crate) use language::FeedLanguage;
+pub(crate) use language::{FeedLanguage, RESTORE_STEP, is_due, page};
 pub use loader::Loader;
 pub(crate) use trimming::trim;
 pub use watcher::{Change, Commit, Watcher};
@@ -46,13 +49,13 @@ pub(crate) const SIGNAL: Bytes = Bytes::from_static(&[0xfe]);
 /// How long the records of a language's topics are kept, in milliseconds.
 pub const TOPIC_KEPT_MS: u64 = 24 * 3_600_000;
 /// A page ends after so many bytes.
-const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Topic(pub u64);
 
 /// A place in a topic. Clients see only revisions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     pub revision: u64,
     /// Tells apart the records of one revision.
@@ -60,7 +63,7 @@ pub struct Position {
 }
 
 /// One record of a topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub position: Position,
     /// The group's time of its job.
@@ -190,15 +193,39 @@ impl Tx {
     pub async fn new_topic(&self) -> Result<Topic> {
         self.state().root.revision += 1;
         let topic = Topic(self.last_revision());
-        self.open_topic(topic).await?;
+        self.open_topic(topic, topic.0).await?;
         // No record has the next one either, so a reader can begin at it or after it.
         self.state().root.revision += 1;
         Ok(topic)
     }
 
-    /// It has all that is appended under later revisions than the last one.
-    async fn open_topic(&self, topic: Topic) -> Result<()> {
-        let (old, floor) = (self.topic(topic).await?, self.last_revision());
+    /// Turns the bucket's topic on after this revision, or renews it. See [`Call::Mark`].
+    pub(crate) async fn keep_feed(&self, kept_ms: u64, revision: u64) -> Result<()> {
+        if kept_ms == 0 {
+            return Ok(());
+        } else if !self.state().root.feed.is_on() {
+            self.open_topic(Topic::BUCKET, revision).await?;
+        }
+        // A reader that needs less takes nothing from one that needs more.
+        let until_ms = self.moment().time_ms.saturating_add(kept_ms);
+        let feed = &mut self.state().root.feed;
+        if until_ms >= feed.until_ms {
+            (feed.kept_ms, feed.until_ms) = (kept_ms, until_ms);
+        }
+        Ok(())
+    }
+
+    /// The bucket's topic has all changes after this revision; `None` while it is off.
+    pub(crate) async fn feed_floor(&self) -> Result<Option<u64>> {
+        let topic = self.topic(Topic::BUCKET).await?;
+        // A rescue may have lost changes that a reader has seen.
+        let open = topic.filter(|topic| topic.closed_ms.is_none());
+        Ok(open.map(|topic| topic.floor.max(self.state().revision_min())))
+    }
+
+    /// It has all that is appended under later revisions than `floor`.
+    pub(crate) async fn open_topic(&self, topic: Topic, floor: u64) -> Result<()> {
+        let old = self.topic(topic).await?;
         self.state().root.feed.topics += u64::from(old.is_none());
         let swept = old.map_or(floor, |old| old.swept);
         let closed_ms = None;

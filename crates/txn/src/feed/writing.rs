@@ -21,6 +21,8 @@ pub(crate) struct Fed {
     pub bytes: usize,
     /// The last revision before the next entry. A reader may have been told that it has all up to here.
     pub revision: u64,
+    /// The job applies a transaction of several groups, whose records begin here.
+    pub fixed: Option<Position>,
     full: Vec<(Position, Vec<u8>)>,
     open: Vec<u8>,
 }
@@ -30,7 +32,7 @@ impl Fed {
         let revision = self.revision;
         let position = match self.full.last() {
             Some((last, _)) if last.revision == revision => last.next(),
-            _ => Position { revision, part: 0 },
+            _ => self.fixed.unwrap_or(Position { revision, part: 0 }),
         };
         self.open.push(0);
         self.full.push((position, std::mem::take(&mut self.open)));
@@ -43,25 +45,28 @@ impl State {
         let (root, fed) = (&mut self.root, &mut self.draft.fed);
         let writes = self.draft.writes.since(&savepoint.mark);
         let mut writes = writes.filter(|(name, _)| names::is_data(name)).peekable();
-        if writes.peek().is_none() || (active(Mutant::FeedLacksExpiry) && !self.draft.may_write) {
-            return;
-        }
-        if fed.open.len() >= RECORD_BYTES {
-            fed.end_record();
-        }
-        root.revision = root.revision.max(fed.revision + 1);
-        fed.revision = root.revision;
         let flags = if root.flushes == savepoint.root.flushes {
             0
         } else {
             FLUSHES
         };
-        while writes.peek().is_some() {
+        if (writes.peek().is_none() && flags == 0) || (active(Mutant::FeedLacksExpiry) && !self.draft.may_write) {
+            return;
+        }
+        // The records of several groups are merged by their names, so each has one revision.
+        if fed.open.len() >= RECORD_BYTES || (root.is_split && !fed.open.is_empty()) {
+            fed.end_record();
+        }
+        if fed.fixed.is_none() {
+            root.revision = root.revision.max(fed.revision + 1);
+        }
+        fed.revision = fed.fixed.map_or(root.revision, |position| position.revision);
+        loop {
             if fed.open.is_empty() {
                 fed.open = header(self.moment.time_ms, self.moment.wall_ms);
             }
             let before = fed.open.len();
-            put_number(&mut fed.open, root.revision);
+            put_number(&mut fed.open, fed.revision);
             put_number(&mut fed.open, root.generation().into());
             for (name, value) in writes.by_ref() {
                 put_write(&mut fed.open, name, value.map(|value| &value[..]));
@@ -72,9 +77,10 @@ impl State {
             let continues = writes.peek().is_some();
             fed.open.extend([0, flags | if continues { CONTINUES } else { 0 }]);
             fed.bytes += fed.open.len() - before;
-            if continues {
-                fed.end_record();
+            if !continues {
+                return;
             }
+            fed.end_record();
         }
     }
 

@@ -109,6 +109,10 @@ pub async fn delete(tx: &Tx, write: Write<'_>) -> Result<Written> {
 
 /// At most `count` keys of all kinds, in the order of their hashes. `from` is the `next` of the page before.
 pub async fn list(tx: &Tx, count: u32, from: Option<&[u8]>) -> Result<Listing<Bytes>> {
+    if from.is_none() {
+        // A watch begins at the revision of the first page.
+        tx.align_revisions()?;
+    }
     let (mut heads, mut items) = (Heads::new(tx, count, from)?, Vec::new());
     while let Some((key, record)) = heads.next(tx).await? {
         heads.bytes += key.len();

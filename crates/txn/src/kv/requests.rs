@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
-use crate::answers::Answer;
+use crate::answers::{Answer, AnswerKind};
 use crate::codec::{Reader, put_number};
 use crate::error::{Error, Result};
 use crate::job::Replies;
@@ -58,7 +58,7 @@ impl Request {
         let answer = Answer {
             number: self.fingerprint,
             time_ms: tx.moment().time_ms,
-            is_timed_out: false,
+            kind: AnswerKind::Done,
             replies: Replies(replies.into()),
         };
         tx.put(self.name, answer.encode());

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::error::{Error, Result};
 use crate::head::Kind;
 use crate::limits::{ITEM_BYTES, PIPELINE_BYTES, PIPELINE_WORK};
-use crate::tx::Tx;
+use crate::tx::{State, Tx};
 
 impl Tx {
     /// False if the job must not call for a write: its answer is not stored, so it may run twice.
@@ -59,8 +59,9 @@ impl Tx {
     /// True if the job has done so much that it should end, if it can, and let others have their turn.
     #[inline]
     pub fn should_yield(&self) -> bool {
-        let draft = &self.state().draft;
-        draft.replies.len() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK
+        let State { draft, scope, .. } = &*self.state();
+        let is_long = draft.replies.len() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK;
+        is_long || scope.granted().is_some()
     }
 
     /// What so many bytes of writes count towards the job's limits.

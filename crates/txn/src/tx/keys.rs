@@ -8,6 +8,7 @@ use crate::head::{Expiry, Head, Kind};
 use crate::limits::KEY_BYTES_MAX;
 use crate::names::{self, Name};
 use crate::root::GENERATIONS;
+use crate::slots::slot_of;
 use crate::tx::Tx;
 use crate::tx::state::{Traces, cost};
 
@@ -47,9 +48,11 @@ impl Tx {
 
     /// Nothing expires for so long; 0 ends that. While a bucket copies another server with some lag, only that server
     /// knows whether a ttl was extended in time.
-    pub fn hold_expiry(&self, for_ms: u64) {
+    pub fn hold_expiry(&self, for_ms: u64) -> Result<()> {
+        self.need_bucket()?;
         let until_ms = self.moment().time_ms.saturating_add(for_ms);
         self.state().root.expiry_held_until_ms = if for_ms > 0 { until_ms } else { 0 };
+        Ok(())
     }
 
     /// A head for a new key, with the bucket's default ttl.
@@ -118,16 +121,15 @@ impl Tx {
 
     /// Deletes all keys.
     pub fn flush(&self) -> Result<()> {
+        self.need_bucket()?;
         let mut state = self.state();
         if state.root.flushes + 1 >= state.root.flushes_swept + GENERATIONS {
             return Err(Error::FlushesPending { count: GENERATIONS - 1 });
         }
         if state.root.keys > 0 {
             state.discard(None);
-            state.deletions.any = state.revision();
-            state.root.flushes += 1;
-            state.root.keys = 0;
-            state.root.bytes = state.has_size().then_some(0);
+            let (flushes, revision) = (state.root.flushes + 1, state.revision());
+            state.flush_to(flushes, revision);
         }
         Ok(())
     }
@@ -143,8 +145,9 @@ impl Tx {
     }
 
     /// How many keys there are, with expired ones that are not deleted yet.
-    pub fn key_count(&self) -> u64 {
-        self.state().root.keys
+    pub fn key_count(&self) -> Result<u64> {
+        self.need_survey()?;
+        Ok(self.state().own_keys())
     }
 
     /// The start and the end of the heads from a place on. [`names::split_head`] reads their names.
@@ -161,11 +164,20 @@ impl Tx {
         }
     }
 
-    /// An id that has no records.
-    pub fn new_id(&self) -> u64 {
+    /// An id that has no records, for this key and others that [share ids](Tx::shares_ids) with it.
+    pub fn new_id(&self, key: &[u8]) -> u64 {
         let root = &mut self.state().root;
+        if root.is_split {
+            root.revision += 1;
+            return names::id_in(slot_of(key), root.revision);
+        }
         root.id += 1;
         root.id
+    }
+
+    /// True if one key can take over the records under another one's id.
+    pub fn shares_ids(&self, key: &[u8], other: &[u8]) -> bool {
+        !self.is_split() || slot_of(key) == slot_of(other)
     }
 
     /// The name of a record under an id.

@@ -91,7 +91,10 @@ impl Tx {
         if let Some(record) = self.state().draft.last_page.get(&name) {
             return record;
         }
-        let counted = self.state().has_size().then(|| name.clone());
+        if self.is_split() && !self.state().check_read(&name) {
+            self.ask(Err(Error::OutOfReach)).await;
+        }
+        let counted = self.state().counts_bytes().then(|| name.clone());
         match self.ask(Ok(Step::Get(name))).await {
             Given::Record(record) => {
                 if let Some((name, record)) = counted.zip(record.as_ref()) {
@@ -104,9 +107,16 @@ impl Tx {
     }
 
     /// A page as it was before the job.
-    async fn load_page(&self, range: Range) -> Page {
-        match self.ask(Ok(Step::Scan(range))).await {
-            Given::Page(page) => {
+    async fn load_page(&self, mut range: Range) -> Page {
+        let cut_at = self.state().cut_to_reach(&mut range);
+        let wanted = if self.state().draft.obstacle.is_some() {
+            Err(Error::OutOfReach)
+        } else {
+            Ok(Step::Scan(range))
+        };
+        match self.ask(wanted).await {
+            Given::Page(mut page) => {
+                page.next = page.next.or(cut_at);
                 let mut state = self.state();
                 page.records
                     .iter()
@@ -143,11 +153,11 @@ impl Tx {
     }
 
     pub fn put(&self, name: Name, value: Bytes) {
-        self.state().draft.write(name, Some(value));
+        self.state().write(name, Some(value));
     }
 
     pub fn delete(&self, name: Name) {
-        self.state().draft.write(name, None);
+        self.state().write(name, None);
     }
 
     /// Counts about so many microseconds of work, and pauses if that is due.
@@ -176,10 +186,13 @@ impl Tx {
     fn check_writes(&self) -> Result<()> {
         let state = self.state();
         let bytes_max = state.moment.limits.writes_bytes;
-        if state.draft.written_bytes() > bytes_max {
-            return Err(Error::WritesTooLarge { bytes_max });
+        if state.draft.obstacle.is_some() {
+            Err(Error::OutOfReach)
+        } else if state.draft.written_bytes() > bytes_max {
+            Err(Error::WritesTooLarge { bytes_max })
+        } else {
+            Ok(())
         }
-        Ok(())
     }
 
     fn ask(&self, wanted: Result<Step>) -> impl Future<Output = Given> {

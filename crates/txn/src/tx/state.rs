@@ -10,6 +10,7 @@ use crate::changed::Changed;
 use crate::events::{Deleted, KeyChange, KeyEvent};
 use crate::eviction::Uses;
 use crate::feed::Fed;
+use crate::groups::{Obstacle, Scope};
 use crate::head::Head;
 use crate::limits::ITEM_BYTES;
 use crate::names::{self, Name};
@@ -36,6 +37,7 @@ pub(crate) struct State {
     /// The topic that the sweep trims next, and when it has begun to rest, or 0.
     pub trimming: (u64, u64),
     pub memos: Vec<Rc<dyn Any>>,
+    pub scope: Scope,
     pub moment: Moment,
     pub draft: Draft,
 }
@@ -77,6 +79,16 @@ pub(crate) struct Draft {
     pub work: usize,
     pub work_at_pause: usize,
     pub draws: u64,
+    /// In a split bucket: why it can't go on.
+    pub obstacle: Option<Obstacle>,
+    /// It is the group's own work, which minds slots and locks by itself.
+    pub is_unchecked: bool,
+    pub has_scanned_heads: bool,
+    /// See [`Done`](crate::Done).
+    pub is_provisional: bool,
+    pub wakes_all: bool,
+    /// Signals that stand for no key.
+    pub plain_signals: Vec<Bytes>,
 }
 
 pub(crate) struct Savepoint {
@@ -179,6 +191,9 @@ impl State {
 
     /// An abort will keep all that the job has done up to here.
     pub(crate) fn settle(&mut self) {
+        if self.draft.obstacle.is_some() {
+            return;
+        }
         self.keep_all();
         self.draft.fallback = Some(self.savepoint());
     }
@@ -207,6 +222,7 @@ impl State {
             root,
             stored_root: self.stored_root,
             moment,
+            scope: std::mem::take(&mut self.scope),
             draft: std::mem::take(&mut self.draft),
             ..Self::default()
         };
@@ -261,6 +277,15 @@ impl State {
         } else {
             Bytes::copy_from_slice(&name)
         };
+        self.write(name, record);
+    }
+
+    /// Writes a record, if the job may. Otherwise the job ends before its next reply.
+    #[inline]
+    pub(crate) fn write(&mut self, name: Name, record: Option<Bytes>) {
+        if self.root.is_split {
+            self.check_write(&name);
+        }
         self.draft.write(name, record);
     }
 
@@ -272,33 +297,50 @@ impl State {
     pub(crate) fn remove(&mut self, key: &[u8], traces: Traces, why: KeyChange) {
         self.note_event(key, why, false);
         let revision = self.revision();
-        self.deletions.note(self.root.hash(key), revision);
+        self.deletions.note(self.root.class(key), revision);
         self.root.keys = self.root.keys.saturating_sub(1);
         self.write_head(key, None);
         self.replace_traces(key, traces, Traces::default());
     }
 
     pub(crate) fn replace_traces(&mut self, key: &[u8], old: Traces, new: Traces) {
-        let generation = self.root.generation();
-        if old.expiry_ms != new.expiry_ms {
-            if let Some(at_ms) = old.expiry_ms {
-                self.draft.write(names::expiry(generation, at_ms, key), None);
-            }
-            if let Some(at_ms) = new.expiry_ms {
-                self.draft
-                    .write(names::expiry(generation, at_ms, key), Some(Bytes::new()));
-                self.sweep.on_expiry(at_ms);
-            }
-        }
+        self.replace_expiry(key, old.expiry_ms, new.expiry_ms);
         if let Some(id) = old.id.filter(|_| old.id != new.id) {
             self.discard(Some(id));
         }
     }
 
+    pub(crate) fn replace_expiry(&mut self, key: &[u8], old_ms: Option<u64>, new_ms: Option<u64>) {
+        let generation = self.root.generation();
+        if old_ms != new_ms {
+            if let Some(at_ms) = old_ms {
+                self.draft.write(names::expiry(generation, at_ms, key), None);
+            }
+            if let Some(at_ms) = new_ms {
+                self.draft
+                    .write(names::expiry(generation, at_ms, key), Some(Bytes::new()));
+                self.sweep.on_expiry(at_ms);
+            }
+        }
+    }
+
+    /// Begins a later generation, without keys.
+    pub(crate) fn flush_to(&mut self, flushes: u64, revision: u64) {
+        self.deletions.any = self.deletions.any.max(revision);
+        (self.root.flushes, self.root.keys) = (flushes, 0);
+        self.root.bytes = self.counts_bytes().then_some(0);
+    }
+
     /// Leaves the records under an id to the expiry sweep, or those of the whole generation.
     pub(crate) fn discard(&mut self, id: Option<u64>) {
         let note = Note::new(self.root.generation(), id);
-        self.draft.write(names::note(self.root.notes), Some(note.encode()));
-        self.root.notes += 1;
+        if !self.root.is_split {
+            self.draft.write(names::note(self.root.notes), Some(note.encode()));
+            self.root.notes += 1;
+        } else if let Some(id) = id {
+            let name = names::note_at(self.root.revision, id);
+            self.sweep.on_note(&name);
+            self.draft.write(name, Some(note.encode()));
+        }
     }
 }

@@ -55,6 +55,9 @@ pub struct BucketView {
     /// Which keys it evicts at that size, in the words of Redis's `maxmemory-policy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eviction: Option<String>,
+    /// A split bucket has so many groups at least, and more as it grows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<u16>,
     /// Where the replicas are placed.
     pub placement: PlacementView,
     /// How many items a table or an index has.
@@ -153,6 +156,9 @@ pub struct BucketSettings {
     pub bytes_max: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eviction: Option<String>,
+    /// Makes a new consistent bucket a split one, with so many groups at least. A higher number splits groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementView>,
 }

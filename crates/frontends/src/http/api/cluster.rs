@@ -120,11 +120,17 @@ pub struct GroupView {
     pub has_majority: bool,
 }
 
-/// The Raft group of a consistent bucket.
+/// A Raft group of a consistent bucket.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BucketGroup")]
 pub struct BucketGroupView {
     pub bucket: String,
+    /// In a split bucket: its first and its last slot, such as `0-8191`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slots: Option<String>,
+    /// At the leader of a split bucket's group: the size of its keys, before compression.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
     pub state: GroupState,
     /// The state in words, with advice.
     pub message: String,

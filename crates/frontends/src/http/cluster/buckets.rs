@@ -82,6 +82,9 @@ impl BucketChange {
         if (settings.bytes_max > Some(0) || settings.eviction.is_some()) && !cluster.has_feature(features::KEYSPACE) {
             return Err(Problem::bad_request(Flaw::KeyspaceNotUpgraded.to_string()));
         }
+        if settings.groups > Some(0) && !cluster.has_feature(features::SPLITS) {
+            return Err(Problem::bad_request(Flaw::SplitsNotUpgraded.to_string()));
+        }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,
@@ -152,6 +155,7 @@ impl BucketSettings {
                 bytes_max: self.bytes_max.unwrap_or(old.size.bytes_max),
                 eviction,
             },
+            groups: self.groups.unwrap_or(old.groups),
             ..old.clone()
         })
     }

@@ -183,22 +183,25 @@ fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey
 
 /// The warning for a consistent bucket that can't go on without these members.
 fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Option<String> {
-    cluster.descriptor(GroupId::of(bucket.id))?;
-    let (name, replicas) = (
-        &bucket.name,
-        &cluster.part(cluster.place_of_group(GroupId::of(bucket.id))?)?.replicas,
-    );
-    replicas.iter().find(|replica| removed.contains(replica))?;
     let stays = |replica: &&NodeId| !removed.contains(replica) && !cluster.was_removed(**replica);
-    match replicas.iter().filter(stays).count() {
+    let left_of = |group: GroupId| {
+        cluster.descriptor(group)?;
+        let replicas = &cluster.part(cluster.place_of_group(group)?)?.replicas;
+        replicas.iter().find(|replica| removed.contains(replica))?;
+        Some(replicas.iter().filter(stays).count()).filter(|left| left * 2 <= replicas.len())
+    };
+    let name = &bucket.name;
+    match cluster.all_groups_of(bucket.id).into_iter().filter_map(left_of).min()? {
+        0 if bucket.groups > 0 => Some(format!(
+            "DATA LOSS: a group of bucket '{name}' has no other copy. `torc cluster rescue` starts it empty."
+        )),
         0 => Some(format!(
             "DATA LOSS: bucket '{name}' has no other copy. `torc cluster rescue` starts it empty."
         )),
-        left if left * 2 <= replicas.len() => Some(format!(
+        _ => Some(format!(
             "DATA LOSS is possible: bucket '{name}' loses its majority for good. It answers nothing until `torc \
              cluster rescue`."
         )),
-        _ => None,
     }
 }
 
@@ -221,9 +224,13 @@ impl RescueView {
             Some((name, _, false)) => format!("the INCOMPLETE copy of {name}, which may lack any key or part of one"),
             Some((name, last, true)) => format!("the copy of {name}, which ends at entry {last}"),
         };
-        self.buckets.push(bucket.into());
+        if !self.buckets.iter().any(|other| other == bucket) {
+            self.buckets.push(bucket.into());
+        }
+        let is_split = cluster.bucket_named(bucket).is_some_and(|bucket| bucket.groups > 0);
+        let what = if is_split { "A group of bucket" } else { "Bucket" };
         self.warnings.push(format!(
-            "Bucket '{bucket}' goes on with {from}. Acknowledged writes may be missing: counters may go back, and \
+            "{what} '{bucket}' goes on with {from}. Acknowledged writes may be missing: counters may go back, and \
              locks that are held may be given again. New tokens are greater than all old ones."
         ));
     }

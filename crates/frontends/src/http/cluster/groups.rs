@@ -22,7 +22,13 @@ impl BucketGroupView {
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         matches!(self.state, GroupState::Degraded | GroupState::Stopped)
-            .then(|| format!("bucket '{}' is {}", self.bucket, self.message))
+            .then(|| format!("bucket '{}'{} is {}", self.bucket, self.part(), self.message))
+    }
+
+    /// What follows the bucket's name to tell this group from its others.
+    #[must_use]
+    pub fn part(&self) -> String {
+        (self.slots.as_ref()).map_or_else(String::new, |slots| format!(" (slots {slots})"))
     }
 
     fn of(mut group: GroupView, node: &Node) -> Option<Self> {
@@ -35,6 +41,8 @@ impl BucketGroupView {
         let (state, words) = state_of(&group, &missing, node.id(), cluster);
         Some(Self {
             bucket: node.ring().catalog().bucket(group.bucket)?.label(),
+            slots: group.slots.map(|slots| slots.to_string()),
+            bytes: group.bytes,
             message: format!("{state}: {words}"),
             state,
             leader: group.leader.map(|leader| name_of(cluster, leader)),
@@ -58,7 +66,10 @@ impl BucketGroupView {
 
 fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (GroupState, String) {
     let names = |nodes: &[NodeId]| names_of(cluster, nodes).join(", ");
-    if !group.is_founded {
+    if group.is_filling && group.leader.is_some() == group.is_founded && missing.is_empty() {
+        let words = format!("a split is copying these slots to {}", names(&group.replicas));
+        return (GroupState::Changing, words);
+    } else if !group.is_founded {
         return (
             GroupState::Unused,
             format!("its first request founds a group on {}", names(&group.replicas)),
@@ -111,7 +122,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
 
 #[cfg(test)]
 mod tests {
-    use torc_core::base::id::BucketId;
+    use torc_core::base::id::{BucketId, GroupId};
     use torc_core::cluster::{ChangeRequest, Member, Survey};
     use torc_core::model::bucket::Bucket;
 
@@ -128,6 +139,9 @@ mod tests {
         let preview = change_request.preview(&Cluster::found(7, 16, members.into(), Bucket::initial()), &survey);
         let group = GroupView {
             bucket: BucketId(3),
+            id: GroupId(3),
+            slots: None,
+            is_filling: false,
             is_founded: true,
             replicas: [1, 2, 3].map(NodeId).into(),
             leader: Some(NodeId(1)),
@@ -136,6 +150,8 @@ mod tests {
             calls: 0,
             waiters: 0,
             proposals: 0,
+            bytes: None,
+            locks: 0,
         };
         let (_, words) = state_of(&group, &[], NodeId(4), &preview.expect("n3 is dead").after);
         assert_eq!(words, "n1 leads; voters n1, n2; no node has taken the place of n3 yet");

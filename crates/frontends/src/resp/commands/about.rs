@@ -2,7 +2,8 @@
 
 use crate::resp::access;
 use crate::resp::call::{Call, Plan};
-use crate::resp::key_places::{are_movable, key_places};
+use torc_redis::{are_movable, key_places};
+
 use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, SECURED, WRITE};
@@ -136,7 +137,8 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
     if !spec.takes(args.len()) {
         return Err(Refused::of("ERR Invalid number of arguments specified for command"));
     }
-    let places = key_places(spec, args).ok_or(Refused::of("ERR Invalid arguments specified for command"))?;
+    let places = key_places(spec.name, spec.keys, &Vec::from_iter(args.words()))
+        .ok_or(Refused::of("ERR Invalid arguments specified for command"))?;
     if places.is_empty() && !are_movable(spec.name) {
         return Err(Refused::of("ERR The command has no key arguments"));
     }

@@ -2,6 +2,8 @@
 //! primary has all slots. So clients learn every address, and count nothing twice. An unreachable node is left out:
 //! Lettuce keeps commands for a node as long as it is listed.
 
+use torc_txn::slots::{SLOTS, slot_of};
+
 use std::sync::Arc;
 
 use crate::resp::call::{Call, Plan};
@@ -9,7 +11,6 @@ use crate::resp::discovery::{Discovery, RedisNode};
 use crate::resp::refused::Refused;
 use crate::resp::writer::Writer;
 
-const SLOTS: u16 = 16_384;
 const HELP: &[&str] = &["CLUSTER (SLOTS|SHARDS|NODES|INFO|MYID)", "CLUSTER KEYSLOT <key>"];
 
 /// Some clients turn into cluster clients as soon as CLUSTER answers, and then refuse commands across slots.
@@ -138,18 +139,4 @@ fn lines_of(nodes: &[RedisNode]) -> String {
         }
     };
     nodes.iter().enumerate().map(line).collect()
-}
-
-/// The hash slot, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between its
-/// first braces.
-fn slot_of(key: &[u8]) -> u16 {
-    let after_brace = key.splitn(2, |byte| *byte == b'{').nth(1);
-    let tag = after_brace.and_then(|rest| Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]));
-    let mut sum = 0_u16;
-    for &byte in tag.filter(|tag| !tag.is_empty()).unwrap_or(key) {
-        let mixed = (sum >> 8) ^ u16::from(byte);
-        let mixed = mixed ^ (mixed >> 4);
-        sum = (sum << 8) ^ (mixed << 12) ^ (mixed << 5) ^ mixed;
-    }
-    sum % SLOTS
 }

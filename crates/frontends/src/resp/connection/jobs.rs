@@ -304,9 +304,20 @@ impl Connection {
                 });
             }
             (Purpose::Watch(keys), Reply::Integer(revision)) => {
-                self.session
-                    .watches
-                    .add(run.bucket, keys.args(), revision.cast_unsigned());
+                let revisions = std::iter::repeat(revision.cast_unsigned());
+                self.session.watches.add(run.bucket, keys.args(), revisions);
+                Writer { out, protocol }.ok();
+            }
+            // The groups of a split bucket have revisions of their own.
+            (Purpose::Watch(keys), Reply::Array(revisions)) if revisions.len() + 1 == keys.args().len() => {
+                let revision = |reply: &Reply| {
+                    if let Reply::Integer(it) = reply {
+                        it.cast_unsigned()
+                    } else {
+                        0
+                    }
+                };
+                (self.session.watches).add(run.bucket, keys.args(), revisions.iter().map(revision));
                 Writer { out, protocol }.ok();
             }
             (Purpose::Watch(_), error) => {

@@ -7,7 +7,6 @@ use crate::resp::answer::Answer;
 use crate::resp::args::Args;
 use crate::resp::call::Plan;
 use crate::resp::host::Host;
-use crate::resp::key_places::key_places;
 use crate::resp::table::{CommandSpec, READ, SCRIPT, WRITE};
 use crate::resp::writer::{Protocol, Writer};
 
@@ -30,7 +29,8 @@ impl Connection {
         tracking.see(host.catalog());
         let is_read = (spec.has(READ) || spec.has(SCRIPT)) && tracking.tracks_next_read();
         let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
-        let places = is_noted.then(|| key_places(spec, args)).flatten().unwrap_or_default();
+        let places = is_noted.then(|| torc_redis::key_places(spec.name, spec.keys, &Vec::from_iter(args.words())));
+        let places = places.flatten().unwrap_or_default();
         tracking.note(bucket, places.iter().map(|place| args.at(*place)), is_read);
         if is_read && !places.is_empty() {
             self.follow_bucket(host);

@@ -187,8 +187,9 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
     // A bucket that was left out may have found a leader by itself.
     for bucket in agreed.buckets.iter().filter(|bucket| !done.buckets.contains(bucket)) {
         if session
-            .group_of(bucket)?
-            .is_some_and(|group| group.state == GroupState::Stopped)
+            .groups_of(bucket)?
+            .iter()
+            .any(|group| group.state == GroupState::Stopped)
         {
             let text =
                 format!("bucket '{bucket}' is still stopped; fix what the warning names, and run the rescue again");

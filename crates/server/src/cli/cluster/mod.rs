@@ -14,6 +14,7 @@ use super::consent::Consent;
 use super::failure::Failure;
 use change::ChangeArgs;
 pub use change::{plan, shared_buckets};
+pub use status::group_sizes;
 use wait::WaitArgs;
 
 /// `torc cluster`.

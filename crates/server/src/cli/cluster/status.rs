@@ -1,5 +1,6 @@
 //! `torc cluster status`: the nodes as one of them sees them.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -34,8 +35,7 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     ));
     let reports = Reports::gather(&cluster, &members);
     print_line(&table(&cluster, &reports));
-    let used = cluster.groups.iter().filter(|group| group.state != GroupState::Unused);
-    for line in used.map(group_line).chain(work(&cluster, &reports)) {
+    for line in group_lines(&cluster.groups).into_iter().chain(work(&cluster, &reports)) {
         say(&line);
     }
     let BucketsView { buckets, pool, .. } = session.read("/v1/buckets")?;
@@ -54,7 +54,48 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
 }
 
 pub(super) fn group_line(group: &BucketGroupView) -> String {
-    format!("Bucket {} is {}", group.bucket, group.message)
+    format!("Bucket {}{} is {}", group.bucket, group.part(), group.message)
+}
+
+/// A split bucket has one line for all its groups that serve.
+fn group_lines(groups: &[BucketGroupView]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for groups in groups.chunk_by(|a, b| a.bucket == b.bucket) {
+        let is_summed = |group: &&BucketGroupView| group.slots.is_some() && group.state == GroupState::Serving;
+        let mut led = BTreeMap::<&str, usize>::new();
+        for leader in groups
+            .iter()
+            .filter(is_summed)
+            .filter_map(|group| group.leader.as_deref())
+        {
+            *led.entry(leader).or_default() += 1;
+        }
+        if !led.is_empty() {
+            let (bucket, count) = (&groups[0].bucket, led.values().sum::<usize>());
+            let leaders = Vec::from_iter(led.iter().map(|(node, count)| format!("{node} leads {count}")));
+            lines.push(format!(
+                "Bucket {bucket} is serving in {count} of {} groups: {}",
+                groups.len(),
+                leaders.join(", ")
+            ));
+        }
+        let others = groups
+            .iter()
+            .filter(|group| !is_summed(group) && group.state != GroupState::Unused);
+        lines.extend(others.map(group_line));
+    }
+    lines
+}
+
+/// The sizes of a split bucket's groups, by their slots. Only their leaders know them.
+pub fn group_sizes(bucket: &str, session: &mut Session) -> Result<BTreeMap<String, u64>, Failure> {
+    let cluster = session.cluster()?;
+    let members = Members::of(session);
+    let views = alive(&cluster).filter_map(|node| members.read::<ClusterView>(node, "/v1/cluster").ok());
+    let groups = views
+        .flat_map(|view| view.groups)
+        .filter(|group| group.bucket == bucket);
+    Ok(groups.filter_map(|group| group.slots.zip(group.bytes)).collect())
 }
 
 /// Only voters know who leads.

@@ -153,8 +153,28 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             let events = torc_redis::notifications::events_text(*events);
             tracing::info!(entry, events, "keyspace notifications are set");
         }
+        Command::Split { group, first } => {
+            let bucket = ring
+                .cluster()
+                .bucket_of(*group)
+                .and_then(|bucket| ring.catalog().bucket(bucket));
+            let bucket = bucket.map(|bucket| &*bucket.name);
+            tracing::info!(entry, bucket, at_slot = first, "a group has grown, and is to be split");
+        }
+        Command::SplitDone(group) => {
+            let group = ring.cluster().slot_group(*group);
+            let bucket = group.and_then(|group| ring.catalog().bucket(group.bucket));
+            let (bucket, slots) = (
+                bucket.map(|bucket| &*bucket.name),
+                group.map(|group| group.slots.to_string()),
+            );
+            tracing::info!(entry, bucket, slots, "a new group has taken over its slots");
+        }
         Command::Found { group, after, voters } => {
-            let bucket = group.bucket().and_then(|bucket| ring.catalog().bucket(bucket));
+            let bucket = ring
+                .cluster()
+                .bucket_of(*group)
+                .and_then(|bucket| ring.catalog().bucket(bucket));
             let bucket = bucket.map(|bucket| &*bucket.name);
             let voters = Vec::from_iter(voters.iter().map(|member_id| name(&member_id.node)));
             let voters = voters.join(", ");

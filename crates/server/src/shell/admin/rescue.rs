@@ -123,7 +123,7 @@ fn verdicts(node: &Node) -> Verdicts {
     let verdicts = node.groups().into_iter().filter_map(|group| {
         let (bucket, verdict) = (
             node.ring().catalog().bucket(group.bucket)?,
-            node.bucket_rescue(group.bucket),
+            node.bucket_rescue(group.id),
         );
         let is_stopped = group.is_founded && group.leader.is_none();
         (is_stopped || verdict.is_ok()).then(|| (bucket.name.clone(), verdict))

@@ -8,7 +8,7 @@ use crate::shell::metrics::exposition::Exposition;
 type Measure = fn(&GroupView, MemberView, &Node) -> u64;
 
 #[rustfmt::skip]
-const GAUGES: [(&str, &str, Measure); 9] = [
+const GAUGES: [(&str, &str, Measure); 11] = [
     ("torc_raft_has_leader", "1 if this node reaches a leader", |group, _, _| group.leader.is_some().into()),
     ("torc_raft_voters", "Voters of the group", |group, _, _| group.voters.len() as u64),
     ("torc_raft_voters_missing", "Voters that this node can't reach", missing),
@@ -18,6 +18,8 @@ const GAUGES: [(&str, &str, Measure); 9] = [
     ("torc_raft_stored_index", "The last entry that this node's records show", |_, copy, _| copy.stored),
     ("torc_raft_log_bytes", "Bytes of entries in memory", |_, copy, _| copy.log_bytes),
     ("torc_raft_waiters", "Blocking commands that wait at this leader", |group, _, _| group.waiters as u64),
+    ("torc_raft_locks", "Transactions that hold or await locks at this leader", |group, _, _| group.locks as u64),
+    ("torc_raft_bytes", "Size of a split bucket's group, at its leader", |group, _, _| group.bytes.unwrap_or(0)),
 ];
 
 fn missing(group: &GroupView, _: MemberView, node: &Node) -> u64 {
@@ -29,18 +31,21 @@ pub(super) fn groups(node: &Node, exposition: &mut Exposition) {
     let series = |measure: Measure| {
         groups.iter().filter(|group| group.is_founded).filter_map(move |group| {
             let name = node.ring().catalog().bucket(group.bucket)?.label();
-            Some((vec![("bucket", name)], measure(group, group.copy?, node)))
+            // A group keeps its first slot for ever.
+            let slot = group.slots.map(|slots| ("first_slot", slots.first.to_string()));
+            let labels = Vec::from_iter([("bucket", name)].into_iter().chain(slot));
+            Some((labels, measure(group, group.copy?, node)))
         })
     };
     let sum = |measure| series(measure).map(|(_, value)| value).sum::<u64>() as f64;
     exposition.gauge(
         "torc_raft_groups",
-        "Consistent buckets of which this node holds a replica",
+        "Groups of consistent buckets of which this node holds a replica",
         sum(|_, _, _| 1),
     );
     exposition.gauge(
         "torc_raft_leaders",
-        "Consistent buckets that this node leads",
+        "Groups of consistent buckets that this node leads",
         sum(|_, copy, _| copy.is_leading.into()),
     );
     let calls: usize = groups.iter().map(|group| group.calls).sum();
@@ -48,6 +53,11 @@ pub(super) fn groups(node: &Node, exposition: &mut Exposition) {
         "torc_raft_calls",
         "Calls of this node's clients that wait for a leader's answer",
         calls as f64,
+    );
+    exposition.counter(
+        "torc_raft_transactions",
+        "Jobs over several groups that this node has coordinated",
+        node.stats().transactions,
     );
     exposition.counters(
         "torc_raft_proposals",

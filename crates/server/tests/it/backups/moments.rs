@@ -36,6 +36,37 @@ fn money_moves_during_backups_and_the_restored_sum_holds() {
     let target = Target::new();
     let cluster = target.cluster(3, "");
     fill(&cluster[0], 0..3_000, 0);
+    move_money_and_restore(&cluster, |between| format!("latest --until {between}"));
+}
+
+#[test]
+fn so_it_does_while_the_bucket_is_split() {
+    let target = Target::new();
+    let cluster = target.cluster(3, "");
+    cluster.split_strong(2);
+    let mut redis = cluster[0].database(1);
+    for line in [
+        "SET flushed 1",
+        "FLUSHDB",
+        "SET lease 1 EX 9000",
+        "SCRIPT LOAD return(1)",
+    ] {
+        redis.call(line);
+    }
+    run(&cluster, "bucket set strong --groups 4");
+    move_money_and_restore(&cluster, |between| {
+        let line = format!("restore latest --until {between} --bucket strong --as other --yes");
+        assert_has(&refused(&cluster, &line), "comes back only as of a backup");
+        "latest".into()
+    });
+    redis.call("TORC.USE bank2");
+    assert_eq!(redis.call("DBSIZE"), Reply::Integer(ACCOUNTS as i64 + 1));
+    assert!((8_000..=9_000).contains(&redis.call("TTL lease").text().parse().expect("seconds")));
+    assert_eq!(run(&cluster, "bucket show bank2")["groups"], 4);
+}
+
+/// Restores two backups, and what `middle` names for a moment between them.
+fn move_money_and_restore(cluster: &Cluster, middle: impl FnOnce(&str) -> String) {
     let mut redis = cluster[1].database(1);
     let opened = redis.call(&format!(
         "MSET{}",
@@ -59,7 +90,7 @@ fn money_moves_during_backups_and_the_restored_sum_holds() {
             }
         });
         let made =
-            ["backup now --rate 1MiB", "backup now"].map(|line| (torc(&cluster, &format!("--json {line}")), moment()));
+            ["backup now --rate 1MiB", "backup now"].map(|line| (torc(cluster, &format!("--json {line}")), moment()));
         is_over.store(true, Ordering::Relaxed);
         (
             made.each_ref()
@@ -68,11 +99,8 @@ fn money_moves_during_backups_and_the_restored_sum_holds() {
         )
     });
     let mut states = Vec::new();
-    for (at, what) in [&ids[0], &format!("latest --until {between}"), &ids[1]]
-        .into_iter()
-        .enumerate()
-    {
-        run(&cluster, &format!("restore {what} --bucket strong --as bank{at} --yes"));
+    for (at, what) in [&ids[0], &middle(&between), &ids[1]].into_iter().enumerate() {
+        run(cluster, &format!("restore {what} --bucket strong --as bank{at} --yes"));
         states.push(balances(&cluster[2], &format!("bank{at}")));
         assert_eq!(states[at].iter().sum::<i64>(), 100 * ACCOUNTS as i64, "{what}");
     }

@@ -138,6 +138,25 @@ impl Cluster {
         });
     }
 
+    /// Replaces `strong` with a split bucket, and waits for its groups.
+    pub fn split_strong(&self, groups: usize) {
+        self[0].ask("DELETE", "/v1/buckets/strong", &[], b"");
+        let create = format!("bucket create strong --mode consistent --groups {groups}");
+        done(&torc(self, &Vec::from_iter(create.split(' '))));
+        self.await_groups(|count| count == groups);
+    }
+
+    /// Waits until every node that runs sees all groups of `strong` serve, or that its one group is unused.
+    pub fn await_groups(&self, is_enough: impl Fn(usize) -> bool) {
+        eventually("the groups serve", Duration::from_secs(90), || {
+            self.nodes.iter().filter(|node| node.is_running()).all(|node| {
+                let groups = node.groups();
+                let is_settled = |group: &serde_json::Value| group["slots"].is_string() && group["state"] != "changing";
+                is_enough(groups.len()) && groups.iter().all(is_settled)
+            })
+        });
+    }
+
     /// The leader of a consistent bucket and the two other nodes, once all three are sound.
     pub fn roles(&self, bucket: &str) -> [usize; 3] {
         done(&torc(self, &["cluster", "wait", "--timeout", "40"]));

@@ -165,6 +165,12 @@ impl Node {
         rows.iter().map(|row| row[field].clone()).collect()
     }
 
+    /// The groups of `strong`, as this node sees them.
+    pub fn groups(&self) -> Vec<Value> {
+        let all: Vec<Value> = serde_json::from_value(self.json("/v1/status")["groups"].take()).expect("groups");
+        all.into_iter().filter(|group| group["bucket"] == "strong").collect()
+    }
+
     /// Replaces the faults in force; `{}` heals.
     pub fn faults(&self, set: &str) {
         let answer = self.ask("POST", "/v1/faults", &[], set.as_bytes());

@@ -1,10 +1,9 @@
 //! Which words of a command are keys.
 
-use crate::resp::args::Args;
-use crate::resp::table::CommandSpec;
+use crate::word::Word;
 
 /// True if its arguments say where its keys are.
-pub(crate) fn are_movable(name: &str) -> bool {
+pub fn are_movable(name: &str) -> bool {
     matches!(
         name,
         "xread" | "xreadgroup" | "sort" | "georadius" | "georadiusbymember" | "migrate"
@@ -12,23 +11,24 @@ pub(crate) fn are_movable(name: &str) -> bool {
 }
 
 /// The places of the keys in a command that has as many words as its arity promises; `None` if it is malformed.
-pub(crate) fn key_places(spec: &CommandSpec, args: Args<'_>) -> Option<Vec<usize>> {
-    let (words, mut keys) = (args.len(), fixed_keys(spec, args.len()));
-    match spec.name {
+/// `name` and `fixed` are as its row of the table has them.
+pub fn key_places(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec<usize>> {
+    let (words, mut keys) = (args.len(), fixed_keys(fixed, args.len()));
+    match name {
         "xread" | "xreadgroup" => {
             // After STREAMS come as many ids as keys.
-            let options = if spec.name == "xread" { 1 } else { 4 };
-            let first = (options..words).find(|index| args.is(*index, "streams"))? + 1;
+            let options = if name == "xread" { 1 } else { 4 };
+            let first = (options..words).find(|index| args[*index].is("streams"))? + 1;
             (first < words && (words - first).is_multiple_of(2)).then_some(())?;
             keys = (first..first + (words - first) / 2).collect();
         }
         "sort" => keys.extend(target(args, 2, &["store"], &["by", "get"])),
         "georadius" | "georadiusbymember" => keys.extend(target(args, 5, &["store", "storedist"], &[])),
-        "migrate" if args.at(3).is_empty() => {
-            keys = ((6..words).find(|index| args.is(*index, "keys"))? + 1..words).collect()
+        "migrate" if args[3].is_empty() => {
+            keys = ((6..words).find(|index| args[*index].is("keys"))? + 1..words).collect()
         }
         name if let Some(at) = count_at(name) => {
-            let count = usize::try_from(args.integer(at).ok()?)
+            let count = usize::try_from(args[at].integer().ok()?)
                 .ok()
                 .filter(|count| *count < words - at)?;
             keys.retain(|index| *index < at);
@@ -40,24 +40,20 @@ pub(crate) fn key_places(spec: &CommandSpec, args: Args<'_>) -> Option<Vec<usize
 }
 
 /// The key positions that the table knows, in a command of `words` arguments.
-fn fixed_keys(spec: &CommandSpec, words: usize) -> Vec<usize> {
-    let [first, last, step] = <[i8; 3]>::from(spec.keys).map(|place| usize::from(place.unsigned_abs()));
+fn fixed_keys(fixed: (i8, i8, i8), words: usize) -> Vec<usize> {
+    let [first, last, step] = <[i8; 3]>::from(fixed).map(|place| usize::from(place.unsigned_abs()));
     if first == 0 {
         return Vec::new();
     }
-    let last = if spec.keys.1 < 0 {
-        words - last
-    } else {
-        last.min(words - 1)
-    };
+    let last = if fixed.1 < 0 { words - last } else { last.min(words - 1) };
     (first..=last).step_by(step).collect()
 }
 
 /// The position of the key after the last option that stores. The value of one of the `others` may be that word too.
-fn target(args: Args<'_>, mut index: usize, stores: &[&str], others: &[&str]) -> Option<usize> {
+fn target(args: &[&[u8]], mut index: usize, stores: &[&str], others: &[&str]) -> Option<usize> {
     let mut target = None;
     while index + 1 < args.len() {
-        let is_among = |names: &[&str]| names.iter().any(|name| args.is(index, name));
+        let is_among = |names: &[&str]| names.iter().any(|name| args[index].is(name));
         if is_among(stores) {
             target = Some(index + 1);
         }

@@ -1,0 +1,321 @@
+//! The map of each split bucket: which group has which slots, and which splits are ordered. A bucket begins with one
+//! group, and every other comes from a split. Groups never merge.
+//!
+//! A new group gets a free partition whose nodes have the fewest of its bucket's groups, and then moves with that.
+
+use std::collections::BTreeMap;
+
+use torc_txn::slots::{SLOTS, SlotRange};
+
+use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
+use crate::base::limits::GROUPS_MAX;
+use crate::cluster::ring::{Partitions, placement_hash};
+use crate::cluster::{Answer, Cluster, Part, PlacementId, Refusal};
+use crate::model::bucket::Bucket;
+
+/// So many groups of a bucket are split at a time.
+const SPLITS_MAX: usize = 4;
+
+/// A group of a split bucket.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SlotGroup {
+    pub bucket: BucketId,
+    pub slots: SlotRange,
+    /// Of the bucket's placement. Its replicas are the voters.
+    pub partition: PartitionId,
+    /// False while its split is under way. Its slots are its parent's too until then.
+    pub is_serving: bool,
+}
+
+impl Cluster {
+    /// `None` unless it is one of a split bucket.
+    #[must_use]
+    pub fn slot_group(&self, group: GroupId) -> Option<&SlotGroup> {
+        self.slot_groups.get(&group)
+    }
+
+    /// The groups of all split buckets.
+    pub fn slot_groups(&self) -> impl Iterator<Item = (GroupId, &SlotGroup)> {
+        self.slot_groups.iter().map(|(id, group)| (*id, group))
+    }
+
+    /// Those of one bucket; none if it is whole.
+    pub fn groups_of(&self, bucket: BucketId) -> impl Iterator<Item = (GroupId, &SlotGroup)> {
+        self.slot_groups().filter(move |(_, group)| group.bucket == bucket)
+    }
+
+    /// The groups of a consistent bucket, whole or split.
+    #[must_use]
+    pub fn all_groups_of(&self, bucket: BucketId) -> Vec<GroupId> {
+        let later = self.groups_of(bucket).filter(|(_, group)| group.slots.first > 0);
+        [GroupId::of(bucket)]
+            .into_iter()
+            .chain(later.map(|(id, _)| id))
+            .collect()
+    }
+
+    /// The bucket that a group serves, which may be gone.
+    #[must_use]
+    pub fn bucket_of(&self, group: GroupId) -> Option<BucketId> {
+        self.slot_group(group).map(|group| group.bucket).or(group.bucket())
+    }
+
+    /// The splits that are under way: each parent with its child, and the child's first slot.
+    pub fn splits(&self) -> impl Iterator<Item = (GroupId, GroupId, u16)> {
+        let children = self.slot_groups().filter(|(_, child)| !child.is_serving);
+        children.filter_map(|(id, child)| Some((self.parent_of(child)?, id, child.slots.first)))
+    }
+
+    /// Seeds the hash of a split bucket's keys.
+    #[must_use]
+    pub(crate) fn salt_of(&self, bucket: BucketId) -> u64 {
+        self.id.rotate_left(17) ^ u64::from(bucket.0)
+    }
+
+    fn parent_of(&self, child: &SlotGroup) -> Option<GroupId> {
+        let mut groups = self.groups_of(child.bucket);
+        let (id, _) = groups.find(|(_, group)| group.is_serving && group.slots.contains(child.slots.first))?;
+        Some(id)
+    }
+
+    /// The partition that a bucket's name selects.
+    pub(super) fn first_partition(&self, bucket: &Bucket) -> PartitionId {
+        Partitions::new(self.partitions.into()).of_hash(placement_hash(&bucket.name, &[]))
+    }
+
+    /// Orders the next splits of a bucket that has fewer groups than it is set to. The widest go first, in the middle.
+    pub(super) fn grow(&mut self, id: BucketId) {
+        let Some((bucket, _)) = self.buckets.get(&id).filter(|(bucket, _)| bucket.groups > 0) else {
+            return;
+        };
+        let (wanted, partition) = (usize::from(bucket.groups), self.first_partition(bucket));
+        self.slot_groups.entry(GroupId::of(id)).or_insert(SlotGroup {
+            bucket: id,
+            slots: SlotRange::ALL,
+            partition,
+            is_serving: true,
+        });
+        while self.groups_of(id).count() < wanted {
+            let groups = self.after_splits(id);
+            let widest = groups.iter().map(|(_, slots)| slots.len()).max();
+            let mut candidates = groups.iter().filter(|(_, slots)| Some(slots.len()) == widest);
+            if !candidates.any(|(group, slots)| self.add_child(*group, slots.first + slots.len() / 2).is_ok()) {
+                return;
+            }
+        }
+    }
+
+    /// The slots that the groups will have, in order.
+    fn after_splits(&self, bucket: BucketId) -> Vec<(GroupId, SlotRange)> {
+        let firsts = BTreeMap::from_iter(self.groups_of(bucket).map(|(id, group)| (group.slots.first, id)));
+        let ends = firsts.keys().skip(1).chain([&SLOTS]);
+        (firsts
+            .iter()
+            .zip(ends)
+            .map(|((&first, &id), &end)| (id, SlotRange { first, end })))
+        .collect()
+    }
+
+    pub(super) fn order_split(&mut self, index: u64, group: GroupId, first: u16) -> Result<Answer, Refusal> {
+        let bucket = self.slot_group(group).and_then(|group| self.buckets.get(&group.bucket));
+        // A restore fills the groups that there are.
+        bucket.filter(|(bucket, _)| !bucket.is_hidden).ok_or(Refusal::Unknown)?;
+        self.add_child(group, first)?;
+        self.epoch = index;
+        Ok(Answer::Done)
+    }
+
+    fn add_child(&mut self, group: GroupId, first: u16) -> Result<(), Refusal> {
+        let parent = *self.slot_group(group).ok_or(Refusal::Unknown)?;
+        let children = Vec::from_iter(self.groups_of(parent.bucket).filter(|(_, child)| !child.is_serving));
+        let is_busy = children.iter().any(|(_, child)| parent.slots.covers(child.slots));
+        if first <= parent.slots.first || parent.slots.end <= first || self.slot_groups.len() >= GROUPS_MAX.into() {
+            return Err(Refusal::Unsound);
+        } else if is_busy || children.len() >= SPLITS_MAX {
+            return Err(Refusal::Stale);
+        }
+        let child = SlotGroup {
+            slots: SlotRange { first, ..parent.slots },
+            partition: self.emptiest_partition(parent.bucket).ok_or(Refusal::Unknown)?,
+            is_serving: false,
+            ..parent
+        };
+        self.last_bucket += 1;
+        self.slot_groups.insert(GroupId::of(BucketId(self.last_bucket)), child);
+        Ok(())
+    }
+
+    /// How many groups of split buckets each partition of a placement has.
+    pub(super) fn groups_by_partition(&self, placement: PlacementId) -> Vec<usize> {
+        let mut counts = vec![0; self.partitions.into()];
+        let is_there = |group: &&SlotGroup| self.buckets.get(&group.bucket).is_some_and(|it| it.1 == placement);
+        (self.slot_groups.values().filter(is_there)).for_each(|group| counts[usize::from(group.partition.0)] += 1);
+        counts
+    }
+
+    fn emptiest_partition(&self, bucket: BucketId) -> Option<PartitionId> {
+        let placement = self.buckets.get(&bucket)?.1;
+        let (parts, counts) = (
+            &self.placements.get(&placement)?.parts,
+            self.groups_by_partition(placement),
+        );
+        let mut by_node = BTreeMap::<NodeId, usize>::new();
+        for (_, group) in self.groups_of(bucket) {
+            let nodes = parts[usize::from(group.partition.0)].wanted();
+            nodes
+                .into_iter()
+                .for_each(|node| *by_node.entry(node).or_default() += 1);
+        }
+        let load = |part: &Part| -> usize { part.wanted().iter().filter_map(|node| by_node.get(node)).sum() };
+        let emptiest = (0..parts.len()).min_by_key(|at| (counts[*at], load(&parts[*at])))?;
+        Some(PartitionId(emptiest as u16))
+    }
+
+    pub(super) fn end_split(&mut self, index: u64, group: GroupId) -> Result<Answer, Refusal> {
+        let child = *(self.slot_group(group).filter(|child| !child.is_serving)).ok_or(Refusal::Stale)?;
+        let parent = self
+            .parent_of(&child)
+            .and_then(|parent| self.slot_groups.get_mut(&parent));
+        parent.ok_or(Refusal::Unknown)?.slots.end = child.slots.first;
+        let is_serving = true;
+        self.slot_groups.insert(group, SlotGroup { is_serving, ..child });
+        self.grow(child.bucket);
+        self.epoch = index;
+        Ok(Answer::Done)
+    }
+
+    /// For a snapshot: the serving groups of each split bucket share out its slots.
+    pub(super) fn are_maps_sound(&self) -> bool {
+        let is_sound = |(id, group): (GroupId, &SlotGroup)| {
+            let is_split = self
+                .buckets
+                .get(&group.bucket)
+                .is_some_and(|(bucket, _)| bucket.groups > 0);
+            is_split && id.bucket().is_some() && group.slots.is_sound() && group.partition.0 < self.partitions
+        };
+        let is_shared_out = |bucket: &Bucket| {
+            let serving = self.groups_of(bucket.id).filter(|(_, group)| group.is_serving);
+            let ends = BTreeMap::from_iter(serving.map(|(_, group)| (group.slots.first, group.slots.end)));
+            ends.iter()
+                .try_fold(0, |next, (first, end)| (*first == next).then_some(*end))
+                == Some(SLOTS)
+        };
+        let mut split = self.buckets().filter(|(bucket, _)| bucket.groups > 0);
+        self.slot_groups().all(is_sound) && split.all(|(bucket, _)| is_shared_out(bucket))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::features;
+    use crate::cluster::ring::Wanted;
+    use crate::cluster::{Command, Conditions, Flaw, Member, Plan};
+
+    fn created(nodes: usize, features: u64, groups: u16) -> Result<(Cluster, BucketId), Refusal> {
+        let member = |number| Member {
+            features,
+            ..Member::named(&format!("n{number}"))
+        };
+        let mut cluster = Cluster::found(1, 64, (0..nodes).map(member).collect(), Bucket::initial());
+        let bucket = Bucket {
+            groups,
+            ..Bucket::consistent(BucketId(0), "split")
+        };
+        cluster.apply(2, cluster.to_create(bucket, Wanted::Copies(3)))?;
+        Ok((cluster, BucketId(4)))
+    }
+
+    fn apply(cluster: &mut Cluster, command: Command) -> Result<Answer, Refusal> {
+        cluster.apply(cluster.epoch() + 1, command)
+    }
+
+    #[test]
+    fn a_bucket_grows_to_equal_groups_that_are_spread_evenly() {
+        let (mut cluster, bucket) = created(6, features::ALL, 32).unwrap();
+        while let Some((_, child, _)) = { cluster.splits().last() } {
+            assert!(cluster.splits().count() <= SPLITS_MAX && cluster.are_maps_sound());
+            assert_eq!(Cluster::from_bytes(&cluster.to_bytes()).as_ref(), Some(&cluster));
+            apply(&mut cluster, Command::SplitDone(child)).unwrap();
+            assert_eq!(apply(&mut cluster, Command::SplitDone(child)), Err(Refusal::Stale));
+        }
+        let widths = Vec::from_iter(cluster.groups_of(bucket).map(|(_, group)| group.slots.len()));
+        assert_eq!(widths, [512; 32]);
+        for (node, _) in cluster.members() {
+            let parts = cluster
+                .groups_of(bucket)
+                .filter_map(|(id, _)| cluster.part(cluster.place_of_group(id)?));
+            let held = parts.filter(|part| part.replicas.contains(&node)).count();
+            assert!((15..=17).contains(&held), "{node:?} has {held} of 96 replicas");
+        }
+        apply(&mut cluster, Command::Drop(bucket)).unwrap();
+        assert_eq!(cluster.slot_groups().count(), 0);
+    }
+
+    #[test]
+    fn nodes_that_join_get_their_share_of_the_groups() {
+        let (mut cluster, bucket) = created(3, features::ALL, 16).unwrap();
+        while let Some((_, child, _)) = { cluster.splits().last() } {
+            apply(&mut cluster, Command::SplitDone(child)).unwrap();
+        }
+        for number in 4..=6 {
+            let member = Member {
+                features: features::ALL,
+                ..Member::named(&format!("new{number}"))
+            };
+            apply(&mut cluster, Command::Join(NodeId(number), member)).unwrap();
+        }
+        let goals = BTreeMap::from_iter(Plan::new(&cluster, &Conditions::default()).unwrap().goals);
+        let mut held = BTreeMap::<NodeId, usize>::new();
+        for place in cluster
+            .groups_of(bucket)
+            .filter_map(|(id, _)| cluster.place_of_group(id))
+        {
+            let replicas = goals
+                .get(&place)
+                .map_or(&cluster.part(place).unwrap().replicas, |goal| &goal.replicas);
+            replicas.iter().for_each(|node| *held.entry(*node).or_default() += 1);
+        }
+        assert_eq!(Vec::from_iter(held.into_values()), [8; 6]);
+    }
+
+    #[test]
+    fn a_group_has_one_split_at_a_time_and_an_order_counts_once() {
+        let (mut cluster, bucket) = created(3, features::ALL, 1).unwrap();
+        let group = GroupId::of(bucket);
+        let order = |first| Command::Split { group, first };
+        assert_eq!(apply(&mut cluster, order(0)), Err(Refusal::Unsound));
+        assert_eq!(apply(&mut cluster, order(100)), Ok(Answer::Done));
+        assert_eq!(apply(&mut cluster, order(50)), Err(Refusal::Stale));
+        assert_eq!(Vec::from_iter(cluster.splits()), [(group, GroupId(5), 100)]);
+        apply(&mut cluster, Command::SplitDone(GroupId(5))).unwrap();
+        assert_eq!(apply(&mut cluster, order(100)), Err(Refusal::Unsound));
+        let bytes = cluster.to_bytes();
+        let child = cluster.slot_groups[&GroupId(5)].partition.0 as u8;
+        let map = [
+            2,
+            4,
+            4,
+            0,
+            100,
+            cluster.slot_groups[&group].partition.0 as u8,
+            1,
+            5,
+            4,
+            100,
+            0x80,
+            0x80,
+            1,
+            child,
+            1,
+        ];
+        assert_eq!((bytes[0], &bytes[bytes.len() - map.len()..]), (6, &map[..]));
+    }
+
+    /// A node of release 0.2 could not read the cluster's state.
+    #[test]
+    fn there_is_none_until_all_members_have_the_feature() {
+        let refusal = created(3, features::ALL & !features::SPLITS, 1).unwrap_err();
+        assert_eq!(refusal, Flaw::SplitsNotUpgraded.into());
+    }
+}

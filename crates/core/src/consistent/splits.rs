@@ -1,0 +1,118 @@
+//! What the leaders of a split bucket's groups see to: transactions that were left unfinished, the splits that the
+//! cluster has ordered, and groups that have grown too large.
+
+use std::collections::BTreeMap;
+
+use torc_txn::groups::{Errand, Routine};
+
+use crate::base::id::{BucketId, GroupId};
+use crate::base::time::Time;
+use crate::consistent::routines::Chore;
+use crate::consistent::{Groups, part_of};
+use crate::raft::HEARTBEAT_MS;
+use crate::site::Site;
+
+/// While a bucket has fewer groups than so many for each node, they are split at a small share of the usual size: small
+/// groups spread its load sooner.
+const GROUPS_PER_NODE: usize = 4;
+const EARLY_SHARE: u64 = 16;
+/// A group is measured this often at most, in milliseconds.
+const MEASURE_MS: u64 = 2_000;
+
+#[derive(Debug)]
+pub(crate) struct Splits {
+    pub look_at: Time,
+    /// When each group was last measured, and its size then unless that found where to split it.
+    measured: BTreeMap<GroupId, (Time, u64)>,
+}
+
+impl Default for Splits {
+    fn default() -> Self {
+        Self {
+            look_at: Time::NEVER,
+            measured: BTreeMap::new(),
+        }
+    }
+}
+
+impl Splits {
+    pub(crate) fn follow_ring(&mut self, site: &Site) {
+        let cluster = site.routing.ring().cluster();
+        self.measured.retain(|group, _| cluster.slot_group(*group).is_some());
+        self.look_at = cluster.slot_groups().next().map_or(Time::NEVER, |_| site.now.time);
+    }
+
+    pub(crate) fn on_median(&mut self, group: GroupId) {
+        self.measured.entry(group).and_modify(|(_, bytes)| *bytes = 0);
+    }
+}
+
+impl Groups {
+    pub(super) fn look_after_splits(&mut self, site: &mut Site) {
+        let (now, heartbeat_us) = (site.now.time, HEARTBEAT_MS * 1_000);
+        if now < self.splits.look_at {
+            return;
+        }
+        self.splits.look_at = Time((now.0 / heartbeat_us + 1) * heartbeat_us);
+        let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
+        for (id, mapped) in cluster.slot_groups() {
+            if let Some(service) = self.groups.get_mut(&id).and_then(|group| group.service()) {
+                let database = &mut service.database;
+                led.push((id, mapped.bucket, database.take_errands(), database.group_bytes()));
+            }
+        }
+        // The first call founds a group, and any of its replicas may make that.
+        let is_founder = |group| {
+            let is_replica = part_of(group, site).is_some_and(|part| part.replicas.contains(&site.id));
+            is_replica && cluster.descriptor(group).is_none()
+        };
+        let splits = Vec::from_iter(cluster.splits());
+        let own = splits
+            .iter()
+            .filter(|(parent, ..)| self.term_led_in(*parent).is_some() || is_founder(*parent));
+        let own = Vec::from_iter(own.filter_map(|split| Some((cluster.bucket_of(split.0)?, *split))));
+        for (bucket, (parent, child, first)) in own {
+            let split = |map, moment| Routine::split(map, moment, parent.0, child.0, first);
+            self.begin_chore(Chore::Split(parent, child), bucket, site, split);
+        }
+        for (id, bucket, errands, bytes) in led {
+            self.run_errands(id, bucket, errands, site);
+            if let Some(bytes) =
+                bytes.filter(|_| splits.iter().all(|(parent, child, _)| ![*parent, *child].contains(&id)))
+            {
+                self.split_if_large(id, bucket, bytes, site);
+            }
+        }
+    }
+
+    fn run_errands(&mut self, id: GroupId, bucket: BucketId, errands: Vec<Errand>, site: &mut Site) {
+        for errand in errands {
+            let chore = Chore::Errand(id, errand.clone());
+            self.begin_chore(chore, bucket, site, |map, moment| {
+                Routine::errand(map, moment, id.0, errand)
+            });
+        }
+    }
+
+    fn split_if_large(&mut self, id: GroupId, bucket: BucketId, bytes: u64, site: &mut Site) {
+        let (now, bytes_max, cluster) = (
+            site.now.time,
+            self.settings.group_bytes_max,
+            site.routing.ring().cluster(),
+        );
+        // One that can't be split is read again only once it has grown by half.
+        let is_news = |(at, before): &(Time, u64)| at.plus_ms(MEASURE_MS) <= now && bytes > before + before / 2;
+        if bytes <= bytes_max / EARLY_SHARE || !self.splits.measured.get(&id).is_none_or(is_news) {
+            return;
+        }
+        let nodes = cluster.members().filter(|(_, member)| member.may_hold()).count();
+        let has_few = cluster.groups_of(bucket).count() < GROUPS_PER_NODE * nodes;
+        let is_restored = site.catalog.bucket(bucket).is_some_and(|bucket| bucket.is_hidden);
+        if (bytes > bytes_max || has_few) && !is_restored && !self.routines.is_doing(&Chore::Measure(id)) {
+            self.splits.measured.insert(id, (now, bytes));
+            self.begin_chore(Chore::Measure(id), bucket, site, |map, moment| {
+                Routine::measure(map, moment, id.0)
+            });
+        }
+    }
+}

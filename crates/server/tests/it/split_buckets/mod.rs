@@ -1,0 +1,72 @@
+//! Split buckets on real processes. Each test replaces `strong`, which is database 1.
+
+mod commands;
+mod growth;
+mod stored;
+
+use std::time::Duration;
+
+use crate::harness::{Cluster, Reply, Resp, Settings, done, err, eventually, torc};
+
+const SOON: Duration = Duration::from_secs(60);
+
+fn start(nodes: u16, groups: usize, more: &str) -> Cluster {
+    let cluster = Cluster::start(&Settings {
+        nodes,
+        top: &format!("partitions = 32\n{more}"),
+        ..Settings::default()
+    });
+    cluster.split_strong(groups);
+    cluster
+}
+
+#[track_caller]
+fn run(cluster: &Cluster, line: &str) -> String {
+    done(&torc(cluster, &Vec::from_iter(line.split(' '))))
+}
+
+/// All keys that SCAN finds, sorted, as often as it finds them. `between` is called after each page.
+fn scanned(redis: &mut Resp, mut between: impl FnMut()) -> Vec<String> {
+    let (mut keys, mut cursor) = (Vec::new(), "0".to_owned());
+    loop {
+        let page = redis.call(&format!("SCAN {cursor} COUNT 100")).text();
+        let mut words = page.split_whitespace().map(str::to_owned);
+        cursor = words.next().expect("a cursor");
+        keys.extend(words);
+        if cursor.parse::<u64>().expect("no error") == 0 {
+            keys.sort();
+            return keys;
+        }
+        between();
+    }
+}
+
+#[test]
+fn only_a_new_consistent_bucket_without_a_size_is_split() {
+    let cluster = start(1, 2, "");
+    run(&cluster, "bucket create whole --mode consistent");
+    for (line, words) in [
+        ("create a --groups 2", "only a consistent bucket"),
+        (
+            "create a --mode consistent --groups 2 --bytes-max 1GiB",
+            "without 'bytes_max'",
+        ),
+        ("set whole --groups auto", "'groups' can't change"),
+        ("set strong --groups 0", "write auto, or a number from 1 to 4096"),
+    ] {
+        let output = torc(&cluster, &Vec::from_iter(["bucket"].into_iter().chain(line.split(' '))));
+        assert!(!output.status.success() && err(&output).contains(words), "{output:?}");
+    }
+    cluster[0].database(1).insist(&[b"SET", b"a", &[b'x'; 3_000]]);
+    eventually("its size is shown", SOON, || {
+        let shown = run(&cluster, "bucket show strong");
+        shown.contains("slots 8192-16383 serving: n1 leads; voters n1; 2.9") && shown.contains("slots 0-8191 ")
+    });
+    assert!(run(&cluster, "cluster status").contains("Bucket strong is serving in 2 of 2 groups: n1 leads 2"));
+    assert!(
+        cluster[0]
+            .get("/metrics")
+            .text()
+            .contains(r#"torc_raft_term{bucket="strong",first_slot="8192"}"#)
+    );
+}

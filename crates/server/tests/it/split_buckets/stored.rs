@@ -1,0 +1,93 @@
+//! A split bucket that each release has stored and backed up still opens. See `releases/README.md`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::*;
+
+const RELEASES: [&str; 1] = ["0.3.0"];
+const WRITES: [&str; 6] = [
+    "MSET a 1 b 2 c 3 d 4",
+    "SET lease 5 EX 300000000",
+    "HSET hash field 6",
+    "HEXPIRE hash 300000000 FIELDS 1 field",
+    "SCRIPT LOAD return(7)",
+    "DEL d",
+];
+
+fn archive_of(release: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../releases/{release}/split.tar.gz"))
+}
+
+fn tar(verb: &str, release: &str, cluster: &Cluster, names: &[&str]) {
+    let mut tar = Command::new("tar");
+    tar.args(["--owner=0", "--group=0", verb]).arg(archive_of(release));
+    done(
+        &tar.args(names)
+            .current_dir(&cluster.dir)
+            .output()
+            .expect("tar is installed"),
+    );
+}
+
+fn one_node() -> Cluster {
+    let cluster = Cluster::configure(&Settings {
+        nodes: 1,
+        top: "partitions = 4",
+        ..Settings::default()
+    });
+    let target = cluster.dir.path().join("backups");
+    std::fs::create_dir(&target).expect("a folder");
+    cluster[0].set("backup.to", &format!("{target:?}"));
+    cluster
+}
+
+#[test]
+fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
+    for release in RELEASES {
+        let mut cluster = one_node();
+        tar("-xzf", release, &cluster, &[]);
+        cluster.start_all();
+        run(&cluster, "restore latest --bucket strong --as restored --yes");
+        for bucket in ["strong", "restored"] {
+            let mut redis = cluster[0].resp();
+            redis.call(&format!("TORC.USE {bucket}"));
+            let sha = "bc70ae583496ef68242126e5f723b4224435af02";
+            let lines = [
+                "DBSIZE",
+                "MGET a b c d lease",
+                "HGET hash field",
+                &format!("EVALSHA {sha} 1 a"),
+                "LLEN list",
+            ];
+            let replies = lines.map(|line| redis.call(line).text());
+            assert_eq!(replies, ["6", "1 2 3 nil 5", "6", "7", "1"], "{bucket}");
+            assert_eq!(redis.call("LINDEX list 0").text(), "x".repeat(5_000));
+            assert!(
+                ["TTL lease", "HTTL hash FIELDS 1 field"]
+                    .iter()
+                    .all(|line| redis.call(line).text().len() > 6)
+            );
+        }
+    }
+}
+
+#[test]
+#[ignore = "writes the fixture of this release"]
+fn store_a_split_bucket() {
+    let (mut cluster, release) = (one_node(), env!("CARGO_PKG_VERSION"));
+    assert!(!archive_of(release).exists(), "a fixture is never changed");
+    cluster.start_all();
+    cluster.split_strong(2);
+    let mut redis = cluster[0].database(1);
+    WRITES
+        .iter()
+        .for_each(|line| assert!(!matches!(redis.call(line), Reply::Error(_)), "{line}"));
+    run(&cluster, "bucket set strong --groups 4");
+    cluster.await_groups(|count| count == 4);
+    run(&cluster, "backup now");
+    redis.insist(&[b"RPUSH", b"list", &[b'x'; 5_000]]);
+    run(&cluster, "backup now");
+    cluster.stop_all();
+    tar("-czf", release, &cluster, &["n1", "backups"]);
+}

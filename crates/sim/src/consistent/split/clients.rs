@@ -1,0 +1,191 @@
+//! The clients of a split bucket. Each has one call in flight, at any node, and leaves a node that keeps it waiting.
+
+use std::collections::BTreeMap;
+
+use torc_core::base::id::RequestId;
+use torc_core::model::command::{self, Command, Options};
+use torc_core::model::outcome::{Certainty, Outcome};
+
+use super::language::{Script, Step, answers_in};
+use super::readers::Readers;
+use crate::checkers::{Violation, bounds};
+use crate::consistent::BUCKET;
+use crate::consistent::call::{Call, Fate, Shape};
+use crate::consistent::plan::GroupPlan;
+use crate::rng::Rng;
+use crate::setup::FaultKind;
+use crate::world::{Alarm, Event, World};
+
+const STREAM: u64 = 4_045;
+const TIMEOUT_MS: u32 = 5_000;
+
+#[derive(Clone, Default)]
+struct Client {
+    /// Counts its alarms. Only the last one holds.
+    wait: u64,
+    request: Option<RequestId>,
+    /// The list that it has read last, the revision for it, and its length.
+    watch: Option<(u8, u64, usize)>,
+    /// The length that the list of its `Unchanged` must have.
+    watched: Option<usize>,
+}
+
+pub(in crate::consistent) struct Clients {
+    /// By number.
+    pub calls: Vec<Call>,
+    pub(super) jobs: Vec<Script>,
+    /// The numbers of calls without an answer.
+    pub open: BTreeMap<RequestId, usize>,
+    pub only_reads_at: Option<usize>,
+    pub(super) readers: Readers,
+    clients: Vec<Client>,
+    rng: Rng,
+    reads: u64,
+}
+
+impl Clients {
+    pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
+        let count = world.setup.load.clients;
+        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        Self {
+            calls: Vec::new(),
+            jobs: Vec::new(),
+            open: BTreeMap::new(),
+            only_reads_at: None,
+            readers: Readers::new(plan.first_call_us, world),
+            clients: vec![Client::default(); count],
+            rng: Rng::new(world.setup.seed, STREAM),
+            reads: plan.reads,
+        }
+    }
+
+    /// A client makes its next call. The answer to its last one is still judged if it comes.
+    pub(super) fn go_on(&mut self, client: usize, wait: u64, world: &mut World) {
+        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
+            return;
+        }
+        let host = self.rng.index(world.hosts.len());
+        let steps = self.draw(client, host, world.setup.load.keys as u8);
+        self.clients[client].request = self.send(host, steps, world);
+        let patience_us = (self.clients[client].request).map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        self.wake(client, patience_us, world);
+    }
+
+    /// `None` if nobody listens at that host.
+    pub(super) fn send(&mut self, host: usize, steps: Vec<Step>, world: &mut World) -> Option<RequestId> {
+        let number = self.calls.len() as u64;
+        let script = Script { number, steps };
+        let call = command::Call {
+            bucket: BUCKET,
+            job: script.job(),
+            wait_ms: 0,
+            options: Options {
+                timeout_ms: Some(TIMEOUT_MS),
+                ..Options::default()
+            },
+        };
+        let (began_us, request) = (world.now_us, world.request(host, Command::Call(call))?);
+        let shape = if script.may_write() {
+            Shape::Transaction(None)
+        } else {
+            Shape::Read
+        };
+        self.open.insert(request, self.calls.len());
+        self.calls.push(Call {
+            about: format!("{:?}", script.steps),
+            ..Call::new(self.calls.len(), host, shape, began_us)
+        });
+        self.jobs.push(script);
+        Some(request)
+    }
+
+    pub(super) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<(), Violation> {
+        let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
+        let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
+        let (fate, is_explained) = match outcome {
+            Outcome::Replies(replies, _) => match answers_in(replies) {
+                Ok(answers) if answers.is_empty() => (Fate::Nil, true),
+                Ok(answers) => (Fate::Ran(0, answers), true),
+                Err(error) => (Fate::NotApplied, is_explained(&error, world)),
+            },
+            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => (Fate::NotApplied, !must_serve),
+            _ => (Fate::Unknown, !must_serve),
+        };
+        (call.ended_us, call.fate) = (if fate == Fate::Unknown { u64::MAX } else { world.now_us }, fate);
+        if !is_explained {
+            return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
+        }
+        bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
+        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+            self.clients[client].learn(call, &self.jobs[call.number].steps)?;
+            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
+            self.wake(client, think_us, world);
+        }
+        Ok(())
+    }
+
+    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
+        self.clients[client].wait += 1;
+        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
+        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
+    }
+
+    fn draw(&mut self, client: usize, host: usize, count: u8) -> Vec<Step> {
+        let (mut lists, rng) = (Vec::from_iter(0..count), &mut self.rng);
+        (1..lists.len()).for_each(|last| lists.swap(last, rng.index(last + 1)));
+        lists.truncate(rng.pick(&[1, 1, 2, 2, 2, 3, 8]));
+        let (watch, client) = (self.clients[client].watch.take(), &mut self.clients[client]);
+        client.watched = None;
+        if self.only_reads_at == Some(host) || rng.percent(self.reads) {
+            return lists.into_iter().map(Step::Read).collect();
+        } else if let Some((list, revision, length)) = watch.filter(|_| rng.percent(30)) {
+            client.watched = Some(length);
+            let other = (list + 1) % count;
+            return vec![Step::Unchanged(list, revision), Step::Read(list), Step::Append(other)];
+        }
+        let (lease, ms) = (rng.below(2) as u8, rng.log_between(20, 2_000));
+        match rng.below(10) {
+            0 | 1 => vec![Step::Chase(lists[0], count)],
+            2 => vec![rng.pick(&[Step::Lease(lease, ms), Step::Extend(lease, ms)])],
+            3 | 4 => vec![
+                rng.pick(&[Step::Lease(lease, ms), Step::Extend(lease, ms)]),
+                Step::Append(lists[0]),
+            ],
+            _ => {
+                let step = |(place, list)| {
+                    if place == 0 || rng.percent(60) {
+                        Step::Append(list)
+                    } else {
+                        Step::Read(list)
+                    }
+                };
+                lists.into_iter().enumerate().map(step).collect()
+            }
+        }
+    }
+}
+
+impl Client {
+    fn learn(&mut self, call: &Call, steps: &[Step]) -> Result<(), Violation> {
+        let Fate::Ran(_, answers) = &call.fate else {
+            return Ok(());
+        };
+        let length = |answer: &[i64]| answer.len() / 2 - 1;
+        if self.watched.is_some_and(|watched| watched != length(&answers[1])) {
+            return Violation::new("watch", format!("its list has changed since it was watched: {call}"));
+        }
+        if let Some((&Step::Read(list), answer)) = steps.iter().zip(answers).next_back() {
+            self.watch = Some((list, answer[1] as u64, length(answer)));
+        }
+        Ok(())
+    }
+}
+
+/// True if a fault of this run may end a job with this error.
+fn is_explained(error: &str, world: &World) -> bool {
+    world.setup.faults.iter().any(|fault| match fault {
+        FaultKind::FailingReads | FaultKind::FailingSync | FaultKind::BitFlip => error == "Unreadable",
+        FaultKind::Pause | FaultKind::SlowPeer => error.starts_with("Stopped"),
+        _ => false,
+    })
+}

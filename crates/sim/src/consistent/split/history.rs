@@ -1,0 +1,115 @@
+//! Strict serializability. The lists in the end say which calls ran, and in which order on each list. That gives what
+//! each call depends on, and those dependencies and real time must have no cycle.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::language::{Script, Step};
+use crate::checkers::Violation;
+use crate::consistent::call::{Call, Fate};
+
+/// By list: the calls that have appended to it, each with its revision.
+pub(super) type Versions = Vec<Vec<(usize, u64)>>;
+
+fn entries_in(answer: &[i64]) -> Vec<(usize, u64)> {
+    let pairs = answer[2..].chunks(2);
+    pairs.map(|pair| (pair[0] as usize, pair[1] as u64)).collect()
+}
+
+/// The call `last` has appended to every list.
+pub(super) fn check(calls: &[Call], jobs: &[Script], last: usize) -> Result<Versions, Violation> {
+    let Fate::Ran(_, answers) = &calls[last].fate else {
+        unreachable!("it was answered");
+    };
+    let versions: Versions = answers.iter().map(|answer| entries_in(answer)).collect();
+    let (mut appended, mut edges) = (BTreeMap::<usize, Vec<u64>>::new(), BTreeSet::new());
+    for entries in &versions {
+        (entries.iter()).for_each(|(call, revision)| appended.entry(*call).or_default().push(*revision));
+        for pair in entries.windows(2) {
+            if pair[0].1 >= pair[1].1 {
+                return Violation::new("revisions", format!("they don't rise in a list: {pair:?}"));
+            }
+            edges.insert((pair[0].0, pair[1].0));
+        }
+    }
+    for (call, job) in calls.iter().zip(jobs) {
+        let is_append = |step: &&Step| matches!(step, Step::Append(_) | Step::Chase(..));
+        let (due, done) = (job.steps.iter().filter(is_append).count(), appended.get(&call.number));
+        let problem = match (&call.fate, done.map_or(0, Vec::len)) {
+            (_, count) if count > due => Some(("once", "it ran twice")),
+            (Fate::NotApplied | Fate::Nil, 1..) => Some(("outcomes", "it was refused, and ran")),
+            (_, count @ 1..) if count < due => Some(("atomicity", "only a part of it is applied")),
+            (Fate::Ran(..), 0) if due > 0 => Some(("durability", "it is lost")),
+            _ => None,
+        };
+        if let Some((property, what)) = problem {
+            return Violation::new(property, format!("{what}: {call}"));
+        }
+        add_reads(call, job, done.map(|revisions| revisions[0]), &versions, &mut edges)?;
+    }
+    match find_cycle(calls, &edges) {
+        Some(call) => Violation::new("real time", format!("no serial order has a place for {}", calls[call])),
+        None => Ok(versions),
+    }
+}
+
+/// A call comes after the last append that it has seen, and before the next.
+fn add_reads(
+    call: &Call,
+    job: &Script,
+    revision: Option<u64>,
+    versions: &Versions,
+    edges: &mut BTreeSet<(usize, usize)>,
+) -> Result<(), Violation> {
+    let Fate::Ran(_, answers) = &call.fate else {
+        return Ok(());
+    };
+    let is_of_list = |(step, _): &(&Step, _)| matches!(step, Step::Read(_) | Step::Append(_) | Step::Chase(..));
+    for (_, answer) in job.steps.iter().zip(answers).filter(is_of_list) {
+        let (seen, all) = (entries_in(answer), &versions[answer[0] as usize]);
+        if !all.starts_with(&seen) {
+            return Violation::new(
+                "durable reads",
+                format!("it has seen what never was, or is lost: {call}"),
+            );
+        }
+        let (before, next) = (seen.last().filter(|last| last.0 != call.number), all.get(seen.len()));
+        edges.extend(before.map(|before| (before.0, call.number)));
+        edges.extend(next.map(|next| (call.number, next.0)));
+        // Backups rely on it: the revisions are a serial order too.
+        let is_out_of_order = |own| before.is_some_and(|it| it.1 >= own) || next.is_some_and(|next| next.1 <= own);
+        if revision.is_some_and(is_out_of_order) {
+            return Violation::new(
+                "revisions",
+                format!("it is not between {before:?} and {next:?}: {call}"),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// A call that lies on a cycle, or after one. The moments at which calls begin and end are nodes too, in a chain.
+fn find_cycle(calls: &[Call], edges: &BTreeSet<(usize, usize)>) -> Option<usize> {
+    let of_call = |call: &Call| [(call.began_us, false, call.number), (call.ended_us, true, call.number)];
+    let mut moments = Vec::from_iter(calls.iter().flat_map(of_call));
+    moments.sort_unstable();
+    let mut next = vec![Vec::new(); calls.len() + moments.len() + 1];
+    edges.iter().for_each(|(from, to)| next[*from].push(*to));
+    for (moment, (_, is_end, call)) in (calls.len()..).zip(moments) {
+        next[moment].push(moment + 1);
+        if is_end {
+            next[call].push(moment);
+        } else {
+            next[moment].push(call);
+        }
+    }
+    let mut awaited = vec![0; next.len()];
+    next.iter().flatten().for_each(|to| awaited[*to] += 1);
+    let mut free = Vec::from_iter((0..next.len()).filter(|node| awaited[*node] == 0));
+    while let Some(node) = free.pop() {
+        for &to in &next[node] {
+            awaited[to] -= 1;
+            free.extend((awaited[to] == 0).then_some(to));
+        }
+    }
+    (0..calls.len()).find(|call| awaited[*call] > 0)
+}

@@ -1,0 +1,179 @@
+//! A group's part in watches, backups and restores.
+//!
+//! A group has *closed* a revision if its own is that high, and no writer's lock was granted below it. No change will
+//! get that revision or a lower one then. Feed records stay in the group that wrote them, also when their slots leave.
+
+use bytes::Bytes;
+
+use crate::error::Result;
+use crate::feed::{self, Position, RESTORE_STEP, Refusal, Topic, Write, is_due};
+use crate::groups::effects::retimed;
+use crate::groups::requests::{Reply, is_shipped};
+use crate::head::Head;
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Home, Name};
+use crate::root::{Restored, Root};
+use crate::tx::{State, Tx};
+
+/// The stage of a group that has all its records, and goes through them.
+const REBUILDING: u64 = Restored::FINISHED - 1;
+/// A reader holds so many bytes of each group's feed, and the rest of a revision.
+const TAIL_BYTES: usize = 128 << 10;
+
+/// How far a restored group has come with its records. A new leader begins at the start.
+#[derive(Clone, Default)]
+pub(super) struct Rebuild {
+    from: Name,
+    keys: u64,
+}
+
+pub(super) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply> {
+    if tx.state().awaits_slots() {
+        return Ok(Reply::Busy);
+    }
+    match tx.feed_floor().await? {
+        Some(floor) if after >= floor => {}
+        floor => {
+            let floor = floor.unwrap_or(tx.last_revision());
+            return Ok(Reply::Refused(Refusal::TooOld { floor }));
+        }
+    }
+    let (slots, revision, mut closed) = close(&mut tx.state(), after, revision_min);
+    let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
+    'pages: while next.revision <= closed {
+        let page = tx.records(Topic::BUCKET, next, PAGE_RECORDS_MAX / 4).await?;
+        for record in page.records {
+            let (at, last) = (
+                record.position.revision,
+                records.last().map(|last: &feed::Record| last.position.revision),
+            );
+            if at > closed || (bytes >= TAIL_BYTES && last < Some(at)) {
+                closed = closed.min(at - 1);
+                break 'pages;
+            }
+            bytes += record.payload.len();
+            records.push(record);
+        }
+        if page.is_last {
+            break;
+        }
+        next = page.next;
+    }
+    Ok(Reply::Tail {
+        slots,
+        revision,
+        closed,
+        records,
+    })
+}
+
+/// Answers the group's slots, its revision, and the last one that is closed.
+fn close(state: &mut State, after: u64, revision_min: u64) -> (crate::slots::SlotRange, u64, u64) {
+    // A full disk may take no entry, and reads would wait behind it.
+    if revision_min > state.root.revision && !state.moment.is_full {
+        state.root.revision = revision_min;
+        state.draft.plain_signals.push(feed::SIGNAL);
+        if active(Mutant::CloseUnlogged) {
+            state.stored_root = Some(state.root);
+        }
+    }
+    let (revision, group) = (state.root.revision, state.group());
+    let floor = if active(Mutant::ClosedIgnoresLocks) {
+        revision
+    } else {
+        group.locks.floor()
+    };
+    let slots = group.slots();
+    if revision <= after {
+        state.draft.waits.push(feed::SIGNAL);
+    }
+    (slots, revision, revision.min(floor))
+}
+
+pub(super) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {
+    let own = tx.state().group().slots();
+    if !own.contains(first) {
+        return if own.is_empty() {
+            Reply::Busy
+        } else {
+            Reply::Moved(own.end)
+        };
+    }
+    let mut page = feed::page(tx, from).await;
+    page.records.retain(|(name, _)| match names::home_of(name) {
+        Home::Slot(slot) => (first..own.end).contains(&slot) && is_shipped(name),
+        home => home == Home::Everywhere && first == 0,
+    });
+    Reply::Page(page, own.end)
+}
+
+pub(super) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
+    let own = state.group().slots();
+    let is_foreign = |(name, _): &Write| matches!(names::home_of(name), Home::Slot(slot) if !own.contains(slot));
+    match is_due(&state.root, stage) {
+        _ if state.moment.is_full => return Reply::Refused(Refusal::DiskFull),
+        _ if writes.iter().any(is_foreign) => return Reply::Moved(own.end),
+        Err(refusal) => return Reply::Refused(refusal),
+        Ok(false) => return Reply::Done,
+        Ok(true) => (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None),
+    }
+    for (mut name, record) in writes {
+        if names::is_head(&name) {
+            // The original had another salt.
+            let (generation, key) = (names::generation_of(&name), &name[8..]);
+            name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
+        }
+        state.draft.write(name, record);
+    }
+    Reply::Done
+}
+
+/// The records come from groups with other times, so expiries are set anew by the calendar.
+pub(super) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> Reply {
+    let root = tx.state().root;
+    if root.restored.stage == Restored::FINISHED {
+        return Reply::Done;
+    } else if root.restored.stage != REBUILDING && is_due(&root, stage) != Ok(true) {
+        return Reply::Refused(Refusal::Malformed);
+    }
+    let Rebuild { from, mut keys } = tx.state().group().rebuild.clone();
+    let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
+    let page = tx.scan(range).await;
+    let state = &mut *tx.state();
+    (state.root.restored.stage, state.root.flushes, state.root.bytes) = (REBUILDING, flushes, None);
+    let (time_ms, wall_ms) = (state.moment.time_ms, state.moment.wall_ms);
+    for (name, record) in page.records {
+        if ![0, state.root.generation()].contains(&names::generation_of(&name)) {
+            state.draft.write(name, None);
+        } else if names::is_head(&name) {
+            keys += 1;
+            let record = retimed(&name, record, |expiry| {
+                time_ms.saturating_add(expiry.wall_ms).saturating_sub(wall_ms)
+            });
+            if let Some(expiry) = Head::decode(&record).and_then(|head| head.expiry) {
+                state.replace_expiry(&name[8..], None, Some(expiry.at_ms));
+                state.draft.write(name, Some(record));
+            }
+        }
+    }
+    if let Some(from) = page.next.or(after) {
+        state.group().rebuild = Rebuild { from, keys };
+        return Reply::More(Name::new());
+    }
+    let revision_min = revision + RESTORE_STEP;
+    let root = Root {
+        revision: revision_min + state.moment.revision_min,
+        keys,
+        flushes_swept: flushes,
+        restored: Restored {
+            stage: Restored::FINISHED,
+            revision_min,
+            ..state.root.restored
+        },
+        ..state.root
+    };
+    state.begin_anew(root);
+    state.sweep.on_note(&names::start_of(names::NOTES));
+    Reply::Done
+}

@@ -1,0 +1,377 @@
+//! The coordinator of a transaction, at the client's node: it locks, runs the job on records that it fetches, and ends
+//! with a two-phase commit. It keeps nothing that others need. If it dies, locks lapse and prepared groups ask the home.
+//!
+//! It asks all groups at once and without waiting. After a refusal it releases all, and then waits for them one by one
+//! in the order of their slots, so nothing deadlocks.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::answers::CallId;
+use crate::database::Database;
+use crate::error::Error;
+use crate::feed::Refusal;
+use crate::groups::effects::Effects;
+use crate::groups::granted::Granted;
+use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS, Wanted};
+use crate::groups::map::{GroupNumber, Map, Needs};
+use crate::groups::recovery::tell_commit;
+use crate::groups::requests::{Reply, Request};
+use crate::groups::routine::{Link, Report, Routine, TIMEOUT_MS};
+use crate::groups::scope::{Need, Scope};
+use crate::job::Job;
+use crate::language::Languages;
+use crate::mutants::{Mutant, active};
+use crate::root::Root;
+use crate::slots::{Slots, slot_of};
+use crate::step::{Done, Ending, Given, Moment, Step};
+
+/// A job that waits for elements in several groups looks again after so long, in milliseconds.
+const AWAIT_MS_MAX: u64 = 1_000;
+/// What stands around the effects in a request.
+const ENVELOPE_BYTES: usize = 64 << 10;
+
+impl Routine {
+    /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
+    pub fn transaction(
+        map: Rc<Map>,
+        moment: Moment,
+        languages: Languages,
+        (job, needs): (Job, Needs),
+        (wait_ms, job_ms_max): (u64, u64),
+    ) -> Self {
+        Self::new(map, moment, async move |link| {
+            let mut keys = Vec::new();
+            if let Some(language) = languages.find(job.language()) {
+                language.declare(&job, &mut |named| {
+                    keys.extend(named.iter().map(|key| job.as_bytes().slice_ref(key)));
+                    true
+                });
+            }
+            let mut transaction = Transaction {
+                waits_until_ms: link.now_ms().saturating_add(wait_ms),
+                coordinator: Coordinator::new(link),
+                languages,
+                job,
+                keys,
+                needs,
+                job_ms_max,
+            };
+            while !transaction.coordinator.link.is_cancelled() && !transaction.attempt().await {}
+        })
+    }
+}
+
+/// Takes, keeps and ends the locks of one attempt after another.
+pub(super) struct Coordinator {
+    pub link: Link,
+    refusals: u32,
+    /// When it first asked for locks.
+    first_ms: Option<u64>,
+    renewed_ms: u64,
+}
+
+/// What came of a two-phase commit.
+#[derive(PartialEq)]
+pub(super) enum Verdict {
+    /// The other groups have yet to be told.
+    Committed,
+    Aborted,
+    /// The home did not answer.
+    Unknown,
+}
+
+impl Coordinator {
+    pub(super) fn new(link: Link) -> Self {
+        Self {
+            link,
+            refusals: 0,
+            first_ms: None,
+            renewed_ms: 0,
+        }
+    }
+
+    /// `None` if it holds nothing, and may try again.
+    pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, keys: &[Bytes]) -> Option<Granted> {
+        let (link, parts) = (self.link.clone(), self.link.map().share_out(slots));
+        let (txn, began_ms) = (link.random(), link.now_ms());
+        let mut granted = Granted {
+            txn,
+            mode,
+            is_bucket: slots.is_all(),
+            grants: Vec::new(),
+            slack_ms: 0,
+        };
+        let first_ms = *self.first_ms.get_or_insert(began_ms);
+        self.renewed_ms = began_ms;
+        // Whoever holds up nobody, or holds nothing, may wait anywhere.
+        let may_wait_for_all = mode == Mode::Passing || parts.len() == 1;
+        let is_patient = self.refusals > 0 || may_wait_for_all;
+        let at_once = if is_patient && !may_wait_for_all {
+            1
+        } else {
+            parts.len()
+        };
+        // A slow link must not fail for ever.
+        let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
+        let mut refusal = None;
+        for parts in parts.chunks(at_once) {
+            let send = |(group, slots): &(GroupNumber, Slots)| {
+                let keys = Vec::from_iter(keys.iter().filter(|key| slots.around(slot_of(key)).is_some()).cloned());
+                let wanted = Wanted {
+                    txn,
+                    mode,
+                    slots: slots.clone(),
+                    age_ms: link.now_ms() - first_ms,
+                };
+                let wait_ms = if is_patient { PATIENCE_MS } else { 0 };
+                link.send(*group, &Request::Lock(wanted, keys), wait_ms, timeout_ms)
+            };
+            let replies = link.answers(parts.iter().map(send).collect()).await;
+            for ((group, slots), reply) in parts.iter().zip(replies) {
+                match reply {
+                    Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == *slots => {
+                        granted.grants.push((*group, *grant));
+                    }
+                    other => refusal = Some((*group, other)),
+                }
+            }
+            if refusal.is_some() || link.is_cancelled() {
+                break;
+            }
+            self.renew(&granted);
+        }
+        granted.slack_ms = link.now_ms() - began_ms + 1;
+        if granted.grants.len() == parts.len() {
+            return Some(granted);
+        }
+        self.release(&granted);
+        self.refusals += 1;
+        match refusal {
+            Some((group, Some(Reply::Moved(end)))) => link.on_moved(group, end).await,
+            Some((_, Some(Reply::Busy))) if !is_patient => {}
+            // It waits for a group that is down while it holds nothing.
+            Some((group, None)) => {
+                let is_committed = false;
+                link.call(group, &Request::End { txn, is_committed }).await;
+                link.sleep(1 + link.random() % 20).await;
+            }
+            _ => link.sleep(1 + link.random() % 20).await,
+        }
+        None
+    }
+
+    /// Keeps the locks from lapsing.
+    pub(super) fn renew(&mut self, granted: &Granted) {
+        if self.link.now_ms() >= self.renewed_ms + LAPSE_MS / 4 {
+            self.renewed_ms = self.link.now_ms();
+            (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::Renew(granted.txn)));
+        }
+    }
+
+    /// For a transaction that is sure not to commit.
+    pub(super) fn release(&self, granted: &Granted) {
+        let (txn, is_committed) = (granted.txn, false);
+        (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::End { txn, is_committed }));
+    }
+
+    /// `effects` has one for each grant.
+    pub(super) async fn commit(&mut self, granted: &Granted, effects: Vec<Effects>) -> Verdict {
+        let ((home, held), mut effects) = (granted.held(0), effects.into_iter());
+        let own = effects.next().expect("a transaction has a home");
+        let prepare = |(place, effects)| {
+            let (group, held) = granted.held(place);
+            (group, Request::Prepare { held, home, effects })
+        };
+        let replies = self.link.call_all((1..).zip(effects).map(prepare)).await;
+        if replies.iter().any(|reply| *reply != Some(Reply::Done)) || self.link.is_cancelled() {
+            self.release(granted);
+            return Verdict::Aborted;
+        }
+        self.link.report(Report::InDoubt(true));
+        let (others, effects) = (others_of(granted), own);
+        match self.link.call(home, &Request::Decide { held, others, effects }).await {
+            Some(Reply::Done) => Verdict::Committed,
+            Some(_) => {
+                self.link.report(Report::InDoubt(false));
+                self.release(granted);
+                Verdict::Aborted
+            }
+            None => Verdict::Unknown,
+        }
+    }
+
+    /// The last step after [`Verdict::Committed`]. True if all groups have applied it.
+    pub(super) async fn finish(&self, granted: &Granted) -> bool {
+        tell_commit(&self.link, granted.txn, granted.held(0).0, &others_of(granted)).await
+    }
+}
+
+fn others_of(granted: &Granted) -> Vec<GroupNumber> {
+    granted.grants.iter().skip(1).map(|(group, _)| *group).collect()
+}
+
+struct Transaction {
+    coordinator: Coordinator,
+    languages: Languages,
+    job: Job,
+    keys: Vec<Bytes>,
+    needs: Needs,
+    waits_until_ms: u64,
+    job_ms_max: u64,
+}
+
+impl Transaction {
+    /// False if it has had no effect, and is to be tried again.
+    async fn attempt(&mut self) -> bool {
+        let (slots, mode) = self.needs.locks(&self.job, &self.keys);
+        let Some(mut granted) = self.coordinator.lock(&slots, mode, &self.keys).await else {
+            return false;
+        };
+        if granted.grants.iter().any(|(_, grant)| grant.is_unaligned) && !granted.meets(Need::Alignment) {
+            self.needs.add(Need::Alignment);
+            self.coordinator.release(&granted);
+            return false;
+        }
+        let (link, ran) = (self.coordinator.link.clone(), self.run(&mut granted).await);
+        let (done, root, replies) = match ran {
+            Some((done, root)) => match done.ending.clone() {
+                Ending::Answered(replies) | Ending::TimedOut(replies) => (done, root, replies),
+                Ending::Waits(signals) => {
+                    link.shared().held_bytes = 0;
+                    self.wait(&granted, signals).await;
+                    self.coordinator = Coordinator::new(link);
+                    return false;
+                }
+                other => {
+                    if let Ending::Redirected(redirect) = other {
+                        self.needs.add(redirect.need);
+                    }
+                    self.coordinator.release(&granted);
+                    return false;
+                }
+            },
+            None => {
+                self.coordinator.release(&granted);
+                return false;
+            }
+        };
+        if mode != Mode::Exclusive {
+            self.needs.writes = !done.writes.is_empty();
+            let confirm = |(group, held)| (group, Request::Confirm(held));
+            let all = (0..granted.grants.len()).map(|place| confirm(granted.held(place)));
+            let are_held = (link.call_all(all).await.iter()).all(|reply| *reply == Some(Reply::Done));
+            let is_done = (are_held || active(Mutant::ReadUnconfirmed)) && !self.needs.writes;
+            if is_done {
+                self.answer(replies, done.published);
+            }
+            return is_done;
+        }
+        let effects = granted.effects(&root, done.writes, done.signals);
+        let verdict = self.coordinator.commit(&granted, effects).await;
+        if verdict == Verdict::Committed {
+            self.answer(replies, done.published);
+            self.coordinator.finish(&granted).await;
+        }
+        verdict != Verdict::Aborted
+    }
+
+    fn answer(&self, replies: crate::job::Replies, published: Vec<(Bytes, Bytes)>) {
+        let link = &self.coordinator.link;
+        (published.into_iter()).for_each(|(channel, message)| link.report(Report::Published(channel, message)));
+        link.report(Report::Answer(replies));
+    }
+
+    /// Runs the job, and answers the root after it too. `None` if a lock is lost.
+    async fn run(&mut self, granted: &mut Granted) -> Option<(Done, Root)> {
+        let (link, heads) = (self.coordinator.link.clone(), granted.take_heads());
+        let mut moment = Moment {
+            time_ms: granted.time_ms(),
+            seed: link.random(),
+            is_full: granted.is_full(),
+            may_wait: link.now_ms() < self.waits_until_ms,
+            keeps_expired: granted.mode == Mode::Passing,
+            ..link.shared().moment
+        };
+        // A group logs the writes twice while its feed is on.
+        moment.limits.writes_bytes = (moment.limits.writes_bytes / 2).min(moment.limits.job_bytes - ENVELOPE_BYTES);
+        let mut database = Database::new(self.languages.clone());
+        {
+            let (state, root) = (&mut *database.tx.state(), granted.root(moment.split?.salt));
+            (state.root, state.stored_root) = (root, Some(root));
+            state.scope = Scope::Transaction(Box::new(granted.clone()));
+        }
+        database.begin(CallId::default(), &self.job, moment);
+        database.tx.state().draft.is_new = true;
+        let heads_bytes: usize = heads.values().flatten().map(Bytes::len).sum();
+        let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
+        while !link.is_cancelled() {
+            self.coordinator.renew(granted);
+            link.shared().held_bytes = {
+                let draft = &database.tx.state().draft;
+                heads_bytes + draft.held_bytes + draft.written_bytes() + draft.replies.len()
+            };
+            if link.now_ms() >= stop_ms {
+                (given, stop_ms) = (Given::Nothing, u64::MAX);
+                let after_ms = self.job_ms_max;
+                database.abort(Error::Stopped { after_ms });
+            }
+            let (place, request) = match database.go_on(std::mem::take(&mut given)) {
+                Step::Get(name) if let Some(record) = heads.get(&name) => {
+                    given = Given::Record(record.clone());
+                    continue;
+                }
+                Step::Get(name) => {
+                    let place = granted.source_of(&name);
+                    (place, Request::Get(granted.held(place).1, name))
+                }
+                Step::Scan(range) => {
+                    let place = granted.source_of(&range.start);
+                    (place, Request::Scan(granted.held(place).1, range))
+                }
+                Step::Pause => {
+                    link.sleep(0).await;
+                    continue;
+                }
+                Step::Done(done) => return Some((done, database.tx.state().root)),
+            };
+            let number = link.send(granted.held(place).0, &request, 0, LAPSE_MS / 2);
+            match (link.answer(number).await?, request) {
+                (Reply::Record(record), Request::Get(_, name)) => {
+                    given = Given::Record(record.map(|record| granted.translated(place, &name, record)));
+                }
+                (Reply::Page(mut page, _), Request::Scan(_, range)) if page.fits(&range) => {
+                    for (name, record) in &mut page.records {
+                        *record = granted.translated(place, name, std::mem::take(record));
+                    }
+                    given = Given::Page(page);
+                }
+                (Reply::Refused(Refusal::Unreadable), _) => database.abort(Error::Unreadable),
+                _ => return None,
+            }
+        }
+        None
+    }
+
+    /// The job has found no element. It unlocks, and goes on when some group may have one.
+    async fn wait(&self, granted: &Granted, signals: Vec<Bytes>) {
+        let (link, mut by_grant) = (&self.coordinator.link, vec![Vec::new(); granted.grants.len()]);
+        granted
+            .by_grant(signals)
+            .for_each(|(place, signal)| by_grant[place].push(signal));
+        let wait_ms = self.waits_until_ms.saturating_sub(link.now_ms()).clamp(1, AWAIT_MS_MAX);
+        let mut numbers = Vec::new();
+        for (place, signals) in by_grant.into_iter().enumerate() {
+            match granted.held(place) {
+                (group, held) if signals.is_empty() => link.tell(group, &Request::Confirm(held)),
+                (group, held) => numbers.push(link.send(group, &Request::Await(held, signals), wait_ms, TIMEOUT_MS)),
+            }
+        }
+        if numbers.is_empty() {
+            link.sleep(wait_ms).await;
+        } else {
+            link.any(&numbers).await;
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! What a transaction does in one group, and how a group takes over records that were made elsewhere. It gets heads and
+//! elements, and works out the rest by itself: the count of keys, the index of expiries, deletions and the feed.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::answers::Answer;
+use crate::error::Result;
+use crate::feed::{Position, Write};
+use crate::groups::requests::{NUMBER_MAX, are_shipped};
+use crate::head::Head;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Name};
+use crate::tx::{State, Tx};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Effects {
+    /// The transaction's last one.
+    pub revision: u64,
+    /// A group that has had fewer flushes deletes its keys first.
+    pub flushes: u64,
+    /// All groups have had a say in `flushes`.
+    pub is_of_bucket: bool,
+    /// A new value for the root, in the group's time.
+    pub expiry_held_until_ms: Option<u64>,
+    /// See [`Call::Mark`](crate::feed::Call::Mark).
+    pub feed_kept_ms: u64,
+    pub signals: Vec<Bytes>,
+    /// Expiries are in the group's time.
+    pub writes: Vec<Write>,
+}
+
+impl Effects {
+    pub(super) fn is_sound(&self) -> bool {
+        let are_signals = self.signals.iter().all(|signal| !signal.is_empty());
+        self.revision.max(self.flushes) < NUMBER_MAX && are_signals && are_shipped(&self.writes)
+    }
+
+    /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
+    pub(super) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
+        {
+            let state = &mut *tx.state();
+            // Other jobs may have had the same revision meanwhile, but none with this slot.
+            state.draft.fed.fixed = Some(Position {
+                revision: self.revision,
+                part: (1 << 31) | (u32::from(first_slot) << 16),
+            });
+            if !self.writes.is_empty() || !active(Mutant::RevisionNotRaised) {
+                state.root.revision = state.root.revision.max(self.revision);
+            }
+            if self.flushes > state.root.flushes {
+                state.flush_to(self.flushes, self.revision);
+            }
+            if let Some(until_ms) = self.expiry_held_until_ms {
+                state.root.expiry_held_until_ms = until_ms;
+            }
+            self.signals.into_iter().for_each(|signal| state.draft.signal(signal));
+        }
+        for (name, record) in self.writes {
+            let old = tx.get(&name).await;
+            tx.state().adopt(name, old, record, self.revision);
+        }
+        tx.keep_feed(self.feed_kept_ms, self.revision).await?;
+        let state = &mut *tx.state();
+        if self.is_of_bucket && state.is_unaligned() {
+            state.group().stored.aligned_min = state.moment.revision_min;
+            state.save_group();
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// Replaces `old` with a record from elsewhere.
+    pub(super) fn adopt(&mut self, name: Name, old: Option<Bytes>, mut record: Option<Bytes>, revision: u64) {
+        if names::is_head(&name) {
+            let key = &name[8..];
+            self.root.keys = (self.root.keys + u64::from(record.is_some())).saturating_sub(old.is_some().into());
+            if record.is_none() {
+                self.deletions.note(self.root.class(key), revision);
+            }
+            let expiry_ms = |record: &Option<Bytes>| Some(Head::decode(record.as_ref()?)?.expiry?.at_ms);
+            self.replace_expiry(key, expiry_ms(&old), expiry_ms(&record));
+        } else if name.starts_with(names::NOTES) {
+            self.sweep.on_note(&name);
+        } else if name.starts_with(names::ANSWERS) {
+            // The sweep goes by this group's time.
+            let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.moment.time_ms);
+            let time_ms = if self.awaits_slots() { None } else { Some(time_ms) };
+            record = answer.map(|answer| {
+                let time_ms = time_ms.unwrap_or(answer.time_ms);
+                Answer { time_ms, ..answer }.encode()
+            });
+        } else if name.starts_with(&names::lasting(names::TIMED_KEYS, b"")) {
+            let lowest = &mut self.group().lowest_timed_key;
+            *lowest = Some(lowest.as_ref().map_or(&name, |lowest| lowest.min(&name)).clone());
+        }
+        self.draft.write(name, record);
+    }
+}
+
+/// The record with another time in its expiry, if it is a head that has one.
+pub(super) fn retimed(name: &[u8], record: Bytes, change: impl FnOnce(&crate::head::Expiry) -> u64) -> Bytes {
+    let Some(mut head) = names::is_head(name).then(|| Head::decode(&record)).flatten() else {
+        return record;
+    };
+    let Some(expiry) = &mut head.expiry else { return record };
+    expiry.at_ms = change(expiry);
+    head.encode(head.revision, head.renewal)
+}

@@ -1,0 +1,202 @@
+//! What a transaction knows once it has its locks. Each group has a time of its own: the job runs in the latest of
+//! them, and expiries are translated on their way in and out.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::feed::Write;
+use crate::groups::effects::{Effects, retimed};
+use crate::groups::locks::{Mode, TxnId};
+use crate::groups::map::GroupNumber;
+use crate::groups::requests::{Held, NUMBER_MAX, is_shipped};
+use crate::groups::scope::Need;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Home, Name};
+use crate::root::Root;
+use crate::slots::{Slots, slot_of};
+use crate::statistics::Statistics;
+
+/// A lock, and its group as of then.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Grant {
+    pub ticket: u64,
+    pub slots: Slots,
+    pub revision: u64,
+    pub revision_min: u64,
+    /// No key of these slots was deleted after this revision.
+    pub deleted: u64,
+    pub time_ms: u64,
+    pub flushes: u64,
+    pub flushes_swept: u64,
+    pub expiry_held_until_ms: u64,
+    pub is_full: bool,
+    /// The group takes no transaction but one that locks all slots.
+    pub is_unaligned: bool,
+    /// Of the whole group. Only readers of all its slots learn which keys expire.
+    pub statistics: Statistics,
+    /// Of the keys that the job names.
+    pub heads: Vec<Write>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Granted {
+    pub(super) txn: TxnId,
+    pub(super) mode: Mode,
+    pub(super) is_bucket: bool,
+    /// In the order of their slots. The first is the home.
+    pub(super) grants: Vec<(GroupNumber, Grant)>,
+    /// How long the locking took.
+    pub slack_ms: u64,
+}
+
+impl Grant {
+    pub(super) fn is_sound(&self) -> bool {
+        let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
+        numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
+    }
+}
+
+impl Granted {
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.mode == Mode::Exclusive
+    }
+
+    pub(crate) fn grant_of(&self, slot: u16) -> Option<&Grant> {
+        Some(&self.grants[self.place_of(slot)?].1)
+    }
+
+    pub(super) fn meets(&self, need: Need) -> bool {
+        match need {
+            Need::Slot(slot) => self.grant_of(slot).is_some(),
+            Need::Survey => self.is_bucket,
+            Need::Bucket => self.is_bucket && self.mode != Mode::Passing,
+            Need::Alignment => self.is_bucket && self.is_exclusive(),
+        }
+    }
+
+    fn place_of(&self, slot: u16) -> Option<usize> {
+        let place = self
+            .grants
+            .partition_point(|(_, grant)| grant.slots.bounds().end <= slot);
+        self.grants.get(place)?.1.slots.around(slot).map(|_| place)
+    }
+
+    /// Which of the grants is asked for a record.
+    pub(super) fn source_of(&self, name: &[u8]) -> usize {
+        match names::home_of(name) {
+            Home::Slot(slot) => self.place_of(slot).expect("the job has been checked"),
+            Home::Everywhere | Home::Group => 0,
+        }
+    }
+
+    pub(super) fn held(&self, place: usize) -> (GroupNumber, Held) {
+        let (txn, (group, Grant { ticket, .. })) = (self.txn, &self.grants[place]);
+        (*group, Held { txn, ticket: *ticket })
+    }
+
+    fn each<T>(&self, get: impl Fn(&Grant) -> T) -> impl Iterator<Item = T> {
+        self.grants.iter().map(move |(_, grant)| get(grant))
+    }
+
+    pub(super) fn time_ms(&self) -> u64 {
+        self.each(|grant| grant.time_ms).max().unwrap_or(0)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.each(|grant| grant.is_full).any(|is_full| is_full)
+    }
+
+    /// How far a group's time is behind the job's.
+    fn lag_ms(&self, place: usize) -> u64 {
+        let lag_ms = self.time_ms() - self.grants[place].1.time_ms;
+        if active(Mutant::TimeUntranslated) { 0 } else { lag_ms }
+    }
+
+    /// A record of a group, as the job is to see it.
+    pub(super) fn translated(&self, place: usize, name: &[u8], record: Bytes) -> Bytes {
+        retimed(name, record, |expiry| expiry.at_ms.saturating_add(self.lag_ms(place)))
+    }
+
+    /// Takes the heads out of the grants.
+    pub(super) fn take_heads(&mut self) -> BTreeMap<Name, Option<Bytes>> {
+        let mut heads = BTreeMap::new();
+        for place in 0..self.grants.len() {
+            for (name, record) in std::mem::take(&mut self.grants[place].1.heads) {
+                let record = record.map(|record| self.translated(place, &name, record));
+                heads.insert(name, record);
+            }
+        }
+        heads
+    }
+
+    /// The root of the locked groups together. They differ in their flushes only if a rescue has lost some.
+    pub(super) fn root(&self, salt: u64) -> Root {
+        let flushes = self.each(|grant| grant.flushes).max().unwrap_or(0);
+        let counted = if active(Mutant::OwnRevisionOnly) { 1 } else { usize::MAX };
+        let held_until_ms = |(place, (_, grant)): (usize, &(_, Grant))| match grant.expiry_held_until_ms {
+            0 => 0,
+            until_ms => until_ms.saturating_add(self.lag_ms(place)),
+        };
+        Root {
+            salt,
+            is_split: true,
+            revision: self.each(|grant| grant.revision).take(counted).max().unwrap_or(0),
+            keys: (self.each(|grant| grant.statistics.keys * u64::from(grant.flushes == flushes))).sum(),
+            flushes,
+            flushes_swept: self.each(|grant| grant.flushes_swept).min().unwrap_or(0),
+            expiry_held_until_ms: self.grants.iter().enumerate().map(held_until_ms).max().unwrap_or(0),
+            ..Root::default()
+        }
+    }
+
+    pub(crate) fn statistics(&self, keys: u64) -> Statistics {
+        let (mut expiring, mut sum_ms) = (0_u128, 0_u128);
+        for of_group in self.each(|grant| grant.statistics) {
+            let count = u128::from(of_group.expiring_keys.min(of_group.keys));
+            (expiring, sum_ms) = (expiring + count, sum_ms + count * u128::from(of_group.mean_ttl_ms));
+        }
+        Statistics {
+            keys,
+            expiring_keys: expiring.min(keys.into()) as u64,
+            mean_ttl_ms: (sum_ms / expiring.max(1)) as u64,
+        }
+    }
+
+    /// Shares out what a job has done that has left this root, one for each grant.
+    pub(super) fn effects(&self, root: &Root, writes: Vec<Write>, signals: Vec<Bytes>) -> Vec<Effects> {
+        let is_hold_changed = root.expiry_held_until_ms != self.root(root.salt).expiry_held_until_ms;
+        let of_group = |place: usize| Effects {
+            revision: root.revision,
+            flushes: root.flushes,
+            is_of_bucket: self.is_bucket,
+            expiry_held_until_ms: is_hold_changed.then(|| root.expiry_held_until_ms.saturating_sub(self.lag_ms(place))),
+            ..Effects::default()
+        };
+        let mut all = Vec::from_iter((0..self.grants.len()).map(of_group));
+        let is_current = |name: &Name| [0, root.generation()].contains(&names::generation_of(name));
+        for (name, record) in writes
+            .into_iter()
+            .filter(|(name, _)| is_shipped(name) && is_current(name))
+        {
+            if names::home_of(&name) == Home::Everywhere {
+                (all.iter_mut()).for_each(|effects| effects.writes.push((name.clone(), record.clone())));
+                continue;
+            }
+            let place = self.source_of(&name);
+            let back = |record| retimed(&name, record, |expiry| expiry.at_ms.saturating_sub(self.lag_ms(place)));
+            let record = record.map(back);
+            all[place].writes.push((name, record));
+        }
+        for (place, signal) in self.by_grant(signals) {
+            all[place].signals.push(signal);
+        }
+        all
+    }
+
+    /// Each signal of a key, with the grant that has the key.
+    pub(super) fn by_grant(&self, signals: Vec<Bytes>) -> impl Iterator<Item = (usize, Bytes)> {
+        (signals.into_iter()).filter_map(|signal| Some((self.place_of(slot_of(signal.get(1..)?))?, signal)))
+    }
+}

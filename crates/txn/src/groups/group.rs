@@ -1,0 +1,204 @@
+//! What the leader of a split bucket's group knows beside the root: its slots, locks and ledger. The group's own record
+//! says which slots it has. The cluster's map follows that, and overrules it only after a rescue has lost entries.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+use crate::groups::backups::Rebuild;
+use crate::groups::handover::{Copy, Handover};
+use crate::groups::ledger::{ASK_MS, Ledger};
+use crate::groups::locks::{LAPSE_MS, Locks};
+use crate::groups::recovery::Errand;
+use crate::groups::requests::{decode, encode};
+use crate::groups::scope::Scope;
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Home, Name};
+use crate::page::Range;
+use crate::slots::SlotRange;
+use crate::tx::{State, Tx};
+
+const VERSION: u8 = 1;
+
+#[derive(Default)]
+pub(crate) struct Group {
+    pub stored: Stored,
+    pub locks: Locks,
+    pub(super) ledger: Ledger,
+    pub errands: Vec<Errand>,
+    /// The slots that it copies to a new group.
+    pub(super) copy: Option<Copy>,
+    pub(super) rebuild: Rebuild,
+    pub(super) lowest_timed_key: Option<Name>,
+    /// No leftover lies below this name.
+    leftovers_from: Name,
+}
+
+/// The record [`names::GROUP`], after its version.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    /// Empty in a new group.
+    pub slots: SlotRange,
+    /// In a new group: the attempt at its split whose records it has.
+    pub attempt: u64,
+    /// Its last split, for a new group that has yet to hear of it.
+    pub handover: Option<Handover>,
+    /// It still has records of slots that have left.
+    pub has_leftovers: bool,
+    /// How many of the root's keys are such, and after how many flushes that was so.
+    pub left_keys: (u64, u64),
+    /// The lowest revision of its last rescue, once a transaction over all slots has followed that.
+    pub aligned_min: u64,
+}
+
+impl Group {
+    #[inline]
+    pub(crate) fn slots(&self) -> SlotRange {
+        self.stored.slots
+    }
+
+    /// Gives up the slots from `end` on.
+    pub(super) fn narrow(&mut self, end: u16) {
+        (self.stored.slots.end, self.stored.has_leftovers) = (end, true);
+        (self.leftovers_from, self.copy) = (Name::new(), None);
+    }
+}
+
+/// Reads the group's records, once in a term and before any job.
+pub(crate) async fn open(tx: &Tx) -> Result<()> {
+    let stored = match tx.get(&names::GROUP).await {
+        Some(record) => record.strip_prefix(&[VERSION]).and_then(decode),
+        None => Some(Stored::default()),
+    };
+    let is_sound = |stored: &Stored| stored.slots.is_sound() || stored.slots == SlotRange::default();
+    let mut group = Group {
+        stored: stored.filter(is_sound).ok_or(Error::Damaged)?,
+        ..Group::default()
+    };
+    // A stale read minds no lock.
+    if !tx.moment().keeps_expired {
+        group.ledger = Ledger::read(tx, &mut group.locks).await?;
+    }
+    let state = &mut *tx.state();
+    state.scope = Scope::Group(Box::new(group));
+    state.sweep.on_note(&names::start_of(names::NOTES));
+    Ok(())
+}
+
+impl State {
+    /// For requests, which run only in groups.
+    pub(super) fn group(&mut self) -> &mut Group {
+        self.scope.group_mut().expect("the job runs in a group")
+    }
+
+    pub(super) fn save_group(&mut self) {
+        let record = [&[VERSION], &encode(&self.group().stored)[..]].concat();
+        self.draft.write(names::GROUP, Some(record.into()));
+    }
+
+    /// Takes over what the cluster knows, before each job.
+    #[inline]
+    pub(crate) fn follow_map(&mut self) {
+        let Some(split) = self.moment.split else { return };
+        (self.root.is_split, self.root.salt) = (true, split.salt);
+        let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
+            return;
+        };
+        // A follower may not have all that a new group was given. The first one begins with all slots.
+        if group.slots().is_empty() && (!self.moment.keeps_expired || split.slots.first == 0) {
+            group.stored.slots = split.slots;
+        } else if group.slots().end > split.slots.end {
+            group.narrow(split.slots.end);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn awaits_slots(&self) -> bool {
+        self.scope.group().is_some_and(|group| group.slots().is_empty())
+    }
+
+    /// True if a rescue may have lost a flush. The group must learn of that before it takes writes, which it would delete.
+    #[inline]
+    pub(super) fn is_unaligned(&self) -> bool {
+        (self.scope.group()).is_some_and(|group| group.stored.aligned_min < self.moment.revision_min)
+    }
+
+    /// The signal for a job that has met a lock.
+    pub(crate) fn await_slot(&mut self, slot: u16) -> Bytes {
+        self.group().locks.signal_of(slot)
+    }
+
+    /// The keys of the root, without those that have left.
+    pub(crate) fn own_keys(&self) -> u64 {
+        let left = self.scope.group().map(|group| group.stored.left_keys);
+        let left = left.filter(|(_, flushes)| *flushes == self.root.flushes);
+        self.root.keys.saturating_sub(left.map_or(0, |(keys, _)| keys))
+    }
+
+    /// Ends the locks of silent coordinators, and lists the transactions that have been in doubt for a while.
+    pub(crate) fn look_at_locks(&mut self) {
+        let now_ms = self.moment.time_ms;
+        let Some(group) = self.scope.group_mut() else { return };
+        let mut lapsed = Vec::from_iter(group.locks.abandoned(now_ms));
+        for (&txn, lock) in &mut group.locks.held {
+            let silent_ms = now_ms.saturating_sub(lock.heard_ms);
+            match lock.prepared {
+                Some(_) if active(Mutant::PreparedLapses) && silent_ms >= ASK_MS => lapsed.push(txn),
+                Some((home, _)) if silent_ms >= ASK_MS && !active(Mutant::NeverAsks) => {
+                    lock.heard_ms = now_ms;
+                    group.errands.push(Errand::Ask { txn, home });
+                }
+                None if silent_ms >= LAPSE_MS => lapsed.push(txn),
+                Some(_) | None => {}
+            }
+        }
+        for txn in lapsed {
+            group.locks.release(txn, &mut self.draft.plain_signals);
+        }
+        group.errands.extend(group.ledger.untold(now_ms));
+    }
+}
+
+/// Deletes a page of the records whose slots have left; true if more is due. It must be the last part of its job.
+pub(crate) async fn delete_leftovers(tx: &Tx) -> bool {
+    let (slots, from) = match tx.state().scope.group() {
+        Some(group) if group.stored.has_leftovers => (group.slots(), group.leftovers_from.clone()),
+        _ => return false,
+    };
+    let (range, after) = slotted_from(from);
+    let page = tx.scan(range).await;
+    let state = &mut *tx.state();
+    // They have not changed: another group has them.
+    state.settle();
+    state.draft.fed.is_on = false;
+    let mut keys = 0;
+    for (name, _) in page.records {
+        if matches!(names::home_of(&name), Home::Slot(slot) if !slots.contains(slot)) {
+            keys += u64::from(names::is_head(&name) && names::generation_of(&name) == state.root.generation());
+            state.draft.write(name, None);
+        }
+    }
+    state.root.keys = state.root.keys.saturating_sub(keys);
+    let (group, next) = (state.group(), page.next.or(after));
+    group.stored.left_keys.0 = group.stored.left_keys.0.saturating_sub(keys);
+    (group.stored.has_leftovers, group.leftovers_from) = (next.is_some(), next.unwrap_or_default());
+    if keys > 0 || !group.stored.has_leftovers {
+        state.save_group();
+    }
+    true
+}
+
+/// The next range of names that may have a slot or lie everywhere, and where the one after it begins.
+pub(super) fn slotted_from(from: Name) -> (Range, Option<Name>) {
+    // The results of writes with request ids lie among the answers.
+    let (start, end) = (names::start_of(names::ANSWERS), names::end_of(names::ANSWERS));
+    if from < end {
+        (
+            Range::forwards(from.max(start), end.clone(), PAGE_RECORDS_MAX),
+            Some(end),
+        )
+    } else {
+        names::data_from(from, PAGE_RECORDS_MAX)
+    }
+}

@@ -1,0 +1,302 @@
+//! The groups' part in a split. The parent gives its upper slots' records in pieces while it serves them, and notes
+//! which it has written since. The last pieces are read under a lock. Then one entry narrows the parent, and another
+//! lets the child serve.
+//!
+//! The copy lives in the leader's memory, so a new leader begins another *attempt*. Attempts are revisions of the
+//! parent. The child keeps only the records of the highest, and only the highest can be handed over.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Result;
+use crate::feed::{PAGE_BYTES, Refusal, Topic, Write};
+use crate::groups::group::slotted_from;
+use crate::groups::locks::Mode;
+use crate::groups::requests::{Held, NUMBER_MAX, Reply, is_shipped};
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Home, Name};
+use crate::root::{Feed, Restored, Root};
+use crate::slots::SlotRange;
+use crate::tx::{State, Tx};
+
+/// An attempt ends if writers are so many records ahead of it.
+const WRITTEN_MAX: usize = 1 << 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Piece {
+    /// Of the parent's root.
+    pub flushes: u64,
+    /// The first so many writes are of names that no earlier piece had.
+    pub new: u32,
+    pub writes: Vec<Write>,
+    /// How many records have been written since they were copied; `None` while some have not been copied at all.
+    pub backlog: Option<u64>,
+}
+
+/// The parent as of the entry that narrowed it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Handover {
+    pub(super) slots: SlotRange,
+    attempt: u64,
+    time_ms: u64,
+    feed_floor: Option<u64>,
+    root: Bytes,
+}
+
+pub(super) struct Copy {
+    attempt: u64,
+    slots: SlotRange,
+    flushes: u64,
+    /// The records from this name on are yet to be read.
+    next: Option<Name>,
+    written: BTreeSet<Name>,
+    /// The last piece and its number, for a call that is repeated.
+    last: (u64, Piece),
+}
+
+impl Handover {
+    pub(super) fn is_sound(&self) -> bool {
+        let is_sound = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
+        self.slots.is_sound() && Root::decode(&self.root).is_some_and(is_sound)
+    }
+}
+
+fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
+    let is_foreign = matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
+    is_shipped(name) && !is_foreign && [0, generation].contains(&names::generation_of(name))
+}
+
+impl State {
+    /// Notes the writes of a job that is over, if their slots are being copied.
+    #[inline]
+    pub(crate) fn note_for_copy(&mut self, writes: &[Write]) {
+        let Some(group) = self.scope.group_mut() else { return };
+        let Some(copy) = &mut group.copy else { return };
+        for (name, _) in writes.iter().filter(|_| !active(Mutant::SplitMissesWrites)) {
+            if copy.next.as_ref().is_none_or(|next| name < next) && is_copied(name, copy.slots, self.root.generation())
+            {
+                // The name may share the memory of a whole job.
+                copy.written.insert(Bytes::copy_from_slice(name));
+            }
+        }
+        if copy.flushes != self.root.flushes || copy.written.len() > WRITTEN_MAX {
+            group.copy = None;
+        }
+    }
+
+    fn copy_of(&mut self, attempt: u64) -> Option<&mut Copy> {
+        self.group().copy.as_mut().filter(|copy| copy.attempt == attempt)
+    }
+}
+
+pub(super) async fn measure(tx: &Tx, from: Name) -> Reply {
+    let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
+    let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
+    let state = &mut *tx.state();
+    state.draft.is_provisional = true;
+    let (slots, generation) = (state.group().slots(), state.root.generation());
+    for (name, record) in page
+        .records
+        .iter()
+        .filter(|(name, _)| is_copied(name, slots, generation))
+    {
+        if let Home::Slot(slot) = names::home_of(name) {
+            *sizes.entry(slot).or_default() += (name.len() + record.len()) as u64;
+        }
+    }
+    Reply::Sizes(sizes.into_iter().collect(), page.next.or(after))
+}
+
+pub(super) fn begin(state: &mut State, first: u16) -> Reply {
+    let own = state.group().slots();
+    if first <= own.first || own.end <= first {
+        let handover = state.group().stored.handover.clone();
+        return handover
+            .filter(|last| last.slots.first == first)
+            .map_or(Reply::Lost, Reply::Handed);
+    }
+    state.root.revision += 1;
+    let (attempt, slots) = (state.root.revision, SlotRange { first, ..own });
+    state.group().copy = Some(Copy {
+        attempt,
+        slots,
+        flushes: state.root.flushes,
+        next: Some(Name::new()),
+        written: BTreeSet::new(),
+        last: Default::default(),
+    });
+    Reply::Begun { attempt, slots }
+}
+
+/// A page of the records that are yet to be read, and then some that were written since.
+pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
+    tx.state().draft.is_provisional = true;
+    let (slots, flushes, mut next, written) = match tx.state().copy_of(attempt) {
+        Some(copy) if number == copy.last.0 => return Reply::Piece(copy.last.1.clone()),
+        Some(copy) if number == copy.last.0 + 1 => {
+            let written = Vec::from_iter(copy.written.iter().take(PAGE_RECORDS_MAX as usize).cloned());
+            (copy.slots, copy.flushes, copy.next.clone(), written)
+        }
+        _ => return Reply::Lost,
+    };
+    let (generation, mut writes) = (tx.state().root.generation(), Vec::new());
+    if let Some(from) = next.take() {
+        let (range, after) = slotted_from(skip_to(from, slots));
+        let page = tx.scan(range).await;
+        next = page.next.or(after);
+        let copied = page
+            .records
+            .into_iter()
+            .filter(|(name, _)| is_copied(name, slots, generation));
+        writes.extend(copied.map(|(name, record)| (name, Some(record))));
+    }
+    let length = |(name, record): &Write| name.len() + record.as_ref().map_or(0, Bytes::len);
+    let (new, mut bytes) = (writes.len(), writes.iter().map(length).sum::<usize>());
+    for name in written {
+        if bytes >= 2 * PAGE_BYTES {
+            break;
+        }
+        let write = (name.clone(), tx.get(&name).await);
+        bytes += length(&write);
+        writes.push(write);
+    }
+    let mut state = tx.state();
+    let copy = state.copy_of(attempt).expect("no other job has run");
+    writes[new..].iter().for_each(|(name, _)| _ = copy.written.remove(name));
+    let piece = Piece {
+        flushes,
+        new: new as u32,
+        writes,
+        backlog: next.is_none().then_some(copy.written.len() as u64),
+    };
+    (copy.next, copy.last) = (next, (number, piece.clone()));
+    Reply::Piece(piece)
+}
+
+/// Heads and elements lie in the order of their slots, so those that stay need not be read.
+fn skip_to(from: Name, slots: SlotRange) -> Name {
+    match (&from[..], names::home_of(&from)) {
+        (&[high, low, space @ (b'E' | b'H'), ..], Home::Slot(slot)) if [high, low] != [0, 0] && slot < slots.first => {
+            names::start_of(&[&[high, low, space][..], &(slots.first << 2).to_be_bytes()].concat())
+        }
+        _ => from,
+    }
+}
+
+pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
+    let feed_floor = tx.feed_floor().await?;
+    let state = &mut *tx.state();
+    let is_complete = |copy: &&mut Copy| copy.next.is_none() && copy.written.is_empty() && copy.last.0 == pieces;
+    let Some(slots) = state.copy_of(attempt).filter(is_complete).map(|copy| copy.slots) else {
+        return Ok(Reply::Lost);
+    };
+    let lock = state.lock_of(held);
+    let is_locked = lock.is_some_and(|lock| lock.mode == Mode::Exclusive && lock.slots.ranges() == [slots]);
+    if !is_locked && !active(Mutant::SplitIgnoresLocks) {
+        return Ok(Reply::Lost);
+    }
+    let handover = Handover {
+        slots,
+        attempt,
+        time_ms: state.moment.time_ms,
+        feed_floor,
+        root: state.root.encode(),
+    };
+    let left_keys = (state.root.keys - state.own_keys() + keys, state.root.flushes);
+    let group = state.group();
+    group.narrow(slots.first);
+    (group.stored.handover, group.stored.left_keys) = (Some(handover.clone()), left_keys);
+    let passing = group.locks.held.iter().filter(|(_, lock)| lock.mode == Mode::Passing);
+    for txn in Vec::from_iter(passing.map(|(txn, _)| *txn).chain([held.txn])) {
+        state.unlock(txn);
+    }
+    state.save_group();
+    state.draft.wakes_all = true;
+    Ok(Reply::Handed(handover))
+}
+
+pub(super) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
+    if !tx.state().awaits_slots() {
+        return Reply::Moved(0);
+    } else if attempt < tx.state().group().stored.attempt {
+        return Reply::Lost;
+    }
+    let (range, after) = slotted_from(from);
+    let page = tx.scan(range).await;
+    let state = &mut *tx.state();
+    for (name, _) in page.records.into_iter().filter(|_| !active(Mutant::OldCopyKept)) {
+        if names::home_of(&name) != Home::Group {
+            state.draft.write(name, None);
+        }
+    }
+    (state.root.keys, state.root.bytes) = (0, None);
+    state.group().stored.attempt = attempt;
+    state.save_group();
+    match page.next.or(after) {
+        Some(next) => Reply::More(next),
+        None => {
+            state.root.bytes = Some(0);
+            Reply::Done
+        }
+    }
+}
+
+pub(super) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
+    let is_current = tx.state().group().stored.attempt == attempt || active(Mutant::LatePieceTaken);
+    if !is_current || !tx.state().awaits_slots() {
+        return Reply::Lost;
+    } else if tx.moment().is_full {
+        return Reply::Refused(Refusal::DiskFull);
+    }
+    tx.state().root.flushes = piece.flushes;
+    for (place, (name, record)) in (0..).zip(piece.writes) {
+        let old = if place < piece.new { None } else { tx.get(&name).await };
+        tx.state().adopt(name, old, record, 0);
+        tx.work(1).await;
+    }
+    Reply::Keys(tx.state().root.keys)
+}
+
+pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
+    if !tx.state().awaits_slots() {
+        return Ok(Reply::Done);
+    }
+    // The child has the records of this attempt, unless a rescue has lost some. There are no others then.
+    let parent = Root::decode(&handover.root).expect("it was checked");
+    if let Some(floor) = handover.feed_floor {
+        tx.open_topic(Topic::BUCKET, floor).await?;
+    }
+    let state = &mut *tx.state();
+    let time_shift_ms = handover.time_ms.wrapping_sub(state.moment.time_ms);
+    state.root = Root {
+        revision: if active(Mutant::ChildCountsAnew) {
+            0
+        } else {
+            parent.revision
+        },
+        flushes: parent.flushes,
+        flushes_swept: parent.flushes,
+        expiry_held_until_ms: parent.expiry_held_until_ms,
+        feed: Feed {
+            topics: state.root.feed.topics,
+            ..parent.feed
+        },
+        restored: Restored {
+            time_shift_ms: if active(Mutant::ChildKeepsOwnTime) {
+                0
+            } else {
+                time_shift_ms
+            },
+            ..parent.restored
+        },
+        ..state.root
+    };
+    state.deletions.any = parent.revision;
+    state.group().stored.slots = handover.slots;
+    state.save_group();
+    state.draft.wakes_all = true;
+    Ok(Reply::Done)
+}

@@ -1,0 +1,87 @@
+//! Runs the requests of routines at a group's leader.
+//!
+//! The driver may abort a request at any `await`, which takes back its records but nothing else. So each one changes
+//! the leader's memory only after its last `await`, or in a way that does no harm.
+
+use std::rc::Rc;
+
+use crate::error::{Error, Result};
+use crate::groups::requests::{Reply, Request, encode};
+use crate::groups::{backups, handover, participant};
+use crate::job::Job;
+use crate::language::{Language, LanguageId};
+use crate::tx::Tx;
+
+pub const GROUP_LANGUAGE: LanguageId = LanguageId(0x7e);
+
+pub(crate) struct GroupLanguage;
+
+impl Language for GroupLanguage {
+    const ID: LanguageId = GROUP_LANGUAGE;
+
+    /// It is decoded once, when it runs.
+    fn check(&self, job: Job) -> Option<Job> {
+        Some(job)
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
+        let is_in_group = tx.state().scope.group().is_some();
+        let request = Request::of(job).filter(|_| is_in_group).ok_or(Error::Malformed)?;
+        {
+            let state = &mut *tx.state();
+            state.draft.is_unchecked = true;
+            // What is prepared must be applied. Its coordinator has kept it within the limits.
+            state.moment.limits.writes_bytes = usize::MAX;
+        }
+        let reply = serve(&tx, request).await?;
+        tx.state().draft.replies = encode(&reply).into();
+        Ok(())
+    }
+
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>) {
+        replies.extend(encode(&Reply::Refused(error.into())));
+    }
+}
+
+async fn serve(tx: &Tx, request: Request) -> Result<Reply> {
+    Ok(match request {
+        Request::Lock(wanted, keys) => participant::lock(tx, wanted, &keys).await,
+        Request::Get(held, name) => participant::get(tx, held, &name).await,
+        Request::Scan(held, range) => participant::scan(tx, held, range).await,
+        Request::Renew(txn) => participant::renew(&mut tx.state(), txn),
+        Request::Confirm(held) => participant::confirm(&mut tx.state(), held),
+        Request::Await(held, signals) => participant::wait(&mut tx.state(), held, signals),
+        Request::Prepare { held, home, effects } => participant::prepare(&mut tx.state(), held, home, effects),
+        Request::Decide { held, others, effects } => participant::decide(tx, held, others, effects).await?,
+        Request::End { txn, is_committed } => participant::end(tx, txn, is_committed).await?,
+        Request::Outcome(txn) => participant::outcome(&mut tx.state(), txn),
+        Request::Forget(txn) => participant::forget(&mut tx.state(), txn),
+        request => Box::pin(serve_rare(tx, request)).await?,
+    })
+}
+
+async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
+    Ok(match request {
+        Request::Measure(from) => handover::measure(tx, from).await,
+        Request::Begin(first) => handover::begin(&mut tx.state(), first),
+        Request::Piece { attempt, number } => handover::piece(tx, attempt, number).await,
+        Request::Hand {
+            held,
+            attempt,
+            pieces,
+            keys,
+        } => handover::hand(tx, held, attempt, pieces, keys).await?,
+        Request::Clear { attempt, from } => handover::clear(tx, attempt, from).await,
+        Request::Take { attempt, piece } => handover::take(tx, attempt, piece).await,
+        Request::Activate(handover) => handover::activate(tx, handover).await?,
+        Request::Tail { after, revision_min } => backups::tail(tx, after, revision_min).await?,
+        Request::Records { first, from } => backups::records(tx, first, from).await,
+        Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),
+        Request::Finish {
+            stage,
+            flushes,
+            revision,
+        } => backups::finish(tx, stage, flushes, revision).await,
+        _ => return Err(Error::Malformed),
+    })
+}

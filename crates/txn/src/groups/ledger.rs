@@ -1,0 +1,126 @@
+//! The ledger: a group's records of the transactions that are under way. A group keeps what it has prepared until it
+//! learns the outcome, and a home keeps a decision until all groups have applied it. Names are used again, so that a
+//! new leader has few tombstones to pass.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+use crate::groups::effects::Effects;
+use crate::groups::locks::{Lock, Locks, Mode, TxnId};
+use crate::groups::map::GroupNumber;
+use crate::groups::recovery::Errand;
+use crate::groups::requests::{Held, decode, encode};
+use crate::mutants::{Mutant, active};
+use crate::names;
+use crate::slots::Slots;
+use crate::tx::{Tx, Walk};
+
+/// A group looks after a transaction that has been in its ledger for so long, in milliseconds, and again as often.
+pub(super) const ASK_MS: u64 = 500;
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Entry {
+    Prepared {
+        held: Held,
+        home: GroupNumber,
+        slots: Slots,
+        floor: u64,
+        effects: Effects,
+    },
+    Decided {
+        txn: TxnId,
+        others: Vec<GroupNumber>,
+    },
+}
+
+pub(super) struct Decision {
+    pub index: u32,
+    pub others: Vec<GroupNumber>,
+    /// When it was made, or last told.
+    pub told_ms: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    pub decisions: BTreeMap<TxnId, Decision>,
+    /// No entry has one of these indexes, nor any from `end` on.
+    free: BTreeSet<u32>,
+    end: u32,
+}
+
+impl Entry {
+    pub(super) fn encode(&self) -> Bytes {
+        encode(self)
+    }
+
+    pub(super) fn decode(record: &[u8]) -> Option<Self> {
+        decode(record).filter(|entry| match entry {
+            Self::Prepared { slots, effects, .. } => slots.is_sound() && effects.is_sound(),
+            Self::Decided { .. } => true,
+        })
+    }
+}
+
+impl Ledger {
+    /// Locks the slots of all that is prepared.
+    pub(super) async fn read(tx: &Tx, locks: &mut Locks) -> Result<Self> {
+        let (mut ledger, mut entries) = (Self::default(), Walk::under(names::LEDGER, 16));
+        while let Some((name, record)) = entries.next(tx).await {
+            let index = name.last_chunk().map(|index| u32::from_be_bytes(*index));
+            let (index, entry) =
+                (index.filter(|index| *index < 1 << 24).zip(Entry::decode(&record))).ok_or(Error::Damaged)?;
+            ledger.free.extend(ledger.end..index);
+            ledger.end = index + 1;
+            match entry {
+                Entry::Prepared { .. } if active(Mutant::PreparedNotRelocked) => {}
+                Entry::Prepared {
+                    held,
+                    home,
+                    slots,
+                    floor,
+                    ..
+                } => locks.grant(
+                    held.txn,
+                    Lock {
+                        ticket: held.ticket,
+                        mode: Mode::Exclusive,
+                        slots,
+                        floor,
+                        heard_ms: 0,
+                        prepared: Some((home, index)),
+                        arrival: 0,
+                    },
+                ),
+                Entry::Decided { txn, others } => {
+                    let told_ms = 0;
+                    ledger.decisions.insert(txn, Decision { index, others, told_ms });
+                }
+            }
+        }
+        Ok(ledger)
+    }
+
+    pub(super) fn take_index(&mut self) -> u32 {
+        self.free.pop_first().unwrap_or_else(|| {
+            self.end += 1;
+            self.end - 1
+        })
+    }
+
+    pub(super) fn free_index(&mut self, index: u32) {
+        self.free.insert(index);
+    }
+
+    /// The decisions that their coordinators should have seen through by now.
+    pub(super) fn untold(&mut self, now_ms: u64) -> impl Iterator<Item = Errand> {
+        let old = (self.decisions.iter_mut()).filter(move |(_, decision)| decision.told_ms + ASK_MS <= now_ms);
+        old.map(move |(&txn, decision)| {
+            decision.told_ms = now_ms;
+            let others = decision.others.clone();
+            Errand::Tell { txn, others }
+        })
+    }
+}

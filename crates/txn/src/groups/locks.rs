@@ -1,0 +1,195 @@
+//! The locks of one group, in its leader's memory. A request gets all its slots or none. The oldest transaction
+//! goes first, also if it has had to begin again, so none starves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::groups::map::GroupNumber;
+use crate::slots::{SLOTS, Slots};
+
+/// A lock that is not prepared ends when its coordinator has been silent for so long, in milliseconds.
+pub(super) const LAPSE_MS: u64 = 2_000;
+/// A request waits for so long at most. Then its coordinator releases all that it has, so that one dead group stops no
+/// other.
+pub(super) const PATIENCE_MS: u64 = 250;
+/// In `Locks::holders`.
+const WRITER: u16 = u16::MAX;
+/// More requests are refused. Each is compared with all that wait.
+const LOCKS_MAX: usize = 4_096;
+
+/// One attempt of a transaction. It is drawn at random.
+pub(super) type TxnId = u64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Mode {
+    Exclusive,
+    Shared,
+    /// It waits for the writers that came before it, and holds up nobody.
+    Passing,
+}
+
+/// A request for a lock.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Wanted {
+    pub txn: TxnId,
+    pub mode: Mode,
+    pub slots: Slots,
+    /// Since its coordinator first asked for locks.
+    pub age_ms: u64,
+}
+
+pub(super) struct Lock {
+    /// Drawn at random: a leader that mends damage loses its memory, but not its term.
+    pub ticket: u64,
+    pub mode: Mode,
+    pub slots: Slots,
+    /// The group's revision at the grant. The transaction's will be higher.
+    pub floor: u64,
+    /// When its coordinator was last heard, or was last asked after.
+    pub heard_ms: u64,
+    /// The group that decides, and the entry of the ledger.
+    pub prepared: Option<(GroupNumber, u32)>,
+    pub arrival: u64,
+}
+
+struct Waiting {
+    txn: TxnId,
+    mode: Mode,
+    slots: Slots,
+    began_ms: i128,
+    arrival: u64,
+    until_ms: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Locks {
+    pub(super) held: BTreeMap<TxnId, Lock>,
+    waiting: Vec<Waiting>,
+    arrivals: u64,
+    /// By slot: how many share it, or `WRITER`. Empty until the first lock.
+    holders: Vec<u16>,
+    /// The slots for whose signals some job waits.
+    awaited: BTreeSet<u16>,
+}
+
+impl Locks {
+    pub(crate) fn len(&self) -> usize {
+        self.held.len() + self.waiting.len()
+    }
+
+    /// True if a lock keeps others from using the slot so.
+    #[inline]
+    pub(super) fn bars(&self, slot: u16, mode: Mode) -> bool {
+        let holders = self.holders.get(usize::from(slot)).copied().unwrap_or(0);
+        holders == WRITER || (holders > 0 && mode == Mode::Exclusive)
+    }
+
+    /// The first slot from `first` on that can't be read, or `end`.
+    pub(super) fn first_barred(&self, first: u16, end: u16) -> u16 {
+        let mut slots = if self.held.is_empty() { 0..0 } else { first..end };
+        slots.find(|slot| self.bars(*slot, Mode::Shared)).unwrap_or(end)
+    }
+
+    /// A slot that the request must wait for. It keeps its place until it is granted or withdrawn.
+    pub(super) fn request(&mut self, wanted: &Wanted, now_ms: u64) -> Option<u16> {
+        let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
+        let place = self.waiting.iter().position(|waiting| waiting.txn == txn);
+        let began_ms = i128::from(now_ms) - i128::from(wanted.age_ms);
+        let began_ms = place.map_or(began_ms, |place| self.waiting[place].began_ms);
+        let arrival = place.map_or(self.arrivals + 1, |place| self.waiting[place].arrival);
+        let obstacle = if mode == Mode::Passing {
+            let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+            let mut earlier = writers.filter(|lock| lock.arrival < arrival);
+            earlier.find_map(|lock| lock.slots.first_shared(slots))
+        } else {
+            let is_ahead =
+                |other: &&Waiting| (other.began_ms, other.arrival) < (began_ms, arrival) && other.mode != Mode::Passing;
+            let ahead = self.waiting.iter().filter(is_ahead);
+            let mut against = ahead.filter(|other| mode == Mode::Exclusive || other.mode == Mode::Exclusive);
+            let barred = slots.iter().find(|slot| self.bars(*slot, mode));
+            barred.or_else(|| against.find_map(|other| slots.first_shared(&other.slots)))
+        };
+        if place.is_none() && self.len() >= LOCKS_MAX {
+            return Some(slots.bounds().first);
+        } else if place.is_none() && obstacle.is_some() {
+            self.arrivals = arrival;
+            self.waiting.push(Waiting {
+                txn,
+                mode,
+                slots: slots.clone(),
+                began_ms,
+                arrival,
+                until_ms: now_ms + 2 * PATIENCE_MS,
+            });
+        }
+        obstacle
+    }
+
+    pub(super) fn grant(&mut self, txn: TxnId, mut lock: Lock) {
+        self.waiting.retain(|waiting| waiting.txn != txn);
+        self.arrivals += 1;
+        lock.arrival = self.arrivals;
+        self.holders.resize(SLOTS.into(), 0);
+        self.count(&lock, |holders| {
+            if lock.mode == Mode::Exclusive {
+                WRITER
+            } else {
+                holders + 1
+            }
+        });
+        self.held.insert(txn, lock);
+    }
+
+    /// Ends a transaction's lock or request, and adds the signals of those who may go on.
+    pub(super) fn release(&mut self, txn: TxnId, signals: &mut Vec<Bytes>) {
+        if let Some(lock) = self.held.remove(&txn) {
+            self.count(&lock, |holders| {
+                if holders == WRITER {
+                    0
+                } else {
+                    holders.saturating_sub(1)
+                }
+            });
+            self.wake(&lock.slots, signals);
+        } else if let Some(place) = self.waiting.iter().position(|waiting| waiting.txn == txn) {
+            let slots = self.waiting.remove(place).slots;
+            self.wake(&slots, signals);
+        }
+    }
+
+    /// The requests whose callers have long given up.
+    pub(super) fn abandoned(&self, now_ms: u64) -> impl Iterator<Item = TxnId> {
+        let late = self.waiting.iter().filter(move |waiting| waiting.until_ms < now_ms);
+        late.map(|waiting| waiting.txn)
+    }
+
+    /// The signal that a slot may be free. No [`Kind`](crate::Kind) has its first byte.
+    pub(super) fn signal_of(&mut self, slot: u16) -> Bytes {
+        self.awaited.insert(slot);
+        signal(slot)
+    }
+
+    /// No transaction that holds a lock will have a revision up to this one.
+    pub(super) fn floor(&self) -> u64 {
+        let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        writers.map(|lock| lock.floor).min().unwrap_or(u64::MAX)
+    }
+
+    fn count(&mut self, lock: &Lock, change: impl Fn(u16) -> u16) {
+        for range in lock.slots.ranges().iter().filter(|_| lock.mode != Mode::Passing) {
+            let holders = &mut self.holders[range.indexes()];
+            holders.iter_mut().for_each(|holders| *holders = change(*holders));
+        }
+    }
+
+    fn wake(&mut self, slots: &Slots, signals: &mut Vec<Bytes>) {
+        let freed = self.awaited.extract_if(.., |slot| slots.around(*slot).is_some());
+        signals.extend(freed.map(signal));
+    }
+}
+
+fn signal(slot: u16) -> Bytes {
+    Bytes::copy_from_slice(&[0xfd, (slot >> 8) as u8, slot as u8])
+}

@@ -1,0 +1,128 @@
+//! Routing: which group has which slots, as far as a node knows, and so where a job goes. A map is only a hint. Groups
+//! never get slots back, so one that is out of date costs a redirect and no more.
+
+use crate::groups::locks::Mode;
+use crate::groups::scope::Need;
+use crate::job::Job;
+use crate::language::Languages;
+use crate::slots::{SLOTS, SlotRange, Slots, slot_of};
+
+/// After so many redirects a job locks the whole bucket: it finds ever new keys.
+const MISSES_MAX: usize = 3;
+
+/// Names a group to the driver.
+pub type GroupNumber = u64;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Map {
+    /// Each with its first slot, in order. The first has slot 0.
+    groups: Vec<(u16, GroupNumber)>,
+    /// Some group is being split.
+    pub(super) is_changing: bool,
+}
+
+/// What earlier attempts of a job have lacked.
+#[derive(Clone, Debug, Default)]
+pub struct Needs {
+    slots: Vec<u16>,
+    of_bucket: Option<Need>,
+    /// It has found that it must write, such as to delete an expired key.
+    pub(super) writes: bool,
+}
+
+/// How a job is to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// As in a whole bucket.
+    Group(GroupNumber),
+    /// In [`Routine::transaction`](crate::groups::Routine::transaction).
+    Transaction,
+}
+
+impl Map {
+    pub fn new(groups: impl IntoIterator<Item = (u16, GroupNumber)>, is_changing: bool) -> Self {
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_unstable();
+        assert!(
+            groups.first().is_some_and(|first| first.0 == 0),
+            "every slot has a group"
+        );
+        Self { groups, is_changing }
+    }
+
+    #[inline]
+    pub fn group_of(&self, slot: u16) -> GroupNumber {
+        self.groups[self.groups.partition_point(|group| group.0 <= slot) - 1].1
+    }
+
+    /// In the order of their slots.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = (GroupNumber, SlotRange)> {
+        let ends = self.groups.iter().skip(1).map(|next| next.0).chain([SLOTS]);
+        (self.groups.iter().zip(ends)).map(|(&(first, group), end)| (group, SlotRange { first, end }))
+    }
+
+    /// The groups that have some of these slots, in order.
+    pub(super) fn share_out(&self, slots: &Slots) -> Vec<(GroupNumber, Slots)> {
+        let parts = self.ranges().map(|(group, range)| (group, slots.within(range)));
+        parts.filter(|(_, slots)| !slots.ranges().is_empty()).collect()
+    }
+
+    /// Cuts a pipeline where its group changes, and says how what is left is to run. The client's connection submits
+    /// the rest when this is answered, so a pipeline takes effect in order.
+    pub fn route(&self, languages: &Languages, job: &mut Job, needs: &Needs) -> Route {
+        let mut groups = needs.slots.iter().map(|slot| self.group_of(*slot));
+        let mut chosen = groups.next();
+        let mut is_spread = needs.of_bucket.is_some() || groups.any(|group| Some(group) != chosen);
+        let mut is_first = true;
+        let shorter = languages.find(job.language()).and_then(|language| {
+            language.declare(job, &mut |keys| {
+                let mut groups = keys.iter().map(|key| self.group_of(slot_of(key))).peekable();
+                let group = chosen.or(groups.peek().copied());
+                let fits = !is_spread && groups.all(|other| Some(other) == group);
+                if std::mem::take(&mut is_first) {
+                    (chosen, is_spread) = (group, !fits);
+                    return true;
+                }
+                chosen = if fits { group } else { chosen };
+                fits
+            })
+        });
+        if let Some(shorter) = shorter {
+            *job = shorter;
+        }
+        if is_spread {
+            Route::Transaction
+        } else {
+            Route::Group(chosen.unwrap_or(self.groups[0].1))
+        }
+    }
+}
+
+impl Needs {
+    /// False if that was known, so that the map must be out of date.
+    pub fn add(&mut self, need: Need) -> bool {
+        match need {
+            Need::Slot(slot) if self.slots.contains(&slot) => return false,
+            Need::Slot(slot) if self.slots.len() < MISSES_MAX => self.slots.push(slot),
+            Need::Slot(_) | Need::Bucket => self.of_bucket = Some(Need::Bucket),
+            Need::Survey => self.of_bucket = self.of_bucket.or(Some(need)),
+            Need::Alignment => (self.of_bucket, self.writes) = (Some(Need::Bucket), true),
+        }
+        true
+    }
+
+    /// What a transaction locks that names these keys.
+    pub(super) fn locks(&self, job: &Job, keys: &[bytes::Bytes]) -> (Slots, Mode) {
+        let mode = match self.of_bucket {
+            _ if job.may_write() || self.writes => Mode::Exclusive,
+            Some(Need::Survey) if !job.is_transaction() => Mode::Passing,
+            _ => Mode::Shared,
+        };
+        let named = keys.iter().map(|key| slot_of(key)).chain(self.slots.iter().copied());
+        let slots = match self.of_bucket {
+            Some(_) => SlotRange::ALL.into(),
+            None => Slots::from_iter(named),
+        };
+        (if slots.is_sound() { slots } else { Slots::from_iter([0]) }, mode)
+    }
+}

@@ -1,0 +1,264 @@
+//! A group's part in a transaction. The first of its groups is its *home*, which is not prepared but decides.
+//!
+//! Grants and reads are answered at once, from records that may never be committed. That is safe, because every
+//! transaction later shows its tickets in a request that is answered only once all before it is committed, and a
+//! majority has confirmed the leader. A home that has lost the lock never gets its ticket back, so "aborted" is final.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::groups::effects::Effects;
+use crate::groups::granted::Grant;
+use crate::groups::ledger::{Decision, Entry};
+use crate::groups::locks::{Lock, Mode, TxnId, Wanted};
+use crate::groups::map::GroupNumber;
+use crate::groups::requests::{Held, Reply};
+use crate::limits::{KEY_BYTES_MAX, PIPELINE_BYTES};
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Name};
+use crate::page::Range;
+use crate::slots::SLOTS;
+use crate::statistics::Statistics;
+use crate::tx::{State, Tx};
+
+pub(super) async fn lock(tx: &Tx, wanted: Wanted, keys: &[Bytes]) -> Reply {
+    let drawn = tx.random();
+    let ticket = match take_lock(&mut tx.state(), &wanted, drawn) {
+        Ok(ticket) => ticket,
+        Err(refusal) => return refusal,
+    };
+    let (mut heads, mut bytes) = (Vec::new(), 0);
+    for key in keys.iter().filter(|key| key.len() <= KEY_BYTES_MAX) {
+        if bytes >= PIPELINE_BYTES {
+            break;
+        }
+        let name = Bytes::copy_from_slice(&tx.state().root.head_name(key));
+        let record = tx.get(&name).await;
+        bytes += name.len() + record.as_ref().map_or(0, Bytes::len);
+        heads.push((name, record));
+    }
+    let Wanted { mode, slots, .. } = wanted;
+    let has_group = slots.ranges() == [tx.state().group().slots()];
+    let statistics = if has_group && mode != Mode::Exclusive {
+        tx.own_statistics().await
+    } else {
+        let keys = tx.state().own_keys();
+        Statistics {
+            keys,
+            ..Statistics::default()
+        }
+    };
+    let state = tx.state();
+    Reply::Granted(Box::new(Grant {
+        ticket,
+        revision: state.root.revision,
+        revision_min: state.revision_min(),
+        deleted: slots.iter().map(|slot| state.deletions.last(slot)).max().unwrap_or(0),
+        time_ms: state.moment.time_ms,
+        flushes: state.root.flushes,
+        flushes_swept: state.root.flushes_swept,
+        expiry_held_until_ms: state.root.expiry_held_until_ms,
+        is_full: state.moment.is_full,
+        is_unaligned: state.is_unaligned(),
+        statistics,
+        slots,
+        heads,
+    }))
+}
+
+/// Answers the ticket.
+fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Result<u64, Reply> {
+    let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
+    state.draft.is_provisional = true;
+    let (now_ms, floor) = (state.moment.time_ms, state.root.revision);
+    let group = state.scope.group_mut().expect("the job runs in a group");
+    if let Some(lock) = group.locks.held.get(&txn) {
+        return Ok(lock.ticket);
+    }
+    let own = group.slots();
+    let obstacle = if own.is_empty() {
+        Some(SLOTS)
+    } else if own.covers(slots.bounds()) {
+        group.locks.request(wanted, now_ms)
+    } else {
+        group.locks.release(txn, &mut state.draft.plain_signals);
+        // The asker changes its map, so the handover must be committed.
+        state.draft.is_provisional = false;
+        return Err(Reply::Moved(own.end));
+    };
+    match obstacle {
+        Some(slot) if state.moment.may_wait => state.draft.waits.push(group.locks.signal_of(slot)),
+        Some(_) => group.locks.release(txn, &mut state.draft.plain_signals),
+        None => {
+            let lock = Lock {
+                ticket,
+                mode,
+                slots: slots.clone(),
+                floor,
+                heard_ms: now_ms,
+                prepared: None,
+                arrival: 0,
+            };
+            group.locks.grant(txn, lock);
+            return Ok(ticket);
+        }
+    }
+    Err(Reply::Busy)
+}
+
+impl State {
+    /// The lock, if the group has had it without a break. Its coordinator has just been heard.
+    pub(super) fn lock_of(&mut self, held: Held) -> Option<&mut Lock> {
+        let now_ms = self.moment.time_ms;
+        let lock = self.group().locks.held.get_mut(&held.txn)?;
+        lock.heard_ms = now_ms;
+        (lock.ticket == held.ticket || active(Mutant::TicketUnchecked)).then_some(lock)
+    }
+
+    pub(super) fn unlock(&mut self, txn: TxnId) {
+        let group = self.scope.group_mut().expect("the job runs in a group");
+        group.locks.release(txn, &mut self.draft.plain_signals);
+    }
+
+    fn may_read(&mut self, held: Held) -> bool {
+        self.draft.is_provisional = true;
+        self.lock_of(held).is_some()
+    }
+}
+
+pub(super) async fn get(tx: &Tx, held: Held, name: &Name) -> Reply {
+    if !tx.state().may_read(held) {
+        return Reply::Lost;
+    }
+    Reply::Record(tx.get(name).await)
+}
+
+pub(super) async fn scan(tx: &Tx, held: Held, range: Range) -> Reply {
+    if !tx.state().may_read(held) {
+        return Reply::Lost;
+    }
+    let page = tx.scan(range).await;
+    Reply::Page(page, tx.state().group().slots().end)
+}
+
+pub(super) fn renew(state: &mut State, txn: TxnId) -> Reply {
+    state.draft.is_provisional = true;
+    // No ticket fits, and none is needed.
+    state.lock_of(Held { txn, ticket: 0 });
+    Reply::Done
+}
+
+pub(super) fn confirm(state: &mut State, held: Held) -> Reply {
+    if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
+        return Reply::Lost;
+    }
+    state.unlock(held.txn);
+    Reply::Done
+}
+
+/// Nothing comes between the unlocking and the wait, so no element is missed. When it runs again, the lock is gone.
+pub(super) fn wait(state: &mut State, held: Held, signals: Vec<Bytes>) -> Reply {
+    state.draft.is_provisional = true;
+    if confirm(state, held) == Reply::Done {
+        state.draft.waits = signals;
+    }
+    Reply::Done
+}
+
+pub(super) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects: Effects) -> Reply {
+    state.draft.is_provisional = active(Mutant::YesBeforeCommit);
+    if active(Mutant::PrepareWithoutLock) && !state.group().locks.held.contains_key(&held.txn) {
+        let wanted = Wanted {
+            txn: held.txn,
+            mode: Mode::Exclusive,
+            slots: state.group().slots().into(),
+            age_ms: 0,
+        };
+        drop(take_lock(state, &wanted, held.ticket));
+        state.draft.is_provisional = false;
+    }
+    let Some(lock) = state.lock_of(held).filter(|lock| lock.mode == Mode::Exclusive) else {
+        return Reply::Lost;
+    };
+    if lock.prepared.is_none() {
+        let (slots, floor) = (lock.slots.clone(), lock.floor);
+        let index = state.group().ledger.take_index();
+        let entry = Entry::Prepared {
+            held,
+            home,
+            slots,
+            floor,
+            effects,
+        };
+        state.draft.write(names::ledger_entry(index), Some(entry.encode()));
+        state.lock_of(held).expect("it is still there").prepared = Some((home, index));
+    }
+    Reply::Done
+}
+
+pub(super) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
+    let first_slot = match tx.state().lock_of(held) {
+        Some(lock) if lock.mode == Mode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
+        _ => return Ok(Reply::Lost),
+    };
+    effects.apply(tx, first_slot).await?;
+    let (state, txn) = (&mut *tx.state(), held.txn);
+    if !others.is_empty() {
+        let (told_ms, ledger) = (state.moment.time_ms, &mut state.group().ledger);
+        let (index, entry) = (
+            ledger.take_index(),
+            Entry::Decided {
+                txn,
+                others: others.clone(),
+            },
+        );
+        ledger.decisions.insert(txn, Decision { index, others, told_ms });
+        state.draft.write(names::ledger_entry(index), Some(entry.encode()));
+    }
+    state.unlock(txn);
+    state.draft.is_provisional = active(Mutant::ToldBeforeCommit);
+    Ok(Reply::Done)
+}
+
+pub(super) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply> {
+    let prepared = tx.state().group().locks.held.get(&txn).and_then(|lock| lock.prepared);
+    if let Some((_, index)) = prepared {
+        let name = names::ledger_entry(index);
+        if is_committed {
+            let entry = tx.get(&name).await.and_then(|record| Entry::decode(&record));
+            let Some(Entry::Prepared { slots, effects, .. }) = entry else {
+                return Err(Error::Damaged);
+            };
+            effects.apply(tx, slots.bounds().first).await?;
+        }
+        tx.delete(name);
+        tx.state().group().ledger.free_index(index);
+    }
+    let state = &mut *tx.state();
+    state.unlock(txn);
+    // Nobody waits for an abort.
+    state.draft.is_provisional = !is_committed || active(Mutant::AppliedBeforeCommit);
+    Ok(Reply::Done)
+}
+
+pub(super) fn outcome(state: &mut State, txn: TxnId) -> Reply {
+    let group = state.group();
+    if group.ledger.decisions.contains_key(&txn) {
+        Reply::Done
+    } else if group.locks.held.contains_key(&txn) && !active(Mutant::RunningIsAborted) {
+        Reply::Busy
+    } else {
+        state.draft.is_provisional = active(Mutant::AbortUnconfirmed);
+        Reply::Lost
+    }
+}
+
+pub(super) fn forget(state: &mut State, txn: TxnId) -> Reply {
+    state.draft.is_provisional = true;
+    let ledger = &mut state.group().ledger;
+    if let Some(Decision { index, .. }) = ledger.decisions.remove(&txn) {
+        ledger.free_index(index);
+        state.draft.write(names::ledger_entry(index), None);
+    }
+    Reply::Done
+}

@@ -1,0 +1,176 @@
+//! What routines ask of groups, and what those reply. It is encoded with postcard, which names no fields: a later
+//! release may only add variants at the end, behind a feature bit.
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::feed::{Record, Refusal, Write};
+use crate::groups::effects::Effects;
+use crate::groups::granted::Grant;
+use crate::groups::handover::{Handover, Piece};
+use crate::groups::language::GROUP_LANGUAGE;
+use crate::groups::locks::{TxnId, Wanted};
+use crate::groups::map::GroupNumber;
+use crate::job::{Job, JobWriter};
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::{self, Home, Name};
+use crate::page::{Page, Range};
+use crate::slots::{SLOTS, SlotRange};
+
+/// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
+pub(super) const NUMBER_MAX: u64 = 1 << 61;
+
+/// One grant of a lock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Held {
+    pub txn: TxnId,
+    pub ticket: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[rustfmt::skip]
+pub(super) enum Request {
+    /// `Granted` with the heads of these keys, `Busy` or `Moved`.
+    Lock(Wanted, Vec<Bytes>),
+    /// `Record` or `Lost`.
+    Get(Held, Name),
+    /// `Page` or `Lost`.
+    Scan(Held, Range),
+    /// The coordinator lives.
+    Renew(TxnId),
+    /// Unlocks a reader. `Done` if it has had its lock all along.
+    Confirm(Held),
+    /// Unlocks, and waits for one of these signals.
+    Await(Held, Vec<Bytes>),
+    /// `Done` once the group can apply the effects whatever happens. `home` decides whether it does.
+    Prepare { held: Held, home: GroupNumber, effects: Effects },
+    /// Commits the transaction, of which the `others` are prepared; or `Lost`, and then it never commits.
+    Decide { held: Held, others: Vec<GroupNumber>, effects: Effects },
+    /// Applies what is prepared, or drops it, and unlocks.
+    End { txn: TxnId, is_committed: bool },
+    /// Asks the home: `Done` if it is committed, `Busy` if it may still be, else `Lost`.
+    Outcome(TxnId),
+    /// All groups have applied it.
+    Forget(TxnId),
+
+    /// `Sizes` of a page of the group's records.
+    Measure(Name),
+    /// Begins to copy the slots from this one on: `Begun`, or `Handed`.
+    Begin(u16),
+    /// The `Piece` of this number, or `Lost`.
+    Piece { attempt: u64, number: u64 },
+    /// Gives the copied slots up, after so many pieces with so many keys: `Handed` or `Lost`.
+    Hand { held: Held, attempt: u64, pieces: u64, keys: u64 },
+    /// For the new group: deletes a page of what earlier attempts have left. `More` or `Done`.
+    Clear { attempt: u64, from: Name },
+    /// For the new group: `Keys` or `Lost`.
+    Take { attempt: u64, piece: Piece },
+    /// For the new group: it serves from now on.
+    Activate(Handover),
+
+    /// `Tail`: the feed after this revision, once the group's own is `revision_min` at least.
+    Tail { after: u64, revision_min: u64 },
+    /// A `Page` of the records in the group's slots from `first` on, or `Moved`.
+    Records { first: u16, from: Name },
+    /// See [`Call::Load`](crate::feed::Call::Load).
+    Load { stage: u64, writes: Vec<Write> },
+    /// Goes through a page of the restored records. `More` or `Done`.
+    Finish { stage: u64, flushes: u64, revision: u64 },
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[rustfmt::skip]
+pub(super) enum Reply {
+    Done,
+    Busy,
+    /// The group no longer has that lock, or has begun another attempt.
+    Lost,
+    /// It has no slot from this one on.
+    Moved(u16),
+    Refused(Refusal),
+    Granted(Box<Grant>),
+    Record(Option<Bytes>),
+    /// With the end of the group's slots.
+    Page(Page, u16),
+    /// Bytes by slot, and where to go on.
+    Sizes(Vec<(u16, u64)>, Option<Name>),
+    Begun { attempt: u64, slots: SlotRange },
+    Piece(Piece),
+    Handed(Handover),
+    More(Name),
+    Keys(u64),
+    /// The records are all that the group will ever have up to `closed`.
+    Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
+}
+
+impl Request {
+    pub(super) fn job(&self) -> Job {
+        let mut writer = JobWriter::new(GROUP_LANGUAGE);
+        if self.runs_once() {
+            writer.set_may_write();
+        }
+        *writer.out() = postcard::to_extend(self, std::mem::take(writer.out())).expect("it has no map");
+        writer.finish()
+    }
+
+    /// `None` if it is malformed.
+    pub(super) fn of(job: &Job) -> Option<Self> {
+        let request: Self = decode(job.body().left())?;
+        (request.is_sound() && request.runs_once() == job.may_write()).then_some(request)
+    }
+
+    /// True if its answer is stored, and it waits while the log is backed up. All others can be repeated.
+    fn runs_once(&self) -> bool {
+        use Request::{Begin, Clear, Decide, Hand, Load, Prepare, Take};
+        let is_of_split = matches!(self, Begin(_) | Hand { .. } | Clear { .. } | Take { .. });
+        is_of_split || matches!(self, Prepare { .. } | Decide { .. } | Load { .. })
+    }
+
+    fn is_sound(&self) -> bool {
+        match self {
+            Self::Lock(wanted, _) => wanted.slots.is_sound(),
+            Self::Get(_, name) => names::is_name(name),
+            Self::Scan(_, range) => {
+                is_bound(&range.start)
+                    && is_bound(&range.end)
+                    && (1..=2 * PAGE_RECORDS_MAX).contains(&range.records_max)
+            }
+            Self::Await(_, signals) => !signals.is_empty(),
+            Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
+            Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
+            Self::Begin(first) => *first < SLOTS,
+            Self::Hand { keys, .. } => *keys < NUMBER_MAX,
+            Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
+            Self::Activate(handover) => handover.is_sound(),
+            Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
+            Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),
+            Self::Finish { flushes, revision, .. } => *flushes.max(revision) < NUMBER_MAX,
+            Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
+            Self::Piece { .. } => true,
+        }
+    }
+}
+
+/// True for a record that travels between groups. Each makes its own index of expiries.
+pub(super) fn is_shipped(name: &[u8]) -> bool {
+    names::is_name(name) && name[0] != 0xff && names::home_of(name) != Home::Group && !names::is_expiry(name)
+}
+
+pub(super) fn are_shipped(writes: &[Write]) -> bool {
+    let has_short_key = |name: &Name| !names::is_head(name) || name.len() <= 8 + crate::limits::KEY_BYTES_MAX;
+    writes.iter().all(|(name, _)| is_shipped(name) && has_short_key(name))
+}
+
+fn is_bound(name: &[u8]) -> bool {
+    name.len() <= 4_097
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(value).expect("it has no map").into()
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
+    rest.is_empty().then_some(value)
+}

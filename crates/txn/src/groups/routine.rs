@@ -1,0 +1,271 @@
+//! A routine: a coroutine without a runtime that calls groups, and waits for their answers or for time.
+//!
+//! Its driver calls [`Routine::go_on`] at the start, after each answer and at [`Routine::due_ms`], and acts on the
+//! reports. It must give every call an answer or a failure by its timeout.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+
+use crate::groups::map::{GroupNumber, Map};
+use crate::groups::requests::{Reply, Request, decode};
+use crate::job::{Job, Replies};
+use crate::names::mixed;
+use crate::step::Moment;
+
+/// How long a call may take unless the routine knows better, in milliseconds: an election and a commit.
+pub(super) const TIMEOUT_MS: u64 = 5_000;
+
+/// A call to make.
+#[derive(Debug)]
+pub struct Outgoing {
+    /// For [`Routine::on_answer`]; `None` if nobody waits.
+    pub number: Option<u32>,
+    pub group: GroupNumber,
+    pub job: Job,
+    /// How long it may wait for a signal. That does not count for the timeout.
+    pub wait_ms: u64,
+    pub timeout_ms: u64,
+}
+
+/// What a routine tells its driver.
+#[derive(Debug)]
+pub enum Report {
+    Call(Outgoing),
+    /// This group has no slot from this one on.
+    Narrowed(GroupNumber, u16),
+    /// From now on the job may take effect (true), or it has turned out that it did not.
+    InDoubt(bool),
+    /// For the client. The routine may go on.
+    Answer(Replies),
+    /// A channel and a message.
+    Published(Bytes, Bytes),
+    /// The group should be split at this slot.
+    Median(u16),
+    /// The new group serves.
+    Split,
+}
+
+pub struct Routine {
+    future: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    link: Link,
+}
+
+/// What a routine sees of its node.
+#[derive(Clone)]
+pub(super) struct Link(Rc<RefCell<Shared>>);
+
+pub(super) struct Shared {
+    /// The node's monotonic clock.
+    pub now_ms: u64,
+    pub map: Rc<Map>,
+    /// As of the routine's start.
+    pub moment: Moment,
+    /// The client has gone or was told of a failure, so nothing may be committed any more.
+    pub is_cancelled: bool,
+    reports: Vec<Report>,
+    /// The calls that it waits for, each with its reply or failure once there is one.
+    answers: BTreeMap<u32, Option<Option<Reply>>>,
+    /// What its job holds in memory.
+    pub held_bytes: usize,
+    calls: u32,
+    draws: u64,
+    due_ms: u64,
+}
+
+impl Routine {
+    pub(super) fn new<F: Future<Output = ()> + 'static>(
+        map: Rc<Map>,
+        moment: Moment,
+        run: impl FnOnce(Link) -> F,
+    ) -> Self {
+        let link = Link(Rc::new(RefCell::new(Shared {
+            now_ms: 0,
+            map,
+            moment,
+            is_cancelled: false,
+            reports: Vec::new(),
+            answers: BTreeMap::new(),
+            held_bytes: 0,
+            calls: 0,
+            draws: 0,
+            due_ms: 0,
+        })));
+        let future = Some(Box::pin(run(link.clone())) as _);
+        Self { future, link }
+    }
+
+    /// Runs it until it waits. `wall_ms` is the calendar.
+    pub fn go_on(&mut self, now_ms: u64, wall_ms: u64, map: &Rc<Map>) -> Vec<Report> {
+        {
+            let shared = &mut *self.link.shared();
+            (shared.now_ms, shared.moment.wall_ms, shared.due_ms) = (now_ms, wall_ms, u64::MAX);
+            shared.map.clone_from(map);
+        }
+        let mut context = Context::from_waker(Waker::noop());
+        self.future
+            .take_if(|future| future.as_mut().poll(&mut context).is_ready());
+        std::mem::take(&mut self.link.shared().reports)
+    }
+
+    /// `None` if the call has failed. It may still run.
+    pub fn on_answer(&mut self, number: u32, replies: Option<&Replies>) {
+        if let Some(answer) = self.link.shared().answers.get_mut(&number) {
+            *answer = Some(replies.and_then(|replies| decode(&replies.0)));
+        }
+    }
+
+    pub fn held_bytes(&self) -> usize {
+        self.link.shared().held_bytes
+    }
+
+    /// Unless it is [in doubt](Report::InDoubt), its job will not take effect.
+    pub fn cancel(&mut self) {
+        self.link.shared().is_cancelled = true;
+    }
+
+    /// When it is to go on without an answer.
+    pub fn due_ms(&self) -> u64 {
+        self.link.shared().due_ms
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.future.is_none()
+    }
+}
+
+impl fmt::Debug for Routine {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Routine").finish_non_exhaustive()
+    }
+}
+
+impl Shared {
+    fn has_answer(&self, number: u32) -> bool {
+        self.answers.get(&number).is_some_and(Option::is_some)
+    }
+}
+
+impl Link {
+    /// Must not be held over an `await`.
+    pub(super) fn shared(&self) -> RefMut<'_, Shared> {
+        self.0.borrow_mut()
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.shared().now_ms
+    }
+
+    pub(super) fn map(&self) -> Rc<Map> {
+        self.shared().map.clone()
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.shared().is_cancelled
+    }
+
+    pub(super) fn random(&self) -> u64 {
+        let shared = &mut *self.shared();
+        shared.draws += 1;
+        mixed(mixed(shared.moment.seed).wrapping_add(shared.draws))
+    }
+
+    pub(super) fn report(&self, report: Report) {
+        self.shared().reports.push(report);
+    }
+
+    /// Makes a call, and answers its number.
+    pub(super) fn send(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
+        let shared = &mut *self.shared();
+        shared.calls = shared.calls.wrapping_add(1);
+        shared.answers.insert(shared.calls, None);
+        shared.reports.push(Report::Call(Outgoing {
+            number: Some(shared.calls),
+            group,
+            job: request.job(),
+            wait_ms,
+            timeout_ms,
+        }));
+        shared.calls
+    }
+
+    /// Makes a call whose answer does not matter.
+    pub(super) fn tell(&self, group: GroupNumber, request: &Request) {
+        self.report(Report::Call(Outgoing {
+            number: None,
+            group,
+            job: request.job(),
+            wait_ms: 0,
+            timeout_ms: TIMEOUT_MS,
+        }));
+    }
+
+    /// `None` if the call has failed.
+    pub(super) async fn answer(&self, number: u32) -> Option<Reply> {
+        self.until(|shared| shared.has_answer(number)).await;
+        self.shared().answers.remove(&number).flatten().flatten()
+    }
+
+    pub(super) async fn call(&self, group: GroupNumber, request: &Request) -> Option<Reply> {
+        self.answer(self.send(group, request, 0, TIMEOUT_MS)).await
+    }
+
+    /// Makes the calls at once. Their replies come in the same order.
+    pub(super) async fn call_all(&self, calls: impl IntoIterator<Item = (GroupNumber, Request)>) -> Vec<Option<Reply>> {
+        let send = |(group, request)| self.send(group, &request, 0, TIMEOUT_MS);
+        self.answers(Vec::from_iter(calls.into_iter().map(send))).await
+    }
+
+    pub(super) async fn answers(&self, numbers: Vec<u32>) -> Vec<Option<Reply>> {
+        let mut replies = Vec::with_capacity(numbers.len());
+        for number in numbers {
+            replies.push(self.answer(number).await);
+        }
+        replies
+    }
+
+    /// Waits until one of these calls has ended, or the routine is cancelled. Their replies are dropped.
+    pub(super) async fn any(&self, numbers: &[u32]) {
+        (self.until(|shared| shared.is_cancelled || numbers.iter().any(|number| shared.has_answer(*number)))).await;
+        numbers
+            .iter()
+            .for_each(|number| _ = self.shared().answers.remove(number));
+    }
+
+    async fn until(&self, holds: impl Fn(&Shared) -> bool) {
+        poll_fn(|_| {
+            if holds(&self.shared()) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+
+    /// With 0 it lets the node do other things.
+    pub(super) async fn sleep(&self, ms: u64) {
+        let (until_ms, mut has_stopped) = (self.now_ms().saturating_add(ms), false);
+        poll_fn(|_| {
+            let shared = &mut *self.shared();
+            if std::mem::replace(&mut has_stopped, true) && shared.now_ms >= until_ms {
+                return Poll::Ready(());
+            }
+            shared.due_ms = until_ms;
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// A group has said where its slots end. The map may take a moment to show who has the others.
+    pub(super) async fn on_moved(&self, group: GroupNumber, end: u16) {
+        self.report(Report::Narrowed(group, end));
+        self.sleep(2).await;
+    }
+}

@@ -1,0 +1,225 @@
+//! Which records a job may touch. A job within one group takes no lock: it ends before an operation whose slot is
+//! locked or foreign. A transaction ends the same way at a slot that it has not locked.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+use crate::groups::granted::Granted;
+use crate::groups::group::Group;
+use crate::groups::locks::Mode;
+use crate::groups::requests::{decode, encode};
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Home, Name};
+use crate::page::Range;
+use crate::slots::{SLOTS, SlotRange};
+use crate::tx::{State, Tx};
+
+/// Where a database runs its jobs.
+#[derive(Default)]
+pub(crate) enum Scope {
+    /// In a whole bucket.
+    #[default]
+    Whole,
+    Group(Box<Group>),
+    /// At a coordinator, for one attempt of one job.
+    Transaction(Box<Granted>),
+}
+
+/// What a job lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Need {
+    Slot(u16),
+    /// A look at all groups, which need not show one moment.
+    Survey,
+    /// Locks on all slots.
+    Bucket,
+    /// The same, and all groups at one revision.
+    Alignment,
+}
+
+/// A group's answer to a job that it can't run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Redirect {
+    pub need: Need,
+    /// The group has no slot from this one on.
+    pub end: u16,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// [`SLOTS`] while the group has none.
+    Locked(u16),
+    Needs(Need),
+}
+
+impl Redirect {
+    pub fn to_bytes(self) -> Bytes {
+        encode(&self)
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        decode(bytes).filter(|redirect: &Self| !matches!(redirect.need, Need::Slot(SLOTS..)))
+    }
+}
+
+impl Scope {
+    #[inline]
+    pub(crate) fn granted(&self) -> Option<&Granted> {
+        let Self::Transaction(granted) = self else { return None };
+        Some(granted)
+    }
+
+    #[inline]
+    pub(crate) fn group(&self) -> Option<&Group> {
+        let Self::Group(group) = self else { return None };
+        Some(group)
+    }
+
+    #[inline]
+    pub(crate) fn group_mut(&mut self) -> Option<&mut Group> {
+        let Self::Group(group) = self else { return None };
+        Some(group)
+    }
+
+    fn obstacle_at(&self, slot: u16, mode: Mode) -> Option<Obstacle> {
+        let passes = active(match mode {
+            Mode::Exclusive => Mutant::WritePassesLock,
+            _ => Mutant::ReadPassesLock,
+        });
+        match self {
+            Self::Group(group) if group.slots().contains(slot) => {
+                (group.locks.bars(slot, mode) && !passes).then_some(Obstacle::Locked(slot))
+            }
+            Self::Transaction(granted) if granted.grant_of(slot).is_some() => None,
+            Self::Group(_) | Self::Transaction(_) => Some(Obstacle::Needs(Need::Slot(slot))),
+            Self::Whole => None,
+        }
+    }
+
+    fn has_bucket(&self, need: Need) -> bool {
+        match self {
+            Self::Whole => true,
+            Self::Group(group) => group.slots() == SlotRange::ALL && group.locks.len() == 0,
+            Self::Transaction(granted) => granted.meets(need),
+        }
+    }
+}
+
+impl State {
+    fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
+        let obstacle = obstacle.filter(|_| !self.draft.is_unchecked);
+        self.draft.obstacle = self.draft.obstacle.or(obstacle);
+        self.draft.obstacle.is_none()
+    }
+
+    fn check_bucket(&mut self, need: Need) -> Result<()> {
+        let obstacle = (!self.scope.has_bucket(need)).then_some(Obstacle::Needs(need));
+        self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
+    }
+
+    /// A new group runs no client's job before it has its slots, nor a rescued one before it has heard the others.
+    pub(crate) fn check_serving(&mut self) -> Result<()> {
+        let obstacle = self.awaits_slots().then_some(Obstacle::Locked(SLOTS));
+        let obstacle = obstacle.or(self.is_unaligned().then_some(Obstacle::Needs(Need::Alignment)));
+        self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
+    }
+
+    /// False if the job must end.
+    pub(crate) fn check_read(&mut self, name: &[u8]) -> bool {
+        self.note_obstacle(match (names::home_of(name), &self.scope) {
+            (Home::Slot(slot), scope) => scope.obstacle_at(slot, Mode::Shared),
+            // Whoever writes it has locked all slots.
+            (Home::Everywhere, Scope::Group(group)) => {
+                let ends = [group.slots().first, group.slots().end.saturating_sub(1)];
+                let is_locked = ends.iter().all(|slot| group.locks.bars(*slot, Mode::Shared));
+                is_locked.then_some(Obstacle::Locked(ends[0]))
+            }
+            (Home::Everywhere | Home::Group, _) => None,
+        })
+    }
+
+    pub(crate) fn check_write(&mut self, name: &[u8]) {
+        match names::home_of(name) {
+            Home::Slot(slot) => drop(self.note_obstacle(self.scope.obstacle_at(slot, Mode::Exclusive))),
+            Home::Everywhere => drop(self.check_bucket(Need::Bucket)),
+            Home::Group => {}
+        }
+    }
+
+    /// Ends a range of heads where the job's slots end. Answers that name, if the range went further.
+    pub(crate) fn cut_to_reach(&mut self, range: &mut Range) -> Option<Name> {
+        if !self.root.is_split || self.draft.is_unchecked {
+            return None;
+        }
+        let Home::Slot(first) = names::home_of(&range.start) else {
+            self.check_read(&range.start);
+            return None;
+        };
+        let (is_of_heads, obstacle) = (
+            names::is_head(&range.start),
+            self.scope.obstacle_at(first, Mode::Shared),
+        );
+        // A long walk would always meet some lock, unless it queues for them all.
+        let is_walk = is_of_heads && std::mem::replace(&mut self.draft.has_scanned_heads, true);
+        if !self.note_obstacle(obstacle.map(|other| if is_walk { Obstacle::Needs(Need::Bucket) } else { other })) {
+            return None;
+        }
+        let end = match &self.scope {
+            Scope::Group(group) if is_of_heads => group.locks.first_barred(first, group.slots().end),
+            Scope::Transaction(granted) if is_of_heads => granted.grant_of(first)?.slots.around(first)?.end,
+            _ => SLOTS,
+        };
+        let generation = names::generation_of(&range.start);
+        let bound = (end < SLOTS).then(|| names::heads_from(generation, names::place_in(end, 0)).0);
+        let bound = bound.filter(|bound| *bound < range.end)?;
+        range.end = bound.clone();
+        Some(bound)
+    }
+}
+
+impl Tx {
+    /// True in a bucket that may have several groups.
+    #[inline]
+    pub fn is_split(&self) -> bool {
+        self.state().root.is_split
+    }
+
+    pub(crate) fn need_bucket(&self) -> Result<()> {
+        self.state().check_bucket(Need::Bucket)
+    }
+
+    /// For an operation that looks at all keys. In a split bucket an error ends the job, and it runs again.
+    pub fn need_survey(&self) -> Result<()> {
+        let need = if self.is_nested() { Need::Bucket } else { Need::Survey };
+        self.state().check_bucket(need)
+    }
+
+    /// Makes sure that all later changes of any key have revisions above [`Tx::last_revision`].
+    pub(crate) fn align_revisions(&self) -> Result<()> {
+        self.state().check_bucket(Need::Alignment)
+    }
+
+    /// False if the expiry sweep must leave this record and its key alone for now: its slot is locked, or has left.
+    pub fn may_clean(&self, name: &[u8]) -> bool {
+        let state = self.state();
+        match (state.root.is_split.then(|| names::home_of(name)), state.scope.group()) {
+            (Some(Home::Slot(slot)), Some(group)) => {
+                let is_free = !group.locks.bars(slot, Mode::Exclusive) || active(Mutant::SweepPassesLock);
+                is_free && group.slots().contains(slot)
+            }
+            _ => true,
+        }
+    }
+
+    /// What to add to a ttl that goes to another slot, so that it can't end early: groups tell their times at different
+    /// moments.
+    pub fn time_slack_ms(&self) -> u64 {
+        self.state().scope.granted().map_or(0, |granted| granted.slack_ms)
+    }
+
+    /// The lowest name in [`names::TIMED_KEYS`] that a transaction or a split has brought since the last call.
+    pub fn take_lowest_timed_key(&self) -> Option<Name> {
+        self.state().scope.group_mut()?.lowest_timed_key.take()
+    }
+}

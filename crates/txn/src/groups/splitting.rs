@@ -1,0 +1,182 @@
+//! Drives a split that the cluster has ordered, and finds the slot at which to order one. Either can be begun again at
+//! any time, at any node.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::groups::coordinator::Coordinator;
+use crate::groups::granted::Granted;
+use crate::groups::handover::Handover;
+use crate::groups::locks::Mode;
+use crate::groups::map::{GroupNumber, Map};
+use crate::groups::requests::{Held, Reply, Request};
+use crate::groups::routine::{Link, Report, Routine};
+use crate::mutants::{Mutant, active};
+use crate::names::Name;
+use crate::slots::SlotRange;
+use crate::step::Moment;
+
+/// The slots are locked once so few written records are left to copy.
+const BACKLOG_MAX: u64 = 500;
+/// Or after so many pieces of them, if the writers are as fast as the copy.
+const ROUNDS_MAX: u64 = 100;
+const LOCK_ATTEMPTS_MAX: usize = 20;
+/// Each half of an automatic split has at least this share of the bytes.
+const HALF_SHARE_MIN: u64 = 10;
+
+impl Routine {
+    /// Makes one attempt to move the slots from `first` on, and reports [`Report::Split`] if they have moved.
+    pub fn split(map: Rc<Map>, moment: Moment, parent: GroupNumber, child: GroupNumber, first: u16) -> Self {
+        Self::new(map, moment, async move |link| {
+            if split(&link, parent, child, first).await.is_some() {
+                link.report(Report::Split);
+            }
+        })
+    }
+
+    /// Reads the group's records, and reports [`Report::Median`] unless one slot has nearly all bytes.
+    pub fn measure(map: Rc<Map>, moment: Moment, group: GroupNumber) -> Self {
+        Self::new(map, moment, async move |link| {
+            let (mut sizes, mut next) = (BTreeMap::<u16, u64>::new(), Some(Name::new()));
+            while let Some(from) = next {
+                let Some(Reply::Sizes(page, rest)) = link.call(group, &Request::Measure(from)).await else {
+                    return;
+                };
+                for (slot, bytes) in page {
+                    *sizes.entry(slot).or_default() += bytes.min(1 << 32);
+                }
+                next = rest;
+            }
+            median(&sizes)
+                .into_iter()
+                .for_each(|slot| link.report(Report::Median(slot)));
+        })
+    }
+}
+
+/// The slot from which on the bytes are nearest to half.
+fn median(sizes: &BTreeMap<u16, u64>) -> Option<u16> {
+    let (total, mut below) = (sizes.values().sum::<u64>(), 0);
+    let smaller_half = |(&slot, &bytes): (&u16, &u64)| {
+        below += bytes;
+        ((below - bytes).min(total - (below - bytes)), slot)
+    };
+    let (bytes, slot) = sizes.iter().map(smaller_half).max()?;
+    (bytes > 0 && bytes >= total / HALF_SHARE_MIN).then_some(slot)
+}
+
+async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16) -> Option<()> {
+    let handover = match link.call(parent, &Request::Begin(first)).await? {
+        Reply::Handed(handover) => handover,
+        Reply::Begun { attempt, slots } if slots.is_sound() => {
+            let mut from = Name::new();
+            loop {
+                match link.call(child, &Request::Clear { attempt, from }).await? {
+                    Reply::More(next) => from = next,
+                    Reply::Done => break,
+                    // The child serves, and a rescue has made the parent forget that.
+                    Reply::Moved(_) => return Some(()),
+                    _ => return None,
+                }
+            }
+            let copy = Copy {
+                link,
+                parent,
+                child,
+                attempt,
+                pieces: 0,
+                keys: 0,
+            };
+            copy.run(slots).await?
+        }
+        _ => return None,
+    };
+    link.report(Report::Narrowed(parent, first));
+    (link.call(child, &Request::Activate(handover)).await? == Reply::Done).then_some(())
+}
+
+struct Copy<'a> {
+    link: &'a Link,
+    parent: GroupNumber,
+    child: GroupNumber,
+    attempt: u64,
+    pieces: u64,
+    /// How many the child has.
+    keys: u64,
+}
+
+impl Copy<'_> {
+    async fn run(mut self, slots: SlotRange) -> Option<Handover> {
+        while self.next_piece().await?.is_none() {}
+        let mut coordinator = Coordinator::new(self.link.clone());
+        for _ in 0..LOCK_ATTEMPTS_MAX {
+            for _ in 0..ROUNDS_MAX {
+                if self.next_piece().await?? <= BACKLOG_MAX {
+                    break;
+                }
+            }
+            if active(Mutant::SplitIgnoresLocks) {
+                return self.hand(Held::default()).await;
+            }
+            let Some(granted) = coordinator.lock(&slots.into(), Mode::Exclusive, &[]).await else {
+                continue;
+            };
+            let handover = self.finish(&mut coordinator, &granted).await;
+            if handover.is_none() {
+                coordinator.release(&granted);
+            }
+            return handover;
+        }
+        None
+    }
+
+    async fn finish(&mut self, coordinator: &mut Coordinator, granted: &Granted) -> Option<Handover> {
+        while self.next_piece().await?? > 0 {
+            coordinator.renew(granted);
+        }
+        self.hand(granted.held(0).1).await
+    }
+
+    async fn hand(&self, held: Held) -> Option<Handover> {
+        let request = Request::Hand {
+            held,
+            attempt: self.attempt,
+            pieces: self.pieces,
+            keys: self.keys,
+        };
+        let Reply::Handed(handover) = self.link.call(self.parent, &request).await? else {
+            return None;
+        };
+        Some(handover)
+    }
+
+    /// Answers its [backlog](crate::groups::handover::Piece::backlog).
+    async fn next_piece(&mut self) -> Option<Option<u64>> {
+        self.pieces += 1;
+        let (attempt, number) = (self.attempt, self.pieces);
+        let Reply::Piece(piece) = self.link.call(self.parent, &Request::Piece { attempt, number }).await? else {
+            return None;
+        };
+        let backlog = piece.backlog;
+        if !piece.writes.is_empty() {
+            let Reply::Keys(keys) = self.link.call(self.child, &Request::Take { attempt, piece }).await? else {
+                return None;
+            };
+            self.keys = keys;
+        }
+        Some(backlog)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_median_halves_the_bytes_unless_one_slot_has_nearly_all() {
+        assert_eq!(median(&[(1, 10), (2, 10), (7, 5), (9, 15)].into()), Some(7));
+        assert_eq!(median(&[(1, 20), (2, 100), (3, 5)].into()), Some(2));
+        assert_eq!(median(&[(1, 5), (2, 100), (3, 5)].into()), None);
+        assert_eq!(median(&[(4, 100)].into()), None);
+    }
+}

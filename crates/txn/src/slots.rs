@@ -1,0 +1,186 @@
+//! Hash slots: the units in which the groups of a split bucket share out its keys, and in which transactions lock them.
+
+use std::fmt;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+pub const SLOTS: u16 = 1 << 14;
+
+/// The slot of a key, as the Redis Cluster specification defines it: CRC-16/XMODEM of the key, or of what is between
+/// its first braces.
+pub fn slot_of(key: &[u8]) -> u16 {
+    let after_brace = key.splitn(2, |byte| *byte == b'{').nth(1);
+    let tag = after_brace.and_then(|rest| Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]));
+    let mut sum = 0_u16;
+    for &byte in tag.filter(|tag| !tag.is_empty()).unwrap_or(key) {
+        let mixed = (sum >> 8) ^ u16::from(byte);
+        let mixed = mixed ^ (mixed >> 4);
+        sum = (sum << 8) ^ (mixed << 12) ^ (mixed << 5) ^ mixed;
+    }
+    sum % SLOTS
+}
+
+/// A hash tag, with its braces, that puts a key into this slot.
+pub fn tag_of(slot: u16) -> [u8; 4] {
+    let mut tags = (0..=u16::MAX).map(|number| [b'{', (number >> 8) as u8, number as u8, b'}']);
+    let fits = |tag: &[u8; 4]| slot_of(tag) == slot && !tag[1..3].contains(&b'}');
+    tags.find(fits).expect("four pairs of bytes lead to each slot")
+}
+
+/// The slots from `first` up to `end`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlotRange {
+    pub first: u16,
+    pub end: u16,
+}
+
+impl SlotRange {
+    pub const ALL: Self = Self { first: 0, end: SLOTS };
+
+    #[inline]
+    pub fn contains(self, slot: u16) -> bool {
+        (self.first..self.end).contains(&slot)
+    }
+
+    pub fn covers(self, other: Self) -> bool {
+        self.first <= other.first && other.end <= self.end
+    }
+
+    pub fn len(self) -> u16 {
+        self.end.saturating_sub(self.first)
+    }
+
+    #[inline]
+    pub fn is_empty(self) -> bool {
+        self.first >= self.end
+    }
+
+    /// True if it has some slots, and no others than there are.
+    pub fn is_sound(self) -> bool {
+        !self.is_empty() && self.end <= SLOTS
+    }
+
+    pub(crate) fn indexes(self) -> Range<usize> {
+        self.first.into()..self.end.into()
+    }
+}
+
+/// As Redis Cluster writes it: the first slot and the last.
+impl fmt::Display for SlotRange {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}-{}", self.first, self.end.saturating_sub(1))
+    }
+}
+
+/// A set of slots, as ascending ranges that don't touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slots(Vec<SlotRange>);
+
+impl Slots {
+    pub(crate) fn ranges(&self) -> &[SlotRange] {
+        &self.0
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = u16> {
+        self.0.iter().flat_map(|range| range.first..range.end)
+    }
+
+    pub(crate) fn is_all(&self) -> bool {
+        self.0 == [SlotRange::ALL]
+    }
+
+    /// The smallest range that has them all.
+    pub(crate) fn bounds(&self) -> SlotRange {
+        let ends = self.0.first().zip(self.0.last());
+        ends.map_or_else(SlotRange::default, |(low, high)| SlotRange { end: high.end, ..*low })
+    }
+
+    /// The range that has this slot.
+    pub(crate) fn around(&self, slot: u16) -> Option<SlotRange> {
+        let range = self.0.get(self.0.partition_point(|range| range.end <= slot))?;
+        range.contains(slot).then_some(*range)
+    }
+
+    pub(crate) fn within(&self, bounds: SlotRange) -> Self {
+        let from = self.0.partition_point(|range| range.end <= bounds.first);
+        let inside = self.0[from..].iter().take_while(|range| range.first < bounds.end);
+        let cut = |range: &SlotRange| SlotRange {
+            first: range.first.max(bounds.first),
+            end: range.end.min(bounds.end),
+        };
+        Self(inside.map(cut).collect())
+    }
+
+    /// The lowest slot that both have.
+    pub(crate) fn first_shared(&self, other: &Self) -> Option<u16> {
+        self.0.iter().find_map(|range| {
+            let next = other.0.get(other.0.partition_point(|next| next.end <= range.first))?;
+            (next.first < range.end).then(|| next.first.max(range.first))
+        })
+    }
+
+    /// For a set that another node has sent.
+    pub(crate) fn is_sound(&self) -> bool {
+        let is_ordered = self.0.windows(2).all(|pair| pair[0].end < pair[1].first);
+        is_ordered && !self.0.is_empty() && self.0.iter().all(|range| range.is_sound())
+    }
+}
+
+impl From<SlotRange> for Slots {
+    fn from(range: SlotRange) -> Self {
+        Self(vec![range])
+    }
+}
+
+impl FromIterator<u16> for Slots {
+    fn from_iter<I: IntoIterator<Item = u16>>(slots: I) -> Self {
+        let (mut sorted, mut ranges) = (Vec::from_iter(slots), Vec::<SlotRange>::new());
+        sorted.sort_unstable();
+        for first in sorted {
+            match ranges.last_mut() {
+                Some(last) if first <= last.end => last.end = first + 1,
+                _ => ranges.push(SlotRange { first, end: first + 1 }),
+            }
+        }
+        Self(ranges)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::btree_set;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn keys_have_the_slots_that_redis_cluster_gives_them() {
+        assert_eq!(slot_of(b"123456789"), 0x31c3);
+        assert_eq!(slot_of(b"a{123456789}b{c}"), 0x31c3);
+        assert_ne!(slot_of(b"{}{123456789}"), 0x31c3);
+    }
+
+    #[test]
+    fn every_slot_has_a_tag() {
+        let mut is_found = vec![false; SLOTS.into()];
+        let pairs = (0..=u16::MAX)
+            .map(u16::to_be_bytes)
+            .filter(|pair| !pair.contains(&b'}'));
+        pairs.for_each(|[a, b]| is_found[usize::from(slot_of(&[b'{', a, b, b'}']))] = true);
+        assert!(!is_found.contains(&false));
+        assert_eq!(slot_of(&[b"key", &tag_of(4_711)[..]].concat()), 4_711);
+    }
+
+    proptest! {
+        #[test]
+        fn sets_behave_as_sets(a in btree_set(0_u16..40, 1..20), b in btree_set(0_u16..40, 1..20), first in 0_u16..40) {
+            let [ranges, others] = [&a, &b].map(|set| Slots::from_iter(set.iter().chain(set).copied()));
+            prop_assert!(ranges.is_sound() && ranges.iter().eq(a.iter().copied()));
+            prop_assert_eq!(ranges.first_shared(&others), a.intersection(&b).next().copied());
+            prop_assert_eq!(ranges.around(first).is_some(), a.contains(&first));
+            let cut = ranges.within(SlotRange { first, end: first + 9 });
+            prop_assert!(cut.iter().eq(a.range(first..first + 9).copied()));
+        }
+    }
+}
