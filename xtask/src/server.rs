@@ -179,6 +179,17 @@ impl Server {
         client.json("PUT", &url, Some(&settings)).map(drop)
     }
 
+    /// Replaces a bucket of `torc dev` with a split one, and waits for its groups.
+    pub fn split(&self, bucket: &str, groups: u16) -> anyhow::Result<()> {
+        let (client, url) = (Client::new(), format!("http://{}/v1/buckets/{bucket}", self.http[0]));
+        let settings = serde_json::json!({"mode": "consistent", "groups": groups});
+        client.json("DELETE", &url, None)?;
+        client.json("PUT", &url, Some(&settings))?;
+        let mut wait = Command::new(&self.program);
+        wait.args(["--addr", &self.http[0], "cluster", "wait"]);
+        children::run(wait.stdout(Stdio::null()), READY_TIME_MAX)
+    }
+
     /// A port that was free at its start, and that no node of `torc dev` takes.
     pub fn spare_port(&self) -> u16 {
         self.base_port + 9

@@ -48,6 +48,19 @@ pub fn await_rest<'a>(cluster: &'a Cluster, bucket: &str) -> anyhow::Result<Vec<
     patiently(REST_TIME_MAX, look).with_context(|| format!("the group of {bucket} does not come to rest"))
 }
 
+/// The same for all groups of a split bucket.
+pub fn await_all(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
+    let look = || {
+        for node in cluster.members() {
+            let groups: Vec<Group> = serde_json::from_value(node.ask("/v1/status")?["groups"].take())?;
+            let restless = (groups.iter()).find(|group| group.bucket == bucket && group.state != "serving");
+            ensure!(restless.is_none(), "{} says {restless:?}", node.name);
+        }
+        Ok(())
+    };
+    patiently(REST_TIME_MAX, look).with_context(|| format!("the groups of {bucket} do not come to rest"))
+}
+
 fn seen_by(node: &Node, bucket: &str) -> anyhow::Result<Group> {
     let groups: Vec<Group> = serde_json::from_value(node.ask("/v1/status")?["groups"].take())?;
     groups

@@ -4,6 +4,7 @@
 //! of the consistent bucket and of tables were answered must be linearizable.
 
 mod access;
+mod bank;
 mod calm;
 mod change;
 mod cluster;
@@ -39,6 +40,7 @@ use clap::Parser;
 
 use crate::{children, server};
 
+use self::bank::Bank;
 use self::change::Change;
 use self::cluster::Cluster;
 use self::fault::Fault;
@@ -187,6 +189,9 @@ fn inject_fault(
     // These clients don't sign their requests, and the previous release has no tables.
     let has_tables = !options.secured && options.upgrade_to.is_none();
     let tables = has_tables.then(|| Tables::new(cluster, options.seed)).transpose()?;
+    let bank = (has_tables && !options.stages)
+        .then(|| Bank::new(cluster))
+        .transpose()?;
     let beside = |is_over: &AtomicBool| {
         std::thread::scope(|scope| {
             for client in 0..strong::CLIENTS {
@@ -195,6 +200,9 @@ fn inject_fault(
             }
             if let Some(tables) = &tables {
                 scope.spawn(|| tables.work(is_over));
+            }
+            if let Some(bank) = &bank {
+                scope.spawn(|| bank.work(options.seed, is_over));
             }
             sampler.work(is_over);
         })
@@ -209,7 +217,8 @@ fn inject_fault(
         } else if options.stages {
             stages::run(options, cluster, &mut marks)
         } else {
-            let mut rounds = || rounds::run(options, cluster, &strong, tables.as_ref(), tally, &mut marks);
+            let others = (tables.as_ref(), bank.as_ref());
+            let mut rounds = || rounds::run(options, cluster, &strong, others, tally, &mut marks);
             if options.secured {
                 rotation::during(cluster, rounds)
             } else {
@@ -220,6 +229,7 @@ fn inject_fault(
     cluster.note("the load has ended; what was promised is looked up".to_owned());
     let ended = ended.and_then(|()| strong.read_everything());
     let ended = ended.and_then(|()| tables.iter().try_for_each(Tables::read_everything));
+    let ended = ended.and_then(|()| bank.iter().try_for_each(Bank::judge));
     let names = writers.iter().flat_map(Writer::names).collect();
     let unequal = ended.and_then(|()| cluster.await_equal(names));
     all_at_once(writers, Writer::check_everything);

@@ -8,6 +8,7 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use serde::Serialize;
 
+use super::bank::Bank;
 use super::change::{self, Change};
 use super::cluster::{Cluster, REST_TIME_MAX, View};
 use super::fault::{Fault, Strike};
@@ -48,7 +49,7 @@ pub fn run(
     options: &Options,
     cluster: &Cluster,
     strong: &Strong,
-    tables: Option<&Tables>,
+    (tables, bank): (Option<&Tables>, Option<&Bank>),
     tally: &Mutex<Totals>,
     marks: &mut Vec<Mark>,
 ) -> anyhow::Result<()> {
@@ -66,8 +67,10 @@ pub fn run(
         let mut draw = Draw::new(draw.below(u64::MAX), 1);
         let mark = round(cluster, change, fault, lasts, &mut draw);
         marks.push(mark.with_context(|| format!("{change:?} with {fault:?}"))?);
+        bank.map_or(Ok(()), Bank::await_rest)?;
         strong.drill(marks.len() - 1)?;
         tables.map_or(Ok(()), Tables::drill)?;
+        bank.map_or(Ok(()), Bank::await_rest)?;
         let tally = tally.lock().expect("no holder panics");
         let (done, failed) = (tally.reads + tally.writes, tally.errors.values().sum::<u64>());
         cluster.note(format!(

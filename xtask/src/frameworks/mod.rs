@@ -72,6 +72,9 @@ pub struct Options {
     /// A `torc` to use in place of this tree's.
     #[arg(long, value_name = "BIN")]
     torc: Option<PathBuf>,
+    /// Split the programs' buckets over so many groups. The leader of the first is killed.
+    #[arg(long, value_name = "COUNT")]
+    groups: Option<u16>,
 }
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
@@ -86,7 +89,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let tools = Tools::install(root)?;
     let torc = options.torc.clone().map_or_else(|| server::build_quickly(root), Ok)?;
     if !programs.is_empty() {
-        kill_leaders(&programs, &tools, &torc, &real_servers(root)?)?;
+        kill_leaders(&programs, &tools, &torc, &real_servers(root)?, options.groups)?;
     }
     if has_failover {
         failover::run(&tools, &torc)?;
@@ -108,7 +111,13 @@ fn real_servers(root: &Path) -> anyhow::Result<String> {
     Ok(entries.join(" "))
 }
 
-fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path, real_servers: &str) -> anyhow::Result<()> {
+fn kill_leaders(
+    programs: &[&&str],
+    tools: &Tools,
+    torc: &Path,
+    real_servers: &str,
+    groups: Option<u16>,
+) -> anyhow::Result<()> {
     programs.iter().try_for_each(|name| tools.prepare(name))?;
     let mut server = Server::start(
         Kind::TorcDevAsRedis,
@@ -116,6 +125,11 @@ fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path, real_servers: &s
         &tools.emptied("cluster")?,
         Durability::Always,
     )?;
+    if let Some(groups) = groups {
+        [BUCKET, MEMCACHED_BUCKET]
+            .iter()
+            .try_for_each(|bucket| server.split(bucket, groups))?;
+    }
     for name in programs {
         let started = Instant::now();
         let mut command = tools.command(name);

@@ -23,7 +23,7 @@ pub const CLIENTS: u64 = 6;
 const LOCK_TTL_MS: i64 = 1_000;
 const READ_TIME_MAX: Duration = Duration::from_secs(30);
 /// These errors promise that nothing was written.
-const REFUSALS: [&str; 3] = ["NOREPLICAS", "BUSY", "DISKFULL"];
+pub const REFUSALS: [&str; 3] = ["NOREPLICAS", "BUSY", "DISKFULL"];
 
 const SWAP: &str =
     "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1";
