@@ -154,12 +154,14 @@ impl Cluster {
         self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
     }
 
-    /// The partitions that have groups of split buckets are shared out by themselves, and so are the others. Otherwise
-    /// it would be chance how many groups a node gets.
+    /// Partitions that have about as many slots of split buckets are shared out by themselves, and so are those with
+    /// none. Otherwise it would be chance how much of such a bucket a node gets.
     fn place_apart(&self, id: PlacementId, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
-        let (groups, mut next) = (self.groups_by_partition(id), vec![Copies::default(); before.len()]);
-        let (with, without): (Vec<usize>, _) = (0..before.len()).partition(|at| groups[*at] > 0);
-        for class in [with, without].into_iter().filter(|class| !class.is_empty()) {
+        let (mut classes, mut next) = (BTreeMap::<_, Vec<_>>::new(), vec![Copies::default(); before.len()]);
+        for (at, slots) in self.slots_by_partition(id).into_iter().enumerate() {
+            classes.entry((slots + slots / 2).checked_ilog2()).or_default().push(at);
+        }
+        for class in classes.into_values() {
             let placed = self.place_anew(&Vec::from_iter(class.iter().map(|at| before[*at].clone())), wanted);
             class.into_iter().zip(placed).for_each(|(at, copies)| next[at] = copies);
         }

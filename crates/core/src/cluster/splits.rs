@@ -1,7 +1,8 @@
 //! The map of each split bucket: which group has which slots, and which splits are ordered. A bucket begins with one
 //! group, and every other comes from a split. Groups never merge.
 //!
-//! A new group gets a free partition whose nodes have the fewest of its bucket's groups, and then moves with that.
+//! A new group gets a free partition whose nodes have the fewest of its bucket's slots, and then moves with that. Keys
+//! are hashed, so slots stand for bytes.
 
 use std::collections::BTreeMap;
 
@@ -136,7 +137,9 @@ impl Cluster {
         }
         let child = SlotGroup {
             slots: SlotRange { first, ..parent.slots },
-            partition: self.emptiest_partition(parent.bucket).ok_or(Refusal::Unknown)?,
+            partition: self
+                .emptiest_partition(parent.bucket, group, first)
+                .ok_or(Refusal::Unknown)?,
             is_serving: false,
             ..parent
         };
@@ -145,26 +148,28 @@ impl Cluster {
         Ok(())
     }
 
-    /// How many groups of split buckets each partition of a placement has.
-    pub(super) fn groups_by_partition(&self, placement: PlacementId) -> Vec<usize> {
+    /// How many slots of split buckets each partition of a placement has.
+    pub(super) fn slots_by_partition(&self, placement: PlacementId) -> Vec<usize> {
         let mut counts = vec![0; self.partitions.into()];
         let is_there = |group: &&SlotGroup| self.buckets.get(&group.bucket).is_some_and(|it| it.1 == placement);
-        (self.slot_groups.values().filter(is_there)).for_each(|group| counts[usize::from(group.partition.0)] += 1);
+        (self.slot_groups.values().filter(is_there))
+            .for_each(|group| counts[usize::from(group.partition.0)] += usize::from(group.slots.len()));
         counts
     }
 
-    fn emptiest_partition(&self, bucket: BucketId) -> Option<PartitionId> {
+    /// For the child that is to get the slots of `parent` from `first` on.
+    fn emptiest_partition(&self, bucket: BucketId, parent: GroupId, first: u16) -> Option<PartitionId> {
         let placement = self.buckets.get(&bucket)?.1;
         let (parts, counts) = (
             &self.placements.get(&placement)?.parts,
-            self.groups_by_partition(placement),
+            self.slots_by_partition(placement),
         );
         let mut by_node = BTreeMap::<NodeId, usize>::new();
-        for (_, group) in self.groups_of(bucket) {
-            let nodes = parts[usize::from(group.partition.0)].wanted();
-            nodes
-                .into_iter()
-                .for_each(|node| *by_node.entry(node).or_default() += 1);
+        for (id, slots) in self.after_splits(bucket) {
+            let kept = if id == parent { first - slots.first } else { slots.len() };
+            for node in parts[usize::from(self.slot_groups[&id].partition.0)].wanted() {
+                *by_node.entry(node).or_default() += usize::from(kept);
+            }
         }
         let load = |part: &Part| -> usize { part.wanted().iter().filter_map(|node| by_node.get(node)).sum() };
         let emptiest = (0..parts.len()).min_by_key(|at| (counts[*at], load(&parts[*at])))?;
@@ -252,31 +257,33 @@ mod tests {
         assert_eq!(cluster.slot_groups().count(), 0);
     }
 
+    /// Sixteen groups are equal, and of 24 some are twice as wide as the others.
     #[test]
-    fn nodes_that_join_get_their_share_of_the_groups() {
-        let (mut cluster, bucket) = created(3, features::ALL, 16).unwrap();
-        while let Some((_, child, _)) = { cluster.splits().last() } {
-            apply(&mut cluster, Command::SplitDone(child)).unwrap();
+    fn nodes_that_join_get_their_share_of_the_slots() {
+        for groups in [16, 24] {
+            let (mut cluster, bucket) = created(3, features::ALL, groups).unwrap();
+            while let Some((_, child, _)) = { cluster.splits().last() } {
+                apply(&mut cluster, Command::SplitDone(child)).unwrap();
+            }
+            for number in 4..=6 {
+                let member = Member {
+                    features: features::ALL,
+                    ..Member::named(&format!("new{number}"))
+                };
+                apply(&mut cluster, Command::Join(NodeId(number), member)).unwrap();
+            }
+            let goals = BTreeMap::from_iter(Plan::new(&cluster, &Conditions::default()).unwrap().goals);
+            let mut held = BTreeMap::<NodeId, u16>::new();
+            for (id, group) in cluster.groups_of(bucket) {
+                let place = cluster.place_of_group(id).unwrap();
+                let replicas =
+                    (goals.get(&place)).map_or(&cluster.part(place).unwrap().replicas, |goal| &goal.replicas);
+                replicas
+                    .iter()
+                    .for_each(|node| *held.entry(*node).or_default() += group.slots.len());
+            }
+            assert_eq!(Vec::from_iter(held.into_values()), [SLOTS / 2; 6], "{groups} groups");
         }
-        for number in 4..=6 {
-            let member = Member {
-                features: features::ALL,
-                ..Member::named(&format!("new{number}"))
-            };
-            apply(&mut cluster, Command::Join(NodeId(number), member)).unwrap();
-        }
-        let goals = BTreeMap::from_iter(Plan::new(&cluster, &Conditions::default()).unwrap().goals);
-        let mut held = BTreeMap::<NodeId, usize>::new();
-        for place in cluster
-            .groups_of(bucket)
-            .filter_map(|(id, _)| cluster.place_of_group(id))
-        {
-            let replicas = goals
-                .get(&place)
-                .map_or(&cluster.part(place).unwrap().replicas, |goal| &goal.replicas);
-            replicas.iter().for_each(|node| *held.entry(*node).or_default() += 1);
-        }
-        assert_eq!(Vec::from_iter(held.into_values()), [8; 6]);
     }
 
     #[test]
