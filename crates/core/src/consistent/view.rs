@@ -21,6 +21,16 @@ impl Groups {
         views
     }
 
+    /// Those that this node knows of, and of which it is no voter with all records. It is asked for often, and most
+    /// groups are sound.
+    pub(crate) fn unsound_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {
+        let is_sound = |GroupMember { journal, .. }: &GroupMember| {
+            journal.lack.is_none() && journal.raft.voters().contains(&journal.member_id())
+        };
+        let unsound = (self.groups.iter()).filter(move |(_, group)| !group.member.as_ref().is_some_and(is_sound));
+        unsound.filter_map(|(id, _)| Some(self.view(site.routing.ring().cluster().bucket_of(*id)?, *id, site)))
+    }
+
     fn view(&self, bucket: BucketId, id: GroupId, site: &Site) -> GroupView {
         let mapped = site.routing.ring().cluster().slot_group(id);
         let group = self.groups.get(&id);

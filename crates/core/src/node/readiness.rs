@@ -84,11 +84,11 @@ impl Node {
     /// A group without a leader does not count: it must not take this node away from the clients of other buckets.
     fn group_being_copied(&self) -> Option<&str> {
         let cluster = self.ring().cluster();
-        let lacking = self.groups().into_iter().find(|group| {
+        let lacking = self.consistent.unsound_views(&self.site).find(|group| {
             let part = cluster.place_of_group(group.id).and_then(|place| cluster.part(place));
             let stays =
                 part.is_some_and(|part| part.replicas.contains(&self.id())) && group.replicas.contains(&self.id());
-            stays && group.leader.is_some() && !group.is_sound_here()
+            stays && group.leader.is_some()
         })?;
         Some(&self.site.catalog.bucket(lacking.bucket)?.name)
     }

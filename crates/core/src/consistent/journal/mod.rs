@@ -447,7 +447,9 @@ impl Journal {
 
     fn note_time_at(&self) -> Time {
         if self.may_note_time() {
-            self.written_at.plus_ms(NOTE_TIME_MS)
+            // Idle groups share their syncs.
+            let (latest, step_us) = (self.written_at.plus_ms(NOTE_TIME_MS), NOTE_TIME_MS * 1_000 / 4);
+            Time(latest.0 - latest.0 % step_us)
         } else {
             Time::NEVER
         }

@@ -66,8 +66,13 @@ impl BucketGroupView {
 
 fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (GroupState, String) {
     let names = |nodes: &[NodeId]| names_of(cluster, nodes).join(", ");
-    if group.is_filling && group.leader.is_some() == group.is_founded && missing.is_empty() {
-        let words = format!("a split is copying these slots to {}", names(&group.replicas));
+    if group.is_filling && missing.is_empty() {
+        let state = if group.leader.is_some() {
+            ""
+        } else {
+            ", once they have a leader"
+        };
+        let words = format!("a split is copying these slots to {}{state}", names(&group.replicas));
         return (GroupState::Changing, words);
     } else if !group.is_founded {
         return (
