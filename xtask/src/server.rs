@@ -183,7 +183,10 @@ impl Server {
     pub fn split(&self, bucket: &str, groups: u16) -> anyhow::Result<()> {
         let (client, url) = (Client::new(), format!("http://{}/v1/buckets/{bucket}", self.http[0]));
         let settings = serde_json::json!({"mode": "consistent", "groups": groups});
-        client.json("DELETE", &url, None)?;
+        // The pool of tables is split as it is.
+        if bucket != "ddb." {
+            client.json("DELETE", &url, None)?;
+        }
         client.json("PUT", &url, Some(&settings))?;
         let mut wait = Command::new(&self.program);
         wait.args(["--addr", &self.http[0], "cluster", "wait"]);

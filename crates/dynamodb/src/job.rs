@@ -2,6 +2,7 @@
 //! release may add variants at the end of an enum, behind a feature bit, and change nothing else.
 
 use serde::{Deserialize, Serialize};
+use torc_txn::groups::Plan;
 use torc_txn::{Job, JobWriter, Language};
 
 use crate::caller::{Attempt, Need};
@@ -21,6 +22,11 @@ pub(crate) trait Task {
     /// The place of the first item that it writes, for the record of its reply.
     async fn place(&self, _pool: &Pool) -> Place {
         Place::default()
+    }
+
+    /// In a split pool: adds the items that it names. It may stop at one that is invalid.
+    async fn plan(&self, _pool: &Pool, _plan: &mut Plan) -> Option<()> {
+        None
     }
 
     /// An error takes all its writes back.
@@ -57,6 +63,10 @@ macro_rules! tasks {
                 match self { $(Self::$variant(task) => task.place(pool).await,)* }
             }
 
+            async fn plan(&self, pool: &$crate::pool::Pool, plan: &mut torc_txn::groups::Plan) -> Option<()> {
+                match self { $(Self::$variant(task) => task.plan(pool, plan).await,)* }
+            }
+
             async fn run(&self, pool: &$crate::pool::Pool) -> $crate::error::Result<$crate::reply::Reply> {
                 // Otherwise each job's coroutine would be as large as the largest task's.
                 match self { $(Self::$variant(task) => Box::pin(task.run(pool)).await,)* }
@@ -73,6 +83,7 @@ tasks! {
         Pages(crate::pages::Request),
         PartiQl(crate::partiql::Request),
         Streams(crate::streams::Request),
+        Sweep(crate::sweep::Request),
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use torc_txn::feed::Write;
+use torc_txn::groups::Plan;
 use torc_txn::{Job, Language, LanguageId, Tx};
 
 use crate::job::{Envelope, Task};
@@ -13,10 +15,26 @@ pub struct DynamoDb;
 
 impl Language for DynamoDb {
     const ID: LanguageId = LanguageId(1);
+    const PLANS: bool = true;
 
     /// A job declares no key, and `run` refuses a malformed one. So none is decoded twice.
     fn check(&self, job: Job) -> Option<Job> {
         Some(job)
+    }
+
+    async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Plan {
+        let (pool, mut plan) = (Pool::new(tx), Plan::default());
+        if let Some(Envelope { attempt, request }) = Envelope::of(job) {
+            request.plan(&pool, &mut plan).await;
+            if let Some(attempt) = attempt {
+                plan.read(crate::retries::name_of(&pool, &request, attempt).await);
+            }
+        }
+        plan
+    }
+
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        crate::sweep::on_writes(&Pool::new(tx.clone()), writes, are_adopted)
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {

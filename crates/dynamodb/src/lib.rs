@@ -14,6 +14,7 @@
 mod arn;
 mod caller;
 mod capacity;
+mod counts;
 mod error;
 mod expression;
 #[cfg(any(test, feature = "fuzzing"))]

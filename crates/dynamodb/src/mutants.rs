@@ -21,6 +21,16 @@ pub enum Mutant {
     FailedCheckIgnored,
     /// The next table gets the number of a dropped one whose items are still there.
     DroppedItemsKept,
+    /// A delivery writes an item's entry under a name that its keys no longer give.
+    DeliveryIgnoresKeys,
+    /// A group's sweep does not hear of the chores and expiries that transactions bring.
+    AdoptedUnheard,
+    /// A group reports its backfill while entries of that are queued.
+    ActiveBeforeDelivery,
+    /// A chore ends when one group has done its share.
+    FirstShareEndsChore,
+    /// A shard goes on after its group was split.
+    ShardStaysOpen,
 }
 
 impl Mutant {
@@ -34,6 +44,13 @@ impl Mutant {
         Self::ConsistentReadStale,
         Self::FailedCheckIgnored,
         Self::DroppedItemsKept,
+    ];
+    pub const OF_SPLIT_POOL: &[Self] = &[
+        Self::DeliveryIgnoresKeys,
+        Self::AdoptedUnheard,
+        Self::ActiveBeforeDelivery,
+        Self::FirstShareEndsChore,
+        Self::ShardStaysOpen,
     ];
 }
 

@@ -3,6 +3,7 @@
 //! The first eight bytes are the number of a table or global index (2), a space (1) and a place (5). The place is the
 //! beginning of the hash of a partition key, and its top 14 bits are the *slot*. All that a write of an item touches,
 //! but for global indexes and counts, has the item's slot. So a group can take over a range of slots as they are.
+//! Every group has the spaces in [`torc_txn::names::SHARED_SPACES`].
 
 use std::hash::Hasher;
 use std::ops::Range;
@@ -34,7 +35,11 @@ pub(crate) const POOL: Number = Number(1);
 /// Of a table: its items. Of a global index: its entries. A local index has its position, 0 to 4, for a space.
 pub(crate) const ITEMS: u8 = b'I';
 /// Of a table: the counts of its items and bytes, and of those of its indexes.
-const COUNTS: u8 = b'C';
+pub(crate) const COUNTS: u8 = b'C';
+/// Of a global index: the entries that a backfill has yet to write in other groups.
+pub(crate) const BACKFILL_QUEUE: u8 = b'P';
+/// Of a global index: the same for writes.
+pub(crate) const WRITE_QUEUE: u8 = b'Q';
 /// Of a table: its tags, and its settings without effect.
 const SETTINGS: u8 = b'M';
 /// Of the pool: the dates at which items expire.
@@ -45,6 +50,8 @@ const CENSUS: u8 = b'N';
 const OWNERS: u8 = b'O';
 /// Of the pool: what the sweep has yet to do.
 pub(crate) const CHORES: u8 = b'W';
+/// Of the pool: which groups have done their shares of that.
+pub(crate) const SHARES: u8 = b'Y';
 /// Of the pool: each table's schema, by its name.
 pub(crate) const SCHEMAS: u8 = b'T';
 /// Of the pool: the replies to writes that may be sent again.
@@ -79,12 +86,11 @@ pub(crate) struct Place(pub [u8; 5]);
 
 /// The top 14 bits of a place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Slot(u16);
+pub(crate) struct Slot(pub u16);
 
 impl Slot {
     pub(crate) fn of(name: &[u8]) -> Self {
-        let place = name.get(3..).and_then(<[u8]>::first_chunk);
-        Self(place.map_or(0, |place| u16::from_be_bytes(*place) >> 2))
+        Self(torc_txn::names::slot_in(name))
     }
 
     /// Its first place.
@@ -108,8 +114,8 @@ pub(crate) fn schema(table: &str) -> Name {
     at(POOL, SCHEMAS, Place::default(), table.as_bytes())
 }
 
-pub(crate) fn counts(table: Number) -> Name {
-    at(table, COUNTS, Place::default(), &[])
+pub(crate) fn counts(table: Number, slot: Slot) -> Name {
+    at(table, COUNTS, slot.place(), &[])
 }
 
 pub(crate) fn settings(table: Number) -> Name {

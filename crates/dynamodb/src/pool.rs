@@ -1,18 +1,17 @@
-//! A job's access to the pool: the tables' schemas and counts. Schemas are records like any other, so a change of one
-//! is ordered with the writes to its table.
+//! A job's access to the pool: the tables' schemas. They are records like any other, so a change of one is ordered
+//! with the writes to its table.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use torc_txn::Tx;
 
 use crate::error::Result;
 use crate::messages::jobs as messages;
 use crate::names;
-use crate::schema::{Scope, Table};
+use crate::schema::Table;
 
 /// More than a pool can have at once.
 const DECODED_MAX: usize = 16_384;
@@ -27,16 +26,6 @@ pub(crate) struct Pool {
     pub spent_ns: Cell<usize>,
     /// Most jobs use one table, and several times.
     last: RefCell<Option<Rc<Table>>>,
-}
-
-/// The items and bytes of a table (`None`) and of its indexes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Counts(pub BTreeMap<Option<Scope>, Count>);
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Count {
-    pub items: u64,
-    pub bytes: u64,
 }
 
 impl Pool {
@@ -91,18 +80,6 @@ impl Pool {
         self.tx.delete(names::schema(name));
     }
 
-    pub(crate) async fn counts(&self, table: &Table) -> Counts {
-        let record = self.tx.get(&names::counts(table.number)).await;
-        record
-            .and_then(|record| postcard::from_bytes(&record).ok())
-            .unwrap_or_default()
-    }
-
-    pub(crate) fn put_counts(&self, table: &Table, counts: &Counts) {
-        let record = postcard::to_allocvec(counts).expect("its lengths are known");
-        self.tx.put(names::counts(table.number), record.into());
-    }
-
     /// For operations that add data.
     pub(crate) fn check_space(&self) -> Result<()> {
         if self.tx.moment().is_full {
@@ -110,14 +87,5 @@ impl Pool {
         } else {
             Ok(())
         }
-    }
-}
-
-impl Counts {
-    /// An item or entry of the old size has been replaced by one of the new; `None` for none.
-    pub(crate) fn replace(&mut self, scope: Option<Scope>, old: Option<usize>, new: Option<usize>) {
-        let count = self.0.entry(scope).or_default();
-        count.items = (count.items.saturating_add(new.is_some().into())).saturating_sub(old.is_some().into());
-        count.bytes = (count.bytes.saturating_add(new.unwrap_or(0) as u64)).saturating_sub(old.unwrap_or(0) as u64);
     }
 }

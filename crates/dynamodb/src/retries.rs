@@ -23,7 +23,7 @@ use crate::json::Json;
 use crate::messages::items::token_reused;
 use crate::messages::jobs::damaged;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Hash, POOL, Place, REPLIES};
+use crate::names::{self, Hash, POOL, Place, REPLIES, Slot};
 use crate::pool::Pool;
 use crate::reply::Reply;
 
@@ -50,7 +50,7 @@ struct Ending {
 
 /// Runs a write, unless another attempt of it has ended before. Answers the HTTP status and the body.
 pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u16, Reply) {
-    let name = name(place(pool, request, attempt).await, ATTEMPT, attempt.id);
+    let name = name_of(pool, request, attempt).await;
     let is_retry = attempt.number > 1;
     // The first attempt may arrive last.
     let record = if is_retry || !active(Mutant::FirstAttemptUnchecked) {
@@ -67,7 +67,8 @@ pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u
             let is_stored = match &result {
                 Ok(_) => true,
                 // The SDK tries again.
-                Err(error) if error.kind.status() >= 500 || error.kind == ErrorKind::LimitExceeded => false,
+                Err(error) if error.kind.status() >= 500 => false,
+                Err(error) if matches!(error.kind, ErrorKind::LimitExceeded | ErrorKind::Throttling) => false,
                 // An earlier attempt must not apply after this refusal, nor a later one get the reply of a clone.
                 Err(_) => (is_retry && !active(Mutant::FailedRetryUnstored)) || record.is_some(),
             };
@@ -88,13 +89,14 @@ pub(crate) async fn once(pool: &Pool, request: &Request, attempt: Attempt) -> (u
 
 /// An item's place depends on its table's keys. A request that writes to other tables too must find its record
 /// whatever has become of that one.
-async fn place(pool: &Pool, request: &Request, attempt: Attempt) -> Place {
+pub(crate) async fn name_of(pool: &Pool, request: &Request, attempt: Attempt) -> Name {
     let needs = request.needs();
-    if needs.iter().all(|need| need.table == needs[0].table) {
+    let place = if needs.iter().all(|need| need.table == needs[0].table) {
         request.place(pool).await
     } else {
         Hash(attempt.id).place()
-    }
+    };
+    name(place, ATTEMPT, attempt.id)
 }
 
 fn name(place: Place, kind: u8, id: [u8; 16]) -> Name {
@@ -173,7 +175,7 @@ impl Token {
         });
     }
 
-    fn name(&self) -> Name {
+    pub(crate) fn name(&self) -> Name {
         name(Hash(self.id).place(), TOKEN, self.id)
     }
 }
@@ -182,7 +184,7 @@ impl Token {
 async fn load(pool: &Pool, name: &Name) -> Option<Bytes> {
     let record = pool.tx.get(name).await?;
     let mut from = Reader::new(&record);
-    (pool.tx.moment().time_ms < expiry_ms(&mut from)).then(|| from.rest())
+    (pool.tx.time_ms_at(Slot::of(name).0) < expiry_ms(&mut from)).then(|| from.rest())
 }
 
 fn expiry_ms(record: &mut Reader<'_>) -> u64 {
@@ -190,11 +192,16 @@ fn expiry_ms(record: &mut Reader<'_>) -> u64 {
 }
 
 fn store(pool: &Pool, name: Name, encode: impl FnOnce(&mut Vec<u8>)) {
-    let (mut record, now_ms) = (Vec::new(), pool.tx.moment().time_ms);
-    put_number(&mut record, now_ms);
+    let mut record = Vec::new();
+    put_number(&mut record, pool.tx.time_ms_at(Slot::of(&name).0));
     encode(&mut record);
     pool.tx.put(name, record.into());
-    let memo = pool.tx.memo::<RefCell<Progress>>();
+    on_record(pool);
+}
+
+/// One has been stored.
+pub(crate) fn on_record(pool: &Pool) {
+    let (memo, now_ms) = (pool.tx.memo::<RefCell<Progress>>(), pool.tx.moment().time_ms);
     let mut progress = memo.borrow_mut();
     progress.first_expiry_ms = progress.first_expiry_ms.min(now_ms.saturating_add(KEPT_MS));
     progress.reads_owed += READS_PER_RECORD;
@@ -235,7 +242,7 @@ pub(crate) async fn sweep(pool: &Pool) -> bool {
     progress.reads_owed = progress.reads_owed.saturating_sub(page.records.len());
     for (name, record) in page.records {
         match expiry_ms(&mut Reader::new(&record)) {
-            expiry_ms if expiry_ms <= now_ms => pool.tx.delete(name),
+            expiry_ms if expiry_ms <= now_ms && pool.tx.may_clean(&name) => pool.tx.delete(name),
             expiry_ms => progress.first_expiry_ms = progress.first_expiry_ms.min(expiry_ms),
         }
     }

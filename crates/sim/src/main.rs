@@ -11,7 +11,7 @@ use torc_sim::{access, consistent};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds \
-    N [NAME…] | scenarios --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
+    N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 /// A sweep that names no range runs one seed about access and one about tables for so many others.
@@ -42,6 +42,7 @@ fn main() -> ExitCode {
         (Some("rate"), ..) => rate_command(),
         (Some("scenarios"), _, Some(seeds)) => scenarios_command(seeds),
         (Some("cost"), ..) => cost_command(),
+        (Some("groups"), ..) => groups_command(),
         (Some("placement"), ..) => placement_command(),
         (Some("gossip"), ..) => gossip_command(number("--nodes"), number("--seconds")),
         _ => {
@@ -72,6 +73,7 @@ fn ordinary_sweep_command(seeds: u64) -> ExitCode {
         ("access", access::SEEDS_FROM),
         ("tables", consistent::tables::SEEDS_FROM),
         ("split buckets", consistent::split::SEEDS_FROM),
+        ("split tables", consistent::split_tables::SEEDS_FROM),
     ] {
         if code == ExitCode::SUCCESS {
             println!("about {subject}:");
@@ -155,6 +157,16 @@ fn cost_command() -> ExitCode {
             let [steps, us] = [steps as f64, seconds * 1e6].map(|all| all / REQUESTS as f64);
             println!("{nodes:>5} nodes, {keys:>5} keys: {steps:.2} steps and {us:.1} µs of CPU for a request");
         }
+    }
+    ExitCode::SUCCESS
+}
+
+fn groups_command() -> ExitCode {
+    for (nodes, groups) in [(3, 16), (6, 32), (12, 64), (25, 128), (100, 512)] {
+        let (busiest, all) = torc_sim::measure::groups::steps_for_a_write(nodes, groups, 20_000);
+        println!(
+            "{nodes:>3} nodes, {groups:>3} groups: {busiest:.3} steps for a write at the busiest, {all:.1} at all"
+        );
     }
     ExitCode::SUCCESS
 }

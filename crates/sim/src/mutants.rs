@@ -41,7 +41,13 @@ impl Bug {
             .chain(consistent)
             .chain(commands::Mutant::ALL.map(Self::Command))
             .chain(commands::Mutant::OF_SPLIT_BUCKETS.map(Self::Command))
-            .chain(tables::Mutant::ALL.iter().copied().map(Self::Table))
+            .chain(
+                tables::Mutant::ALL
+                    .iter()
+                    .chain(tables::Mutant::OF_SPLIT_POOL)
+                    .copied()
+                    .map(Self::Table),
+            )
     }
 
     /// As the command line names it.
@@ -68,6 +74,8 @@ impl Bug {
         match self {
             // Only its scenario writes more than a disk takes.
             Self::Available(mutant) | Self::Consistent(mutant @ Mutant::IgnoresBackpressure) => judge(mutant, seed),
+            // Only in those runs do the members have the feature.
+            Self::Consistent(Mutant::DigestOfNameAlone) => run(consistent::split::SEEDS_FROM + seed, 0).violation,
             Self::Consistent(mutant) => {
                 let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
                 // Both must find the bug, and both must be clean without it.
@@ -76,6 +84,12 @@ impl Bug {
                     Some(scenario) => of_run.or_else(|| scenarios::play(scenario, seed).err()),
                     None => of_run,
                 }
+            }
+            Self::Table(mutant) if tables::Mutant::OF_SPLIT_POOL.contains(&mutant) => {
+                run(consistent::split_tables::SEEDS_FROM + seed, 0).violation
+            }
+            Self::Command(commands::Mutant::NoRevisionWithoutKeys) => {
+                run(consistent::split_tables::SEEDS_FROM + seed, 0).violation
             }
             Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,
             Self::Command(mutant) if commands::Mutant::OF_SPLIT_BUCKETS.contains(&mutant) => {

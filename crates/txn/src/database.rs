@@ -85,6 +85,11 @@ impl Database {
         (state.scope.group_mut()).map_or_else(Vec::new, |group| std::mem::take(&mut group.errands))
     }
 
+    /// In a whole bucket: see [`Tx::estimate_size`].
+    pub fn estimated_bytes(&self) -> u64 {
+        self.tx.state().estimated_bytes
+    }
+
     /// In a split bucket: the size of the group's keys, unless it is being counted or some have just left.
     pub fn group_bytes(&self) -> Option<u64> {
         let state = self.tx.state();
@@ -209,7 +214,10 @@ impl Database {
                 answer.ending()
             }
         };
+        drop(state);
+        let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
         Done {
+            wakes_sweep: !writes.is_empty() && self.languages.on_writes(&self.tx, &writes, are_adopted),
             ending,
             writes,
             signals,
@@ -217,6 +225,7 @@ impl Database {
             deleted: draft.deleted,
             is_provisional: draft.is_provisional,
             wakes_all: draft.wakes_all,
+            jobs: draft.jobs,
         }
     }
 }
@@ -286,12 +295,14 @@ async fn open(tx: &Tx) -> Result<()> {
                 ..Root::default()
             },
         };
-        if tx.moment().split.is_some() {
+        if tx.moment().split.is_some() || tx.moment().may_split {
             Box::pin(groups::open(tx)).await?;
         }
         let mut state = tx.state();
         state.root = root;
         state.deletions.any = root.revision;
+    } else if tx.state().is_newly_split() {
+        Box::pin(groups::open(tx)).await?;
     }
     let mut state = tx.state();
     state.follow_map();

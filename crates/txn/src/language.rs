@@ -8,8 +8,8 @@ use std::rc::Rc;
 use crate::answers::CallId;
 use crate::database::{self, Coroutine};
 use crate::error::{Error, Result};
-use crate::feed::{FEED_LANGUAGE, FeedLanguage};
-use crate::groups::{GROUP_LANGUAGE, GroupLanguage};
+use crate::feed::{FEED_LANGUAGE, FeedLanguage, Write};
+use crate::groups::{GROUP_LANGUAGE, GroupLanguage, Plan};
 use crate::job::Job;
 use crate::tx::Tx;
 
@@ -21,6 +21,8 @@ pub struct LanguageId(pub u8);
 pub trait Language: 'static {
     /// No other language has it.
     const ID: LanguageId;
+    /// Its jobs have no keys, but a [plan](Self::plan).
+    const PLANS: bool = false;
 
     /// Takes a job from another node: gives it back with its key declared, or `None` if its body is malformed.
     fn check(&self, job: Job) -> Option<Job>;
@@ -34,6 +36,18 @@ pub trait Language: 'static {
     /// job up to there, if that is shorter. A transaction is one operation. Only speed depends on the keys.
     fn declare<'a>(&self, _job: &'a Job, _visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         None
+    }
+
+    /// For a split bucket: finds what a job will touch. It may get records that lie in all groups, and sees the node's
+    /// copies of them, which may be old. Only speed depends on the plan.
+    fn plan(self: Rc<Self>, _tx: Rc<Tx>, _job: &Job) -> impl Future<Output = Plan> {
+        std::future::ready(Plan::default())
+    }
+
+    /// Hears of the records that a job has written, for its sweep; true if that should run at once. `are_adopted` if
+    /// the job has not made them: they come from a transaction or a split.
+    fn on_writes(&self, _tx: &Rc<Tx>, _writes: &[Write], _are_adopted: bool) -> bool {
+        false
     }
 
     /// Runs a job whose call has not run before, and gives its replies to [`Tx::reply`].
@@ -100,6 +114,11 @@ impl Languages {
         is_more
     }
 
+    pub(crate) fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        let wakes = self.0.iter().map(|known| known.1.on_writes(tx, writes, are_adopted));
+        wakes.filter(|wakes| *wakes).count() > 0
+    }
+
     pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
         self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
     }
@@ -119,6 +138,9 @@ pub(crate) trait DynLanguage {
     fn check(&self, job: Job) -> Option<Job>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
+    fn plans(&self) -> bool;
+    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool;
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
     fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
@@ -135,6 +157,18 @@ impl<L: Language> DynLanguage for L {
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         Language::declare(self, job, visit)
+    }
+
+    fn plans(&self) -> bool {
+        L::PLANS
+    }
+
+    fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>> {
+        Box::pin(async move { Language::plan(self, tx, &job).await })
+    }
+
+    fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
+        Language::on_writes(self, tx, writes, are_adopted)
     }
 
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {

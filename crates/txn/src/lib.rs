@@ -8,7 +8,7 @@
 
 #![warn(unreachable_pub)]
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
-#![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
+#![cfg_attr(any(test, feature = "mutants"), allow(clippy::disallowed_macros))]
 
 mod answers;
 mod changed;

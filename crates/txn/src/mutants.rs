@@ -44,7 +44,7 @@ pub enum Mutant {
     /// A new leader does not lock the slots of prepared transactions.
     PreparedNotRelocked,
     /// A transaction that only reads trusts its locks.
-    ReadUnconfirmed,
+    ReaderUnconfirmed,
     /// A decision is told before it is committed.
     ToldBeforeCommit,
     /// A group that a transaction has only read keeps its revision.
@@ -81,6 +81,12 @@ pub enum Mutant {
     OldCopyKept,
     /// A piece of an earlier attempt at a split is stored.
     LatePieceTaken,
+    /// A transaction is dated by its coordinator's clock alone.
+    OwnDateOnly,
+    /// A group's changes may have earlier dates than a transaction that it has applied.
+    DateNotRaised,
+    /// A transaction that writes no key has the revision of the change before it.
+    NoRevisionWithoutKeys,
 }
 
 impl Mutant {
@@ -97,24 +103,20 @@ impl Mutant {
         Self::BackupEndsAtFirstMark,
         Self::LateLoadApplies,
     ];
-    pub const OF_SPLIT_BUCKETS: [Self; 28] = [
-        Self::RedirectUnstored,
+    /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
+    pub const OF_SPLIT_BUCKETS: [Self; 25] = [
         Self::WritePassesLock,
         Self::ReadPassesLock,
         Self::SweepPassesLock,
         Self::OwnRevisionOnly,
-        Self::TicketUnchecked,
-        Self::PrepareWithoutLock,
         Self::YesBeforeCommit,
         Self::PreparedNotRelocked,
-        Self::ReadUnconfirmed,
         Self::ToldBeforeCommit,
         Self::RevisionNotRaised,
         Self::DecisionDroppedEarly,
         Self::AppliedBeforeCommit,
         Self::NeverAsks,
         Self::RunningIsAborted,
-        Self::AbortUnconfirmed,
         Self::PreparedLapses,
         Self::TimeUntranslated,
         Self::ClosedIgnoresLocks,
@@ -125,22 +127,24 @@ impl Mutant {
         Self::ChildCountsAnew,
         Self::ChildKeepsOwnTime,
         Self::OldCopyKept,
-        Self::LatePieceTaken,
+        Self::OwnDateOnly,
+        Self::DateNotRaised,
+        Self::NoRevisionWithoutKeys,
     ];
 }
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 thread_local! {
     /// The bug that is turned on for this thread.
     pub static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 pub(crate) fn active(mutant: Mutant) -> bool {
     ACTIVE.get() == Some(mutant)
 }
 
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(any(test, feature = "mutants")))]
 pub(crate) const fn active(_: Mutant) -> bool {
     false
 }

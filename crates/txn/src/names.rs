@@ -3,7 +3,8 @@
 //!
 //! The first eight bytes are a generation (2), a space (1) and a place (5). A flush begins a new generation, and
 //! generation 0 holds what outlasts it. The place is a hash for records that are read singly, and 0 for those that are
-//! scanned together, since the store is fastest that way.
+//! scanned together, since the store is fastest that way. A language may name records itself, with any number but 0 for
+//! a generation, in other spaces than `E`, `H` and `X`. Those belong to no key, and no flush concerns them.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -20,6 +21,12 @@ pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
 pub(crate) const LEDGER: &[u8] = b"\0\0B";
 pub(crate) const NOTES: &[u8] = b"\0\0N";
+/// What a transaction has the groups do to their topics. No such record is ever stored.
+pub(crate) const TOPIC_CHANGES: &[u8] = b"\0\0D";
+/// When the groups were split.
+pub(crate) const SPLITS: &[u8] = b"\0\0E";
+/// The spaces of a language's own records that every group has. All its others lie in the slots of their places.
+pub const SHARED_SPACES: &[u8] = b"MNOSTWZ";
 /// The lasting space whose names are a time and a key.
 pub const TIMED_KEYS: u8 = b'e';
 /// In a split bucket, the 14 bits of a place above these are the slot.
@@ -79,6 +86,17 @@ pub(crate) fn note_at(revision: u64, id: u64) -> Name {
 
 pub(crate) fn ledger_entry(index: u32) -> Name {
     joined(&front(0, b'B', 0), &[&index.to_be_bytes()])
+}
+
+/// A record for a topic, in the group that has the slot. Without a slot it closes the topic in all groups.
+pub(crate) fn topic_change(slot: Option<u16>, revision: u64, topic: u64) -> Name {
+    let place = slot.map_or(PLACES - 1, |slot| place_in(slot, 0));
+    joined(&front(0, b'D', place), &[&revision.to_be_bytes(), &topic.to_be_bytes()])
+}
+
+/// It lies in its group's first slot, and so never moves.
+pub(crate) fn split(first: u16, revision: u64) -> Name {
+    joined(&front(0, b'E', place_in(first, 0)), &[&revision.to_be_bytes()])
 }
 
 pub(crate) fn answer(caller: u64, lane: u32) -> Name {
@@ -159,16 +177,43 @@ pub fn home_of(name: &[u8]) -> Home {
         [0, 0, b'N', ..] if let Some(id) = name.get(16..).and_then(<[u8]>::first_chunk) => {
             Home::Slot((mixed(u64::from_be_bytes(*id)) >> 50) as u16)
         }
-        [0, 0, ..] => Home::Group,
-        [_, _, b'H' | b'E', high, low, ..] => Home::Slot(u16::from_be_bytes([*high, *low]) >> 2),
+        [0, 0, b'D', 0xff, 0xff, ..] => Home::Everywhere,
+        [0, 0, b'D' | b'E', ..] => Home::Slot(slot_in(name)),
+        [0, 0, ..] | [] | [_] | [_, _] => Home::Group,
+        [_, _, b'H' | b'E', ..] => Home::Slot(slot_in(name)),
         [_, _, b'X', ..] => name.get(16..).map_or(Home::Group, |key| Home::Slot(slot_of(key))),
-        _ => Home::Group,
+        [_, _, space, ..] if SHARED_SPACES.contains(space) => Home::Everywhere,
+        _ => Home::Slot(slot_in(name)),
+    }
+}
+
+/// The slot of a name's place.
+pub fn slot_in(name: &[u8]) -> u16 {
+    u16::from_be_bytes([3, 4].map(|at| name.get(at).copied().unwrap_or(0))) >> 2
+}
+
+/// The lowest name in this slot that has the generation and the space of another.
+pub(crate) fn at_slot(name: &[u8], slot: u16) -> Name {
+    start_of(&[&name[..3], &(slot << 2).to_be_bytes()].concat())
+}
+
+/// True for a record that counts for the size: a head or an element, or one of a language's items in the spaces 0 to 7
+/// and `I`. A job must have read such a record before it replaces it.
+#[inline]
+pub(crate) fn has_weight(name: &[u8], generation: u16) -> bool {
+    match name {
+        [0, 0, ..] => false,
+        [_, _, b'E' | b'H', ..] => generation_of(name) == generation,
+        _ => matches!(name.get(2), Some(..8 | b'I')),
     }
 }
 
 /// The generation of a head, an element or an expiry; 0 for all else.
 pub(crate) fn generation_of(name: &[u8]) -> u16 {
-    name.first_chunk().map_or(0, |bytes| u16::from_be_bytes(*bytes))
+    match name {
+        [high, low, b'E' | b'H' | b'X', ..] => u16::from_be_bytes([*high, *low]),
+        _ => 0,
+    }
 }
 
 #[inline]
@@ -247,11 +292,20 @@ mod tests {
             note_at(78, id),
             request(5, key),
             lasting(TIMED_KEYS, b"12345678key"),
+            topic_change(Some(slot), 1, 2),
+            split(slot, 1),
+            at_slot(b"\0\x07I", slot),
         ] {
             assert_eq!(home_of(&name), Home::Slot(slot), "{name:?}");
         }
         assert_ne!(id, id_in(slot, 77 + (1 << 50)));
-        assert_eq!(home_of(&lasting(b's', b"0123456789")), Home::Everywhere);
+        for name in [
+            lasting(b's', b"0123456789"),
+            topic_change(None, 1, 2),
+            start_of(b"\0\x01T"),
+        ] {
+            assert_eq!(home_of(&name), Home::Everywhere, "{name:?}");
+        }
         for name in [
             ROOT,
             GROUP,

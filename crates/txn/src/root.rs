@@ -7,8 +7,9 @@ use twox_hash::XxHash3_64;
 use crate::codec::{Reader, put_number};
 use crate::names;
 use crate::slots::slot_of;
+use crate::step::Moment;
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 /// Generations are used in turn. The expiry sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
 
@@ -34,7 +35,7 @@ pub(crate) struct Root {
     /// In version 2, this and `restored` stand before the two fields above.
     pub feed: Feed,
     pub restored: Restored,
-    /// Heads lie in the order of their slots. It is not stored: the bucket's settings say it.
+    /// Heads lie in the order of their slots. It is not stored.
     pub is_split: bool,
 }
 
@@ -46,6 +47,9 @@ pub(crate) struct Feed {
     pub kept_ms: u64,
     /// The sweep turns it off after this time of the group.
     pub until_ms: u64,
+    /// In a bucket that is split, or may be: no later record has an earlier date. It is stored in version 3, after
+    /// `restored`.
+    pub wall_ms: u64,
 }
 
 /// All zero in a bucket that does not come from a backup.
@@ -64,6 +68,15 @@ impl Feed {
     #[inline]
     pub(crate) fn is_on(self) -> bool {
         self.kept_ms > 0
+    }
+
+    /// The date of a change in a split bucket. It is no earlier than that of any change that it depends on, so the
+    /// changes up to a date make a consistent state.
+    pub(crate) fn date(&mut self, moment: &Moment) -> u64 {
+        if !moment.is_wall_unsound || self.wall_ms == 0 {
+            self.wall_ms = self.wall_ms.max(moment.wall_ms);
+        }
+        self.wall_ms
     }
 }
 
@@ -114,13 +127,16 @@ impl Root {
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         let (feed, restored) = (self.feed, self.restored);
         let is_first = (feed, restored) == Default::default();
-        out.push(if is_first { 1 } else { VERSION });
+        out.push(1 + u8::from(!is_first) + u8::from(feed.wall_ms > 0));
         let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_number(out, *number));
         put(&[self.salt, self.revision, self.keys, self.id]);
         put(&[self.flushes, self.flushes_swept, self.notes, self.notes_swept]);
         if !is_first {
             put(&[feed.topics, feed.kept_ms, feed.until_ms]);
             put(&[restored.stage, restored.revision_min, restored.time_shift_ms]);
+        }
+        if feed.wall_ms > 0 {
+            put(&[feed.wall_ms]);
         }
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
             put(&[self.expiry_held_until_ms]);
@@ -147,12 +163,16 @@ impl Root {
                 topics: reader.counter()?,
                 kept_ms: reader.number()?,
                 until_ms: reader.number()?,
+                wall_ms: 0,
             };
             root.restored = Restored {
                 stage: reader.number()?,
                 revision_min: reader.counter()?,
                 time_shift_ms: reader.number()?,
             };
+        }
+        if version > 2 {
+            root.feed.wall_ms = reader.number()?;
         }
         if !reader.is_empty() {
             root.expiry_held_until_ms = reader.number()?;

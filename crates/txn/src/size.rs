@@ -1,5 +1,5 @@
-//! The size of a bucket that has a limit, and of a split bucket's group: the bytes of the names and records of its keys,
-//! before compression.
+//! The size of a bucket that has a limit, and of a split bucket's group: the bytes of the names and records of its
+//! keys, before compression.
 //!
 //! The root holds the sum. Each job adds what it writes, less what it has found under the same names. When a bucket
 //! gets a limit, the expiry sweep counts what is there. A new leader begins an unfinished count anew.
@@ -22,6 +22,11 @@ impl Tx {
         let state = self.state();
         let bytes = state.root.bytes.filter(|_| state.has_size())?;
         Some(bytes.saturating_add_signed(state.growth(None)))
+    }
+
+    /// A whole bucket that [may be split](crate::Moment::may_split) is about so large.
+    pub fn estimate_size(&self, bytes: u64) {
+        self.state().estimated_bytes = bytes;
     }
 
     /// Deletes a record of this length that the job may not have read.
@@ -53,16 +58,29 @@ impl State {
         }
     }
 
+    /// The start and the end of the names that may count.
+    fn counted(&self) -> (Name, Name) {
+        if self.root.is_split {
+            (
+                Name::from_static(b"\0\x01\0\0\0\0\0\0"),
+                Name::from_static(b"\xff\0\0\0\0\0\0\0"),
+            )
+        } else {
+            names::of_keys(self.root.generation())
+        }
+    }
+
     /// What the job's writes add to the size, or only those below a name.
     fn growth(&self, below: Option<&Name>) -> i64 {
         if self.draft.writes.bytes() == 0 {
             return 0;
         }
-        let (start, end) = names::of_keys(self.root.generation());
+        let (start, end) = self.counted();
         let range = Range::forwards(start, below.cloned().unwrap_or(end), 1);
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
         let writes = self.draft.writes.within(&range);
         writes
+            .filter(|(name, _)| names::has_weight(name, self.root.generation()))
             .map(|(name, record)| {
                 weight(name, record.map(|record| record.len())) - weight(name, self.draft.lengths.get(name).copied())
             })
@@ -80,7 +98,7 @@ impl State {
             self.root.bytes = Some(bytes.saturating_add_signed(self.growth(None)));
         } else if let Some(Count { from, bytes }) = count {
             let bytes = bytes.saturating_add_signed(self.growth(Some(&from)));
-            if from < names::of_keys(self.root.generation()).1 {
+            if from < self.counted().1 {
                 self.count = Some(Count { from, bytes });
             } else {
                 self.root.bytes = Some(bytes);
@@ -96,16 +114,18 @@ pub(crate) async fn count(tx: &Tx) -> bool {
         if !state.counts_bytes() || state.root.bytes.is_some() {
             return false;
         }
-        let (start, end) = names::of_keys(state.root.generation());
+        let (start, end) = state.counted();
         match &state.count {
             Some(count) => (count.from.clone(), end, count.bytes),
             None => (start, end, 0),
         }
     };
     let page = tx.scan(Range::forwards(from, end.clone(), PAGE_RECORDS_MAX)).await;
+    let generation = tx.state().root.generation();
     let bytes: usize = page
         .records
         .iter()
+        .filter(|(name, _)| names::has_weight(name, generation))
         .map(|(name, record)| name.len() + record.len())
         .sum();
     tx.state().count = Some(Count {

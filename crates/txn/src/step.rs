@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::events::Deleted;
 use crate::eviction::Size;
 use crate::groups::Redirect;
-use crate::job::Replies;
+use crate::job::{Job, Replies};
 use crate::limits::JobLimits;
 use crate::names::Name;
 use crate::page::{Page, Range};
@@ -48,6 +48,8 @@ pub struct Moment {
     pub keeps_expired: bool,
     /// `None` in a whole bucket.
     pub split: Option<Split>,
+    /// The bucket may have been split before this node has heard of it. Its own records tell.
+    pub may_split: bool,
 }
 
 /// What the cluster knows of a split bucket's group.
@@ -101,6 +103,11 @@ pub struct Done {
     pub is_provisional: bool,
     /// All jobs that wait should run again.
     pub wakes_all: bool,
+    /// The sweep has work that should not wait.
+    pub wakes_sweep: bool,
+    /// What the sweep can't do within its group. The node runs these as it would a client's, once all that the sweep
+    /// has seen is committed. They may fail, and nobody is told.
+    pub jobs: Vec<Job>,
 }
 
 /// How a job has ended.

@@ -76,6 +76,7 @@ pub const PLAN: &[Round] = &[
             step("s3", &[], s3),
             step("redis-suite", &[], redis_suite),
             step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
+            step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
             step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
             step("dynamodb-differential", &[], |root| {
                 dynamodb::step(root, "differential")
@@ -279,12 +280,12 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 
 fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
-    for first in ["1000000000", "3000000000", "6000000000"] {
+    for first in ["1000000000", "3000000000", "6000000000", "7000000000"] {
         let words = ["--from", first, "--seeds", &SEARCH_SEEDS.to_string()].map(str::to_owned);
         simulator::run(root, Job::Sweep, &words, STEP_TIME_MAX)?;
     }
     Ok(format!(
-        ": {SEARCH_SEEDS} seeds, and as many each about moves, whole and split buckets"
+        ": {SEARCH_SEEDS} seeds, and as many each about moves, whole and split buckets, and split tables"
     ))
 }
 

@@ -25,6 +25,9 @@ pub struct Options {
     /// A `torc` to use in place of this tree's.
     #[arg(long, value_name = "BIN", global = true)]
     torc: Option<PathBuf>,
+    /// Split the tables over so many groups. The leader of the first is killed.
+    #[arg(long, value_name = "N", global = true)]
+    groups: Option<u16>,
 }
 
 #[derive(Subcommand)]
@@ -58,15 +61,23 @@ struct Seeds {
     verbose: bool,
 }
 
-/// One of the checks with its defaults, as a step of `ci`.
-pub fn step(root: &Path, check: &str) -> anyhow::Result<String> {
-    run(root, &Options::try_parse_from(["dynamodb", check])?).map(|()| String::new())
+/// One of the checks with its arguments, as a step of `ci`.
+pub fn step(root: &Path, words: &str) -> anyhow::Result<String> {
+    run(
+        root,
+        &Options::try_parse_from(["dynamodb"].into_iter().chain(words.split(' ')))?,
+    )
+    .map(|()| String::new())
 }
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let tools = Tools::install(root)?;
     let torc = options.torc.clone().map_or_else(|| server::build_quickly(root), Ok)?;
-    let start = || Server::start(Kind::TorcDev, &torc, &tools.emptied("cluster")?, Durability::Always);
+    let start = || {
+        let server = Server::start(Kind::TorcDev, &torc, &tools.emptied("cluster")?, Durability::Always)?;
+        options.groups.map(|groups| server.split("ddb.", groups)).transpose()?;
+        anyhow::Ok(server)
+    };
     match &options.check {
         Check::Clients { only } => {
             let programs = clients::prepare(&tools, only)?;

@@ -34,8 +34,10 @@ impl<'a> Batches<'a> {
         let saved = manifest.bucket(source.id).and_then(|content| content.group());
         let saved = saved.ok_or_else(unknown_job)?;
         let live = source.live().filter(|_| until_ms.is_some());
+        let mut loader = Loader::new((&saved.first).into(), until_ms);
+        loader.is_split = source.is_split;
         Ok(Self {
-            loader: Loader::new((&saved.first).into(), until_ms),
+            loader,
             pages: Reader::new(worker, manifest.folder(), &saved.pages),
             worker,
             feed: Reader::new(worker, manifest.folder(), &saved.feed),

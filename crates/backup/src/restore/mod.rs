@@ -49,6 +49,9 @@ struct Source {
     id: u32,
     /// The cluster still has it, so its feed goes on beyond the backup.
     is_live: bool,
+    /// Its feed comes from several groups.
+    #[serde(default)]
+    is_split: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

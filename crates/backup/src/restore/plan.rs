@@ -158,11 +158,6 @@ fn source<'a>(
         (Some(_), None) if request.bucket.is_some() => refused(format!(
             "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
         )),
-        (Some(_), Some(_)) if Bucket::from_saved(&saved.settings.0).is_some_and(|(bucket, _)| bucket.groups > 0) => {
-            refused(format!(
-                "bucket '{name}' is split, and comes back only as of a backup; leave --until out, or name other buckets"
-            ))
-        }
         (Some(until_ms), Some(group)) if until_ms < group.first.wall_ms => {
             let first = date(group.first.wall_ms);
             refused(format!(
@@ -176,8 +171,20 @@ fn source<'a>(
             ))
         }
         _ => {
+            let settings = manifest.buckets.iter().find(|bucket| bucket.id == id);
+            let settings = settings.and_then(|saved| Bucket::from_saved(&saved.settings.0));
+            let was_split = settings.is_some_and(|(bucket, _)| bucket.groups > 0);
+            let is_split = was_split || (is_live && cluster.groups_of(BucketId(id)).next().is_some());
             let manifest = manifest.path.clone();
-            Ok((Source { manifest, id, is_live }, content))
+            Ok((
+                Source {
+                    manifest,
+                    id,
+                    is_live,
+                    is_split,
+                },
+                content,
+            ))
         }
     }
 }

@@ -24,7 +24,8 @@ pub const KEYSPACE: u64 = 1 << 7;
 /// Consistent buckets may have a change feed, and the cluster group keeps backups and restores.
 pub const FEED: u64 = 1 << 8;
 
-/// Consistent buckets may be split over several groups (`cluster/splits.rs`).
+/// Consistent buckets may be split over several groups (`cluster/splits.rs`), and snapshot transfers compare
+/// digests.
 pub const SPLITS: u64 = 1 << 9;
 
 /// The features of this release.

@@ -271,6 +271,8 @@ pub enum Mutant {
     OldPageGiven,
     /// The answer to an earlier pull is taken.
     LatePageTaken,
+    /// A member keeps its old record, since the digest does not cover the value.
+    DigestOfNameAlone,
     /// A member serves pages of records that it lacks.
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
@@ -452,6 +454,7 @@ impl Mutant {
         Self::CaughtUpAfterPages,
         Self::OldPageGiven,
         Self::LatePageTaken,
+        Self::DigestOfNameAlone,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,

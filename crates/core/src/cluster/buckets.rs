@@ -26,8 +26,8 @@ pub enum Flaw {
     PoolNotUpgraded,
     /// The pool was to be dropped, mapped to a Redis database, or given other settings.
     #[error(
-        "the bucket '{POOL}' holds all of DynamoDB's tables, and only its copies can be changed; use DynamoDB's \
-         operations to delete a table or to let its items expire"
+        "the bucket '{POOL}' holds all of DynamoDB's tables, and only its copies and groups can be changed; use \
+         DynamoDB's operations to delete a table or to let its items expire"
     )]
     Pool,
     /// A setting, and the most that it can be.
@@ -72,6 +72,9 @@ pub enum Flaw {
          anyway"
     )]
     OnlyWhole,
+    /// The pool was to be split while it is being copied.
+    #[error("the tables can't get 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
+    PoolInBackup,
     /// A setting under which the bucket's records were written.
     #[error(
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
@@ -160,7 +163,10 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
         ("mode", old.mode == new.mode),
         ("conflict", old.conflict == new.conflict),
         ("storage", old.storage == new.storage),
-        ("groups", (old.groups == 0) == (new.groups == 0)),
+        (
+            "groups",
+            (old.groups == 0) == (new.groups == 0) || (old.id == POOL_ID && old.groups == 0),
+        ),
         ("durability", old.durability == new.durability),
         ("name", (old.restore, old.is_hidden) == (new.restore, new.is_hidden)),
     ];
@@ -369,6 +375,9 @@ impl Cluster {
     pub(super) fn adjust(&mut self, bucket: Bucket, wanted: Wanted) -> Result<Answer, Refusal> {
         let (old, id) = self.buckets.get(&bucket.id).ok_or(Refusal::Unknown)?;
         let placement = self.placements.get(id).ok_or(Refusal::Unknown)?;
+        if bucket.id == POOL_ID && old.groups == 0 && bucket.groups > 0 {
+            self.may_split_pool()?;
+        }
         check_fixed(old, &bucket)?;
         check(&bucket, &wanted)?;
         self.check_size(&bucket)?;

@@ -1,9 +1,11 @@
 //! The pool: the consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is
 //! unused until its first call creates it. It is never dropped, so its id is the same in every cluster, and of its
-//! settings only the replication can change.
+//! settings only the replication and the groups can change. It is the one bucket that can be split after a time as a
+//! whole one, since the names of its records have always had their slots.
 
 use crate::base::features;
-use crate::cluster::{Cluster, Flaw};
+use crate::cluster::backups::JobKind;
+use crate::cluster::{Cluster, Command, Flaw};
 use crate::model::bucket::{Bucket, POOL, POOL_ID};
 
 fn pool(n: u8) -> Bucket {
@@ -17,12 +19,37 @@ fn pool(n: u8) -> Bucket {
 pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
     let allowed = Bucket {
         id: bucket.id,
+        groups: bucket.groups,
         ..pool(bucket.n)
     };
     if *bucket == allowed { Ok(()) } else { Err(Flaw::Pool) }
 }
 
 impl Cluster {
+    /// The command that lets a whole pool split by its size, if it can now and has other nodes to spread to.
+    #[must_use]
+    pub fn to_split_pool(&self) -> Option<Command> {
+        let (old, _) = self.buckets.get(&POOL_ID).filter(|(old, _)| old.groups == 0)?;
+        let (new, wanted) = (
+            Bucket {
+                groups: 1,
+                ..old.clone()
+            },
+            self.wanted_by(POOL_ID)?.clone(),
+        );
+        (self.may_split_pool().is_ok() && self.holders().values().sum::<usize>() > 1)
+            .then(|| self.to_adjust(new, wanted))
+    }
+
+    /// A backup's cursor in a whole bucket means nothing in a split one.
+    pub(super) fn may_split_pool(&self) -> Result<(), Flaw> {
+        match &self.backups().job {
+            _ if !self.has_feature(features::SPLITS) => Err(Flaw::SplitsNotUpgraded),
+            Some(job) if job.kind == JobKind::Backup => Err(Flaw::PoolInBackup),
+            _ => Ok(()),
+        }
+    }
+
     /// The pool, if its next use will create it.
     pub(super) fn unused_pool(&self) -> Option<Bucket> {
         let is_unused = self.has_feature(features::TABLES) && !self.buckets.contains_key(&POOL_ID);

@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use torc_txn::Job;
+
 use crate::base::id::{GroupId, NodeId, RequestId, Token};
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -44,6 +47,8 @@ pub(crate) struct BucketGroup {
     /// A command to propose to the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
+    /// Jobs of its sweep, to be routed.
+    pub jobs: Vec<Job>,
     /// A majority of the replicas, as answers name it.
     majority: Answered,
     /// Since when calls have found no leader.
@@ -75,6 +80,7 @@ impl BucketGroup {
                 .then(|| Clearing::begin(id, site)),
             member,
             proposal: None,
+            jobs: Vec::new(),
             propose_at: Time(0),
             majority: Answered::default(),
             leaderless_since: Time::NEVER,
@@ -278,6 +284,7 @@ impl BucketGroup {
             return;
         };
         while let Some(round) = service.take_round(journal) {
+            self.jobs.extend(round.jobs);
             for (channel, message) in round.published {
                 publish(channel.clone(), message.clone(), site);
                 site.out.push(Effect::Published { channel, message });
@@ -411,16 +418,28 @@ impl BucketGroup {
                 self.on_status(from, status, site)
             }
             (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
-            (GroupMessage::Pull(pull), Some(member)) => member.transfer.on_pull(from, pull, &member.journal, site),
+            (GroupMessage::Pull(pull), Some(member)) => {
+                member.transfer.on_pull(from, pull, Bytes::new(), &member.journal, site)
+            }
+            (GroupMessage::Compare(pull, digests), Some(member)) => {
+                member.transfer.on_pull(from, pull, digests, &member.journal, site)
+            }
             (GroupMessage::Pulled(nonce, page), Some(member)) => {
-                member.transfer.on_pulled(nonce, page, &mut member.journal, site)
+                member.transfer.on_pulled(nonce, page, &[], &mut member.journal, site)
+            }
+            (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
+                member
+                    .transfer
+                    .on_pulled(nonce, Some(page), &bits, &mut member.journal, site)
             }
             (
                 GroupMessage::Cancel(_)
                 | GroupMessage::Status(_)
                 | GroupMessage::Raft(..)
                 | GroupMessage::Pull(_)
-                | GroupMessage::Pulled(..),
+                | GroupMessage::Pulled(..)
+                | GroupMessage::Compare(..)
+                | GroupMessage::Compared(..),
                 _,
             ) => {}
         }

@@ -134,7 +134,7 @@ impl GroupMember {
             }
         }
         if serves && self.service.is_none() {
-            let database = database_of(&self.journal, &settings.languages);
+            let database = database_of(&self.journal, &settings.languages, site);
             self.service = Some(Service::new(database, &self.journal));
             self.choose_members(site);
         }

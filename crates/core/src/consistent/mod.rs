@@ -12,6 +12,7 @@ mod budget;
 mod calls;
 mod census;
 mod clearing;
+mod digests;
 mod group;
 mod index;
 mod journal;
@@ -237,6 +238,9 @@ impl Groups {
         self.due = self.due.min(group.due);
         self.index.note_tokens(id, before, site.last_token());
         self.index.follow(id, group);
+        for job in group.jobs.drain(..) {
+            self.router.on_job_of_sweep(id, job, site);
+        }
         if !group.calls.redirected.is_empty() {
             self.router.on_redirected(id, &mut group.calls.redirected, site);
         }

@@ -7,13 +7,14 @@ use crate::base::features;
 use crate::base::id::BucketId;
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::journal::Journal;
-use crate::model::bucket::language_of;
+use crate::model::bucket::{POOL_ID, language_of};
 use crate::model::storage::DiskSpace;
 use crate::site::Site;
 
 /// It knows only the language of its bucket: any other would misread the records.
-pub(crate) fn database_of(journal: &Journal, languages: &Languages) -> Database {
-    Database::new(languages.only(language_of(journal.bucket())))
+pub(crate) fn database_of(journal: &Journal, languages: &Languages, site: &Site) -> Database {
+    let bucket = site.routing.ring().cluster().bucket_of(journal.group);
+    Database::new(languages.only(language_of(bucket.unwrap_or(journal.bucket()))))
 }
 
 /// The circumstances of a job that begins now in a group; `None` if the bucket is gone.
@@ -63,6 +64,7 @@ pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) ->
         lacks_feed: !cluster.has_feature(features::FEED),
         may_wait: false,
         keeps_expired: false,
+        may_split: bucket.id == POOL_ID,
         split: (bucket.groups > 0).then(|| Split {
             salt: cluster.salt_of(bucket.id),
             slots: SlotRange::default(),

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use torc_txn::LanguageId;
 use torc_txn::feed::FEED_LANGUAGE;
 use torc_txn::groups::{Map, Needs, Redirect, Route};
+use torc_txn::{Job, LanguageId};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, RequestId};
@@ -21,6 +21,8 @@ use crate::site::local::Origin;
 
 /// A request waits for so long, in milliseconds, while this node's map does not show where a group's slots have gone.
 const AGAIN_MS: u64 = 5;
+/// The timeout of a job that a group's sweep has asked for.
+const SWEEP_JOB_MS: u64 = 3_000;
 
 /// The maps of split buckets, and the requests that wait to be routed again.
 #[derive(Debug, Default)]
@@ -68,6 +70,23 @@ impl Router {
             let pause_ms = if request.needs.add(redirect.need) { 0 } else { AGAIN_MS };
             self.redirected.push((site.now.time.plus_ms(pause_ms), request));
         }
+    }
+
+    pub(crate) fn on_job_of_sweep(&mut self, group: GroupId, job: Job, site: &Site) {
+        let (now, Some(bucket)) = (site.now.time, site.routing.ring().cluster().bucket_of(group)) else {
+            return;
+        };
+        let request = Request {
+            origin: Origin::Nobody,
+            bucket,
+            job,
+            needs: Needs::default(),
+            since: now,
+            waits_until: now,
+            timeout_ms: SWEEP_JOB_MS,
+            is_stale: false,
+        };
+        self.redirected.push((now, request));
     }
 
     pub(crate) fn due(&self) -> Time {

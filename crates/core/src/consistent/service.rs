@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use torc_txn::groups::GROUP_LANGUAGE;
-use torc_txn::{CallId, Database, Done, Ending, Error, Given, Moment, Range, Step};
+use torc_txn::{CallId, Database, Done, Ending, Error, Given, Job, Moment, Range, Step};
 
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
@@ -43,6 +43,8 @@ const LONG_LOG_GAP_MS: u64 = 10;
 pub(crate) struct Round {
     pub answers: Vec<(NodeId, CallId, Answer)>,
     pub published: Vec<(Bytes, Bytes)>,
+    /// See [`Done::jobs`].
+    pub jobs: Vec<Job>,
     bytes: usize,
     /// They wait for this entry to be committed.
     index: u64,
@@ -375,6 +377,7 @@ impl Service {
             .map(|(channel, message)| channel.len() + message.len())
             .sum::<usize>();
         self.gathering.published.extend(done.published);
+        self.gathering.jobs.extend(done.jobs);
         self.queue.signal(done.signals);
         if done.wakes_all {
             self.queue.signal_all();
@@ -383,6 +386,7 @@ impl Service {
             (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
             return;
         };
+        self.is_sweep_due |= done.wakes_sweep;
         let answer = match done.ending {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
@@ -406,7 +410,8 @@ impl Service {
     }
 
     fn has_round(&self, journal: &Journal) -> bool {
-        let has_gathered = self.overlay.open_bytes() > 0 || !self.gathering.answers.is_empty();
+        let Round { answers, jobs, .. } = &self.gathering;
+        let has_gathered = self.overlay.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
         has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
     }
 

@@ -10,12 +10,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::base::features;
 use crate::base::id::{NodeId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::journal::Journal;
-use crate::consistent::{records, say};
+use crate::consistent::{digests, records, say};
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
@@ -28,6 +29,8 @@ const LOST_MS: u64 = 2_000;
 const RETRY_MS: u64 = 100;
 /// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
 const CROWDED_MS: u64 = 20;
+/// Records that are only compared count so many times less for the pace.
+const EQUAL_SHARE: u64 = 8;
 
 /// The progress of the next page.
 #[derive(Debug)]
@@ -35,13 +38,18 @@ enum State {
     Resting {
         until: Time,
     },
+    /// It reads what it has, for the [`digests`].
+    Reading(Token),
     Asked {
         nonce: u64,
         until: Time,
+        own: Vec<(Bytes, Bytes)>,
     },
     /// It is here. The member's own records are read once the store has all that was applied.
     Comparing {
         page: Pulled,
+        /// So many of its records have come from the other member. The rest were equal.
+        sent: usize,
         token: Option<Token>,
     },
     /// The next one is asked for when this commit of so many bytes is answered, and not before this time.
@@ -53,8 +61,8 @@ pub(crate) struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
-    /// Other members' pulls, each with its scan once that has begun.
-    pulls: BTreeMap<NodeId, (Pull, Option<Token>)>,
+    /// Other members' pulls, each with its scan once that has begun, and with its digests.
+    pulls: BTreeMap<NodeId, (Pull, Option<Token>, Bytes)>,
 }
 
 impl SnapshotTransfer {
@@ -78,16 +86,18 @@ impl SnapshotTransfer {
                     journal.end_lack(site);
                 }
             }
-            State::Resting { until } if *until <= site.now.time => self.ask(journal, site),
+            State::Resting { until } if *until <= site.now.time => self.begin_page(journal, site),
             State::Asked { until, .. } if *until <= site.now.time => self.retry(journal, site),
             State::Comparing {
                 page,
                 token: token @ None,
+                ..
             } if journal.stored() == journal.applied() => {
                 let range = (lack.next.clone(), page.end.clone());
                 *token = Some(records::scan(journal.bucket(), range, 2 * STEP_RECORDS_MAX, site));
             }
-            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => {}
+            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
+            State::Reading(_) | State::Writing(..) => {}
         }
     }
 
@@ -95,7 +105,8 @@ impl SnapshotTransfer {
     pub(crate) fn bytes(&self) -> u64 {
         match self.state {
             State::Resting { .. } => 0,
-            State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
+            State::Asked { ref own, .. } if !own.is_empty() => 2 * PULL_BYTES_MAX as u64,
+            State::Reading(_) | State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
             State::Writing(.., bytes) => bytes,
         }
     }
@@ -105,11 +116,11 @@ impl SnapshotTransfer {
         let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
         match self.state {
             State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
-            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => Time::NEVER,
+            _ => Time::NEVER,
         }
     }
 
-    fn ask(&mut self, journal: &mut Journal, site: &mut Site) {
+    fn begin_page(&mut self, journal: &mut Journal, site: &mut Site) {
         if !journal.share.for_pages().admits(0) {
             let until = site.now.time.plus_ms(CROWDED_MS);
             self.state = State::Resting { until };
@@ -119,6 +130,20 @@ impl SnapshotTransfer {
         if journal.applied() < journal.raft.committed() {
             return;
         }
+        let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
+        match journal.lack.as_ref().filter(|_| may_compare) {
+            Some(lack) => {
+                let range = (lack.next.clone(), lack.end.clone());
+                self.state = State::Reading(records::scan(journal.bucket(), range, STEP_RECORDS_MAX, site));
+            }
+            None => self.ask(None, journal, site),
+        }
+    }
+
+    /// `own` is the next page of the member's own records, however old.
+    fn ask(&mut self, own: Option<ScanPage>, journal: &mut Journal, site: &mut Site) {
+        let own = own.filter(|page| !page.records.is_empty());
+        let (own, own_end) = own.map(|page| (records::of_page(&page), page.next)).unwrap_or_default();
         let voters = journal.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
         let can_go_on = !sources.is_empty() && site.health.space != DiskSpace::Gone;
@@ -130,16 +155,15 @@ impl SnapshotTransfer {
             era: journal.era,
             nonce,
             start: lack.next.clone(),
-            end: lack.end.clone(),
+            end: own_end.unwrap_or_else(|| lack.end.clone()),
             at_least: journal.applied(),
         };
-        say(
-            &[sources[self.failures % sources.len()]],
-            journal.group,
-            GroupMessage::Pull(pull),
-            site,
-        );
-        (self.state, journal.is_paused) = (State::Asked { nonce, until }, !active(Mutant::AppliesDuringPull));
+        let message = match own.is_empty() {
+            true => GroupMessage::Pull(pull),
+            false => GroupMessage::Compare(pull, digests::of(nonce, &own)),
+        };
+        say(&[sources[self.failures % sources.len()]], journal.group, message, site);
+        (self.state, journal.is_paused) = (State::Asked { nonce, until, own }, !active(Mutant::AppliesDuringPull));
     }
 
     fn retry(&mut self, journal: &mut Journal, site: &Site) {
@@ -149,7 +173,7 @@ impl SnapshotTransfer {
     }
 
     /// Another member requests a page. Records that this one lacks are never sent.
-    pub(crate) fn on_pull(&mut self, from: NodeId, mut pull: Pull, journal: &Journal, site: &mut Site) {
+    pub(crate) fn on_pull(&mut self, from: NodeId, mut pull: Pull, digests: Bytes, journal: &Journal, site: &mut Site) {
         if let Some(lack) = journal
             .lack
             .as_ref()
@@ -162,17 +186,18 @@ impl SnapshotTransfer {
             && pull.start < pull.end
             && pull.end <= end
             && is_short(&pull.start)
-            && is_short(&pull.end);
+            && is_short(&pull.end)
+            && digests.len() <= 8 * STEP_RECORDS_MAX as usize;
         let is_reading = self.pulls.get(&from).is_some_and(|entry| entry.1.is_some());
         if is_sound && pull.era == journal.era && !is_reading {
-            self.pulls.insert(from, (pull, None));
+            self.pulls.insert(from, (pull, None, digests));
         } else {
             say(&[from], journal.group, GroupMessage::Pulled(pull.nonce, None), site);
         }
     }
 
     fn give(&mut self, journal: &mut Journal, site: &mut Site) {
-        for (pull, token) in self.pulls.values_mut().filter(|entry| entry.1.is_none()) {
+        for (pull, token, _) in self.pulls.values_mut().filter(|entry| entry.1.is_none()) {
             if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
                 *token = Some(records::scan(journal.bucket(), range, STEP_RECORDS_MAX, site));
@@ -182,14 +207,29 @@ impl SnapshotTransfer {
         }
     }
 
-    /// A page has come, or a refusal.
-    pub(crate) fn on_pulled(&mut self, answered: u64, page: Option<Pulled>, journal: &mut Journal, site: &Site) {
-        let (State::Asked { nonce, .. }, Some(lack)) = (&self.state, &journal.lack) else {
+    /// A page has come, or a refusal. `bits` name the member's own records that belong to it.
+    pub(crate) fn on_pulled(
+        &mut self,
+        answered: u64,
+        page: Option<Pulled>,
+        bits: &[u8],
+        journal: &mut Journal,
+        site: &Site,
+    ) {
+        let (State::Asked { nonce, own, .. }, Some(lack)) = (&mut self.state, &journal.lack) else {
             return;
         };
         match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
             _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
-            Some(page) => self.state = State::Comparing { page, token: None },
+            Some(mut page) => {
+                let sent = page.records.len();
+                page.records.extend(digests::known(std::mem::take(own), bits));
+                self.state = State::Comparing {
+                    page,
+                    sent,
+                    token: None,
+                };
+            }
             None => self.retry(journal, site),
         }
     }
@@ -202,7 +242,7 @@ impl SnapshotTransfer {
         journal: &mut Journal,
         site: &mut Site,
     ) -> Option<StoreReply> {
-        if let Some((to, (pull, _))) = self.pulls.extract_if(.., |_, entry| entry.1 == Some(token)).next() {
+        if let Some((to, (pull, _, digests))) = self.pulls.extract_if(.., |_, entry| entry.1 == Some(token)).next() {
             // Damaged records of the only replica are lost. The rest must still be replicated.
             let is_given = |page: &ScanPage| page.damaged.is_empty() || !journal.has_others();
             let page = records::checked_page_in(reply, site).filter(is_given);
@@ -214,12 +254,24 @@ impl SnapshotTransfer {
                 end: page.next.unwrap_or(pull.end),
                 at_most: journal.touched(),
             });
-            say(&[to], journal.group, GroupMessage::Pulled(pull.nonce, page), site);
+            let message = match page {
+                Some(mut page) if !digests.is_empty() => {
+                    let bits = digests::remove_known(pull.nonce, &digests, &mut page.records);
+                    GroupMessage::Compared(pull.nonce, page, bits)
+                }
+                page => GroupMessage::Pulled(pull.nonce, page),
+            };
+            say(&[to], journal.group, message, site);
             return None;
         }
         match &self.state {
-            State::Comparing { page, token: asked } if *asked == Some(token) => match records::page_in(reply, site) {
-                Some(own) => self.state = replace(own, page, journal, site),
+            State::Reading(asked) if *asked == token => self.ask(records::page_in(reply, site), journal, site),
+            State::Comparing {
+                page,
+                sent,
+                token: asked,
+            } if *asked == Some(token) => match records::page_in(reply, site) {
+                Some(own) => self.state = replace(own, page, *sent, journal, site),
                 None => self.retry(journal, site),
             },
             State::Writing(asked, until, _) if *asked == token => {
@@ -228,9 +280,7 @@ impl SnapshotTransfer {
                 }
                 self.state = State::Resting { until: *until };
             }
-            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => {
-                return Some(reply);
-            }
+            _ => return Some(reply),
         }
         None
     }
@@ -242,14 +292,14 @@ fn is_short(bound: &[u8]) -> bool {
 }
 
 /// Makes the member's own records equal to a page, as far as both were read.
-fn replace(own: ScanPage, page: &Pulled, journal: &mut Journal, site: &mut Site) -> State {
+fn replace(own: ScanPage, page: &Pulled, sent: usize, journal: &mut Journal, site: &mut Site) -> State {
     let bucket = journal.bucket();
     let lack = journal.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
-    let mut bytes = 0;
+    let length = |records: &[(Bytes, Bytes)]| records.iter().map(|it| (it.0.len() + it.1.len()) as u64).sum::<u64>();
+    let (bytes, equal_bytes) = (length(&page.records[..sent]), length(&page.records[sent..]));
     for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
-        bytes += (name.len() + value.len()) as u64;
         changes.insert(records::key_of(bucket, name), Some(value.clone()));
     }
     changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
@@ -260,7 +310,10 @@ fn replace(own: ScanPage, page: &Pulled, journal: &mut Journal, site: &mut Site)
     }
     (lack.next, lack.upto, journal.is_paused) = (range.end, lack.upto.max(page.at_most), false);
     site.stats.copied_bytes += bytes;
-    let pause_us = site.background.pace(Work::Transfers).microseconds_for(bytes);
+    let pause_us = site
+        .background
+        .pace(Work::Transfers)
+        .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
     State::Writing(
         records::commit(changes, true, site),
         Time(site.now.time.0 + pause_us.min(LOST_MS * 1_000)),

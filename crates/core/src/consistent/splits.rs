@@ -9,6 +9,7 @@ use crate::base::id::{BucketId, GroupId};
 use crate::base::time::Time;
 use crate::consistent::routines::Chore;
 use crate::consistent::{Groups, part_of};
+use crate::model::bucket::POOL_ID;
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
@@ -39,7 +40,8 @@ impl Splits {
     pub(crate) fn follow_ring(&mut self, site: &Site) {
         let cluster = site.routing.ring().cluster();
         self.measured.retain(|group, _| cluster.slot_group(*group).is_some());
-        self.look_at = cluster.slot_groups().next().map_or(Time::NEVER, |_| site.now.time);
+        let has_work = cluster.slot_groups().next().is_some() || cluster.wanted_by(POOL_ID).is_some();
+        self.look_at = if has_work { site.now.time } else { Time::NEVER };
     }
 
     pub(crate) fn on_median(&mut self, group: GroupId) {
@@ -54,6 +56,7 @@ impl Groups {
             return;
         }
         self.splits.look_at = Time((now.0 / heartbeat_us + 1) * heartbeat_us);
+        self.split_pool_if_large(site);
         let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
         for (id, mapped) in cluster.slot_groups() {
             if let Some(service) = self.groups.get_mut(&id).and_then(|group| group.service()) {
@@ -91,6 +94,18 @@ impl Groups {
             self.begin_chore(chore, bucket, site, |map, moment| {
                 Routine::errand(map, moment, id.0, errand)
             });
+        }
+    }
+
+    /// The pool stays whole while it is small, which is faster.
+    fn split_pool_if_large(&mut self, site: &Site) {
+        let service = self
+            .groups
+            .get_mut(&GroupId::of(POOL_ID))
+            .and_then(|group| group.service());
+        let bytes = service.map_or(0, |service| service.database.estimated_bytes());
+        if bytes > self.settings.group_bytes_max / EARLY_SHARE {
+            self.proposals.extend(site.routing.ring().cluster().to_split_pool());
         }
     }
 

@@ -179,7 +179,7 @@ impl StaleReader {
             return false;
         };
         self.database.take_if(|(index, _)| *index != journal.stored());
-        let open = || (journal.stored(), database_of(journal, languages));
+        let open = || (journal.stored(), database_of(journal, languages, site));
         let moment = Moment {
             keeps_expired: !active(Mutant::StaleReadExpires),
             ..moment

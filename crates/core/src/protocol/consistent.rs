@@ -38,6 +38,10 @@ pub enum GroupMessage {
     Pull(Pull),
     /// The answer to the pull with this nonce; `None`: ask another member.
     Pulled(u64, Option<Pulled>),
+    /// A pull with a digest of each record that the sender has in its range.
+    Compare(Pull, Bytes),
+    /// The answer, without the records that the bits name by their digests.
+    Compared(u64, Pulled, Bytes),
 }
 
 /// Accompanies every Raft message.
@@ -147,6 +151,7 @@ impl ConsistentMessage {
             GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
             GroupMessage::Calls(_) | GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
             GroupMessage::Pull(_) | GroupMessage::Pulled(..) => Urgency::Background,
+            GroupMessage::Compare(..) | GroupMessage::Compared(..) => Urgency::Background,
         }
     }
 }
@@ -173,6 +178,8 @@ enums! {
         6 Cancel { 0 call }
         7 Pull { 0 pull }
         8 Pulled { 0 nonce 1 page }
+        9 Compare { 0 pull 1 digests }
+        10 Compared { 0 nonce 1 page 2 bits }
     }
     Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } 3 Redirected { 0 redirect } }
 }
@@ -238,6 +245,7 @@ mod tests {
             GroupMessage::Calls(vec![ask]),
             GroupMessage::Answers(answers),
             GroupMessage::Status(status),
+            GroupMessage::Compared(7, page.clone(), "bits".into()),
             GroupMessage::Pulled(7, Some(page)),
         ] {
             let message = ConsistentMessage::Group(GroupId(3), Box::new(message));

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
+use torc_txn::groups::Plan;
 
 use crate::caller::{Access, Need};
 use crate::capacity::{Consumed, write_units};
@@ -133,6 +134,12 @@ impl Write {
     pub(crate) async fn place(&self, pool: &Pool) -> Option<Place> {
         let table = pool.table(&self.table.name).await.ok()?;
         Some(keys::place(&table, &*self.action.keys(pool, &table).await.ok()?))
+    }
+
+    pub(crate) async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        let table = pool.table(&self.table.name).await.ok()?;
+        plan.read(table.item_name(&*self.action.keys(pool, &table).await.ok()?)?);
+        Some(())
     }
 
     /// `ItemCollectionMetrics`, once it has been applied.

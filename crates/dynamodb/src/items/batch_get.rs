@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use torc_txn::groups::Plan;
 
 use crate::caller::{Access, Caller, Need};
 use crate::capacity::{Detail, read_units};
@@ -115,6 +116,15 @@ impl Task for BatchGet {
 
     fn mode(&self) -> Mode {
         get::mode(self.parts.iter().any(Part::is_consistent))
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        self.check_length().ok()?;
+        for part in &self.parts {
+            let table = pool.table(&part.table.name).await.ok()?;
+            (part.keys.iter().filter_map(|key| table.item_name(key))).for_each(|name| plan.read(name));
+        }
+        Some(())
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
+use torc_txn::groups::Plan;
 
 use crate::caller::{Access, Caller, Need};
 use crate::error::Result;
@@ -196,6 +197,11 @@ impl Task for BatchWrite {
             Some(keys::place(&table, &given))
         };
         place.await.unwrap_or_default()
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        (self.check(pool).await.ok()?.into_iter()).for_each(|write| plan.read(write.name));
+        Some(())
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

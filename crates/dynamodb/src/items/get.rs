@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
+use torc_txn::groups::Plan;
 
 use crate::caller::{Access, Caller, Need};
 use crate::capacity::{Consumed, Detail, read_units};
@@ -37,6 +38,11 @@ impl Read {
         let key = keys::bounded(attributes(request, "Key")?);
         let projection = Expressions::read(request, Form::Get)?.projection;
         Ok(Self { table, key, projection })
+    }
+
+    pub(crate) async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        plan.read(pool.table(&self.table.name).await.ok()?.item_name(&self.key)?);
+        Some(())
     }
 }
 
@@ -81,6 +87,10 @@ impl Task for Get {
 
     fn mode(&self) -> Mode {
         mode(self.is_consistent)
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        self.read.plan(pool, plan).await
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

@@ -1,6 +1,7 @@
 //! PutItem, UpdateItem and DeleteItem.
 
 use serde::{Deserialize, Serialize};
+use torc_txn::groups::Plan;
 
 use crate::caller::{Caller, Need};
 use crate::capacity::Consumed;
@@ -131,6 +132,10 @@ impl Task for SingleWrite {
 
     async fn place(&self, pool: &Pool) -> Place {
         self.write.place(pool).await.unwrap_or_default()
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        self.write.plan(pool, plan).await
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

@@ -1,4 +1,4 @@
-//! TransactGetItems and TransactWriteItems. A transaction is one job, and jobs run one after the other, so none is ever
+//! TransactGetItems and TransactWriteItems. A transaction is one job, and jobs wait for one another, so none is ever
 //! cancelled for a conflict.
 
 use std::collections::BTreeSet;
@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
+use torc_txn::groups::Plan;
 
 use crate::caller::{Access, Caller, Need};
 use crate::capacity::{Detail, Use, read_units};
@@ -123,7 +124,14 @@ pub(crate) async fn write(pool: &Pool, writes: &[Write], token: Option<&Token>, 
         pool.check_work()?;
         let written = match written {
             Ok(written) => written,
-            Err(failure) if failure.error.kind == ErrorKind::ServiceUnavailable => return Err(failure.error),
+            Err(failure)
+                if matches!(
+                    failure.error.kind,
+                    ErrorKind::ServiceUnavailable | ErrorKind::Throttling
+                ) =>
+            {
+                return Err(failure.error);
+            }
             Err(_) if write.is_check() && active(Mutant::FailedCheckIgnored) => continue,
             Err(failure) => {
                 failures.push(Some(failure));
@@ -204,6 +212,13 @@ impl Task for TransactGet {
         Mode::ConsistentRead
     }
 
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        for read in &self.reads {
+            read.plan(pool, plan).await;
+        }
+        Some(())
+    }
+
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         read(pool, &self.reads, self.capacity, false).await
     }
@@ -223,6 +238,14 @@ impl Task for TransactWrite {
             Some(write) => write.place(pool).await.unwrap_or_default(),
             None => Place::default(),
         }
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        for write in &self.writes {
+            write.plan(pool, plan).await;
+        }
+        plan.read(self.token?.name());
+        Some(())
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

@@ -26,12 +26,17 @@ impl Wanted {
     }
 
     /// The metrics of the collection of an item that has been written. Only tables with a local index have them.
-    /// Collections are not counted one by one, so the upper bound is the size of them all.
+    /// Collections are not counted one by one, so the upper bound is the size of all that were written in the group.
     pub(super) async fn metrics(self, pool: &Pool, table: &Table, item: &Item) -> Option<Reply> {
         if !self.has_metrics || !table.indexes.iter().any(|index| matches!(index.scope, Scope::Local(_))) {
             return None;
         }
-        let counts = pool.counts(table).await.0;
+        let counts = pool
+            .counts_near(table.number, &table.item_name(item)?)
+            .await
+            .1
+            .at_least_zero()
+            .0;
         let own = counts
             .iter()
             .filter(|(scope, _)| !matches!(scope, Some(Scope::Global(_))));

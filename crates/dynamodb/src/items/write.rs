@@ -7,14 +7,15 @@ use crate::capacity::{Consumed, write_units};
 use crate::error::{Error, Result};
 use crate::items::keys::{self, Source};
 use crate::limits::{ITEM_BYTES_MAX, NESTING_MAX};
-use crate::messages::{items as messages, values};
+use crate::messages::{items as messages, jobs, values};
 use crate::mutants::{Mutant, active};
 use crate::pool::Pool;
 use crate::schema::{Index, Projected, Scope, Table};
 use crate::streams::{self, Cause};
-use crate::ttl;
+use crate::sweep::queues;
 use crate::value::{Item, StoredItem};
 use crate::work::{PASSED_BYTE_NS, VISIT_NS};
+use crate::{names, ttl};
 
 /// More than the names and values of an item's keys.
 const KEYS_BYTES_MAX: usize = 4 << 10;
@@ -124,6 +125,8 @@ impl<'a> Change<'a> {
         }
         if bytes > ITEM_BYTES_MAX {
             return Err(too_large(source));
+        } else if new.is_some() && entries.iter().any(|(index, ..)| is_apart(pool, index)) && pool.tx.is_behind() {
+            return Err(jobs::indexes_behind());
         }
         Ok(Self {
             table,
@@ -166,22 +169,45 @@ impl<'a> Change<'a> {
         let [old_item, new_item] = [self.old, self.new].map(|image| Some(image?.attributes));
         ttl::on_write(pool, table, self.name, old_item, new_item);
         if let Some(attributes) = new_item.or(old_item) {
-            streams::append(pool, table, attributes, [old, new], self.cause);
+            streams::append(pool, table, (self.name, attributes), [old, new], self.cause).await;
         }
         let mut sizes = Vec::from_iter((old_size != new_size).then_some((None, old_size, new_size)));
         for (index, old, new) in self.entries {
+            let [old_units, new_units] =
+                [&old, &new].map(|entry| entry.as_ref().map_or(0.0, |own| write_units(own.1.size())));
+            // An entry that moves is a deletion and a write.
+            let has_left = (old.as_ref()).is_some_and(|old| new.as_ref().is_none_or(|new| new.0 != old.0));
+            consumed.add(
+                Some(index),
+                if has_left {
+                    old_units + new_units
+                } else {
+                    old_units.max(new_units)
+                },
+            );
+            if is_apart(pool, index) {
+                let left = old.filter(|_| has_left && !active(Mutant::OldEntryKept));
+                let changes = left.map(|(name, _)| (name, None)).into_iter();
+                for (name, entry) in changes.chain(new.map(|(name, entry)| (name, Some(entry)))) {
+                    queues::set_or_queue(pool, table, self.name, (name, entry), names::WRITE_QUEUE).await;
+                }
+                continue;
+            }
             let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|(_, entry)| entry.size()));
             // The backfill may not have reached this item, and has not counted it then.
             if let Some((name, _)) = old.as_ref().filter(|_| index.is_backfilling) {
                 old_size = pool.tx.get(name).await.and(old_size);
             }
             sizes.extend((old_size != new_size).then_some((Some(index.scope), old_size, new_size)));
-            consumed.add(Some(index), replace_entry(pool, old, new));
+            if let Some((name, entry)) = old.filter(|_| !(has_left && active(Mutant::OldEntryKept))) {
+                pool.tx.delete_unread(name, entry.0.len());
+            }
+            new.into_iter().for_each(|(name, entry)| pool.tx.put(name, entry.0));
         }
         if !sizes.is_empty() {
-            let mut counts = pool.counts(table).await;
+            let (name, mut counts) = pool.counts_near(table.number, self.name).await;
             (sizes.into_iter()).for_each(|(scope, old, new)| counts.replace(scope, old, new));
-            pool.put_counts(table, &counts);
+            pool.put_counts(name, &counts);
         }
         let bytes = old_size.unwrap_or(0) + new_size.unwrap_or(0);
         pool.tx.work((1 + table.indexes.len()) * (1 + bytes / 1024)).await;
@@ -209,18 +235,7 @@ fn too_large(source: Source) -> Error {
     }
 }
 
-/// Answers its capacity units: an entry that moves is a deletion and a write.
-fn replace_entry(pool: &Pool, old: Option<Entry>, new: Option<Entry>) -> f64 {
-    let [old_units, new_units] = [&old, &new].map(|entry| entry.as_ref().map_or(0.0, |own| write_units(own.1.size())));
-    let left = old.filter(|old| new.as_ref().is_none_or(|new| new.0 != old.0));
-    if let Some((name, entry)) = new {
-        pool.tx.put(name, entry.0);
-    }
-    let Some((name, _)) = left else {
-        return old_units.max(new_units);
-    };
-    if !active(Mutant::OldEntryKept) {
-        pool.tx.delete(name);
-    }
-    old_units + new_units
+/// True if the index's entries may lie in other groups than their items, or may be queued since a restore.
+fn is_apart(pool: &Pool, index: &Index) -> bool {
+    matches!(index.scope, Scope::Global(_)) && (pool.tx.is_split() || queues::may_have_some(pool))
 }

@@ -12,6 +12,11 @@ pub(crate) fn disk_full() -> Error {
     Error::new(ErrorKind::ServiceUnavailable, text)
 }
 
+pub(crate) fn indexes_behind() -> Error {
+    let text = "Global indexes are far behind their tables, and nothing was written; try again, and see `torc status`";
+    Error::new(ErrorKind::Throttling, text)
+}
+
 pub(crate) fn damaged() -> Error {
     let text = "A record cannot be read, and nothing was written; see `torc status` and the nodes' logs";
     Error::new(ErrorKind::ServiceUnavailable, text)

@@ -91,6 +91,11 @@ impl PageRequest {
         }
     }
 
+    /// For a plan, whose schema may be old.
+    pub(super) fn any_source<'a>(&self, table: &'a Table) -> Option<Source<'a>> {
+        Source::find(table, self.index.as_deref())
+    }
+
     pub(super) fn source<'a>(&self, table: &'a Table) -> Result<Source<'a>> {
         let index = self.index.as_deref();
         let source = Source::find(table, index).ok_or_else(|| messages::no_index(index.unwrap_or_default()))?;

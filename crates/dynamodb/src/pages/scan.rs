@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Direction;
+use torc_txn::groups::Plan;
 
 use crate::caller::{Caller, Need};
 use crate::error::{Error, Result};
@@ -52,6 +53,12 @@ impl Task for Scan {
 
     fn mode(&self) -> Mode {
         self.page.mode()
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        let table = pool.table(&self.page.table.name).await.ok()?;
+        plan.touch(self.span(self.page.any_source(&table)?).ok()?.slot());
+        Some(())
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

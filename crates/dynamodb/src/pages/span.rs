@@ -66,6 +66,11 @@ impl Span {
         Self { start, end }
     }
 
+    /// Where it begins.
+    pub(crate) fn slot(&self) -> u16 {
+        torc_txn::names::slot_in(&self.start)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.start >= self.end
     }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Name;
+use torc_txn::groups::Plan;
 
 use crate::caller::{Caller, Need};
 use crate::capacity::{Consumed, Detail, read_units};
@@ -69,6 +70,13 @@ impl Task for Batch {
 
     async fn place(&self, pool: &Pool) -> Place {
         item::place(pool, self.statements.iter().flatten().next()).await
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        for statement in self.statements.iter().flatten() {
+            item::plan(pool, statement, plan).await;
+        }
+        Some(())
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

@@ -142,3 +142,18 @@ pub(super) async fn place(pool: &Pool, statement: Option<&Statement>) -> Place {
     };
     place.await.unwrap_or_default()
 }
+
+/// For [`Task::plan`](crate::job::Task::plan).
+pub(super) async fn plan(pool: &Pool, statement: &Statement, plan: &mut torc_txn::groups::Plan) -> Option<()> {
+    pool.spend(statement.work_ns()).await;
+    let table = pool.table(&statement.table).await.ok()?;
+    let Some(select) = statement.select() else {
+        return write(&table, statement).ok()?.plan(pool, plan).await;
+    };
+    let source = Source::find(&table, statement.index.as_deref())?;
+    let spans = Plan::new(source, statement.condition.as_ref(), &select.order)
+        .ok()?
+        .spans;
+    spans.iter().for_each(|span| plan.touch(span.slot()));
+    Some(())
+}

@@ -1,6 +1,7 @@
 //! ExecuteStatement.
 
 use serde::{Deserialize, Serialize};
+use torc_txn::groups::Plan;
 
 use crate::caller::{Caller, Need};
 use crate::capacity::{Consumed, Detail};
@@ -56,6 +57,10 @@ impl Task for Single {
 
     async fn place(&self, pool: &Pool) -> Place {
         item::place(pool, Some(&self.statement)).await
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        item::plan(pool, &self.statement, plan).await
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

@@ -1,6 +1,7 @@
 //! ExecuteTransaction: statements on single items, run as TransactGetItems or TransactWriteItems.
 
 use serde::{Deserialize, Serialize};
+use torc_txn::groups::Plan;
 
 use crate::caller::{Caller, Need};
 use crate::capacity::Detail;
@@ -68,6 +69,14 @@ impl Task for Transaction {
 
     async fn place(&self, pool: &Pool) -> Place {
         item::place(pool, self.statements.first()).await
+    }
+
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        for statement in &self.statements {
+            item::plan(pool, statement, plan).await;
+        }
+        plan.read(self.token?.name());
+        Some(())
     }
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {

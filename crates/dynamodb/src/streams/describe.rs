@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::Walk;
+use torc_txn::feed::TOPIC_KEPT_MS;
 use torc_txn::names::end_of;
 
 use crate::caller::{Access, Caller, Need, TableNames};
@@ -12,9 +13,11 @@ use crate::names;
 use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
-use crate::streams::{Request, Stream, StreamId, sequence_number};
+use crate::streams::shards::{self, Lineage};
+use crate::streams::{Request, Stream, StreamId};
 use crate::tables::{date, key_schema};
 
+/// And as many shards.
 const PAGE_STREAMS_MAX: u8 = 100;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -29,8 +32,13 @@ pub(crate) struct ListStreams {
 pub(crate) struct DescribeStream {
     stream: StreamId,
     after_shard: String,
-    /// It asks for a shard's children, and there are none.
-    has_filter: bool,
+    /// It asks for this shard's children.
+    parent: Option<String>,
+    limit: u8,
+}
+
+fn limit_of(request: &Json<'_>) -> u8 {
+    (request.integer("Limit")).map_or(PAGE_STREAMS_MAX, |limit| limit.min(PAGE_STREAMS_MAX.into()) as u8)
 }
 
 pub(super) fn list(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
@@ -38,7 +46,7 @@ pub(super) fn list(request: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> 
         visible: caller.visible.map(Vec::from),
         table: request.text("TableName").map(String::from),
         after: request.text("ExclusiveStartStreamArn").map(StreamId::of).transpose()?,
-        limit: (request.integer("Limit")).map_or(PAGE_STREAMS_MAX, |limit| limit.min(PAGE_STREAMS_MAX.into()) as u8),
+        limit: limit_of(request),
     };
     Request::List(list).compiled()
 }
@@ -47,7 +55,8 @@ pub(super) fn compile(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
     let describe = DescribeStream {
         stream: StreamId::of(request.text("StreamArn").unwrap_or_default())?,
         after_shard: request.text("ExclusiveStartShardId").unwrap_or_default().into(),
-        has_filter: request.has("ShardFilter"),
+        parent: (request.get("ShardFilter")).map(|filter| filter.text("ShardId").unwrap_or_default().into()),
+        limit: limit_of(request),
     };
     Request::Describe(describe).compiled()
 }
@@ -106,21 +115,41 @@ impl Task for DescribeStream {
 
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let (stream, floor) = Stream::find(pool, &self.stream).await?;
-        let first = floor + 1;
-        let range = Reply::new()
-            .with("StartingSequenceNumber", sequence_number(first))
-            .with_some(
-                "EndingSequenceNumber",
-                stream.ended.map(|last| sequence_number(last.max(first))),
-            );
-        let shard = (Reply::new().with("ShardId", stream.shard_id())).with("SequenceNumberRange", range);
-        let is_listed = self.after_shard < stream.shard_id() && !self.has_filter;
+        let (mut shards, mut last, mut is_cut) = (Vec::new(), None, false);
+        let mut all = Vec::from_iter(shards::all(&stream, pool.tx.forks(None).await?));
+        all.sort_by_cached_key(|(shard, _)| shard.id(&stream));
+        for (shard, Lineage { parent, end }) in all {
+            let (id, parent) = (shard.id(&stream), parent.map(|parent| parent.id(&stream)));
+            let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < pool.tx.moment().wall_ms);
+            if is_old || id <= self.after_shard || (self.parent.is_some() && self.parent != parent) {
+                continue;
+            } else if shards.len() >= self.limit.into() {
+                is_cut = true;
+                break;
+            }
+            // The floor is that of the first group.
+            let first = shard
+                .start
+                .max(if shard.first == 0 && end.is_none() { floor } else { 0 })
+                + 1;
+            let end = end.map(|fork| fork.revision).or(stream.ended);
+            let range = Reply::new()
+                .with("StartingSequenceNumber", shard.sequence_number(first))
+                .with_some(
+                    "EndingSequenceNumber",
+                    end.map(|end| shard.sequence_number(end.max(first))),
+                );
+            let shard = (Reply::new().with("ShardId", &id)).with("SequenceNumberRange", range);
+            shards.push(shard.with_some("ParentShardId", parent));
+            last = Some(id);
+        }
         let description = named(&stream)
             .with("StreamStatus", stream.ended.map_or("ENABLED", |_| "DISABLED"))
             .with("StreamViewType", stream.view.name())
             .with("CreationRequestDateTime", date(stream.created_ms))
             .with("KeySchema", key_schema(&stream.keys))
-            .with("Shards", Vec::from_iter(is_listed.then_some(shard)));
+            .with("Shards", shards)
+            .with_some("LastEvaluatedShardId", last.filter(|_| is_cut));
         Ok(Reply::new().with("StreamDescription", description))
     }
 }

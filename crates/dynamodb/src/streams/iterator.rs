@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 use crate::messages::streams as messages;
+use crate::streams::shards::Shard;
 use crate::streams::{Stream, StreamId};
 
 /// How long an iterator holds, in milliseconds.
@@ -19,8 +20,8 @@ pub(super) struct ShardIterator {
 }
 
 impl ShardIterator {
-    pub(super) fn text(stream: &Stream, after: u64, now_ms: u64) -> String {
-        format!("{}|{}|{after}|{now_ms}", stream.arn(), stream.shard_id())
+    pub(super) fn text(stream: &Stream, shard: Shard, after: u64, now_ms: u64) -> String {
+        format!("{}|{}|{after}|{now_ms}", stream.arn(), shard.id(stream))
     }
 
     pub(super) fn of(text: &str) -> Result<Self> {

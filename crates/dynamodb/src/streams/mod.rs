@@ -1,5 +1,5 @@
-//! DynamoDB Streams. A stream is a topic of the pool's change feed, to which each write of an item appends a record. It
-//! has one shard, since the pool is one group. Its description outlasts its table for as long as its records do.
+//! DynamoDB Streams. A stream is a topic of the pool's change feed, to which each write of an item appends a record.
+//! Each group has a shard of it. Its description outlasts its table for as long as its records do.
 //!
 //! ```text
 //! pool | 'S' | place 0 | table's name | 0 | label            the stream, as JSON
@@ -10,9 +10,10 @@ mod describe;
 mod iterator;
 mod read;
 mod record;
+mod shards;
 
 use serde::{Deserialize, Serialize};
-use torc_txn::feed::Topic;
+use torc_txn::feed::{TOPIC_KEPT_MS, Topic};
 use torc_txn::{Name, Walk};
 
 pub(crate) use record::{Cause, append};
@@ -84,6 +85,8 @@ struct Stream {
     created_ms: u64,
     /// The revision at which it ended.
     ended: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ended_ms: Option<u64>,
 }
 
 /// What counts of a stream's ARN.
@@ -167,7 +170,13 @@ impl Stream {
     async fn if_kept(pool: &Pool, record: &[u8]) -> Result<Option<(Self, u64)>> {
         let stream: Self = serde_json::from_slice(record).map_err(|_| damaged())?;
         let topic = pool.tx.topic(Topic(stream.topic)).await?;
-        Ok(topic.map(|topic| (stream, topic.floor)))
+        // A group opens the topic with its first record.
+        let is_young = |ended_ms: u64| pool.tx.moment().wall_ms < ended_ms.saturating_add(TOPIC_KEPT_MS);
+        let may_be_elsewhere = pool.tx.is_split() && (stream.ended.is_none() || stream.ended_ms.is_some_and(is_young));
+        let floor = topic
+            .map(|topic| topic.floor)
+            .or(may_be_elsewhere.then_some(stream.topic));
+        Ok(floor.map(|floor| (stream, floor)))
     }
 
     fn store(&self, pool: &Pool) {
@@ -181,10 +190,6 @@ impl Stream {
             arn::of_table(&self.region, &self.id.table),
             self.id.label
         )
-    }
-
-    fn shard_id(&self) -> String {
-        format!("shardId-{:020}-{:08x}", self.created_ms, self.topic as u32)
     }
 }
 
@@ -211,6 +216,7 @@ pub(crate) async fn enable(pool: &Pool, table: &mut Table, view: View, region: &
         topic: pool.tx.new_topic().await?.0,
         created_ms,
         ended: None,
+        ended_ms: None,
     };
     stream.store(pool);
     let (label, topic) = (stream.id.label, Some(stream.topic));
@@ -232,8 +238,13 @@ pub(crate) async fn disable(pool: &Pool, table: &mut Table) -> Result<()> {
     pool.tx.close_topic(Topic(topic)).await?;
     // A damaged description must not keep a table from being deleted.
     if let Ok((stream, _)) = Stream::find(pool, &id).await {
-        let ended = Some(pool.tx.last_revision());
-        Stream { ended, ..stream }.store(pool);
+        let (ended, ended_ms) = (Some(pool.tx.last_revision()), Some(pool.tx.moment().wall_ms));
+        Stream {
+            ended,
+            ended_ms,
+            ..stream
+        }
+        .store(pool);
     }
     let ended = names::at(
         names::POOL,
@@ -253,9 +264,14 @@ async fn forget_old(pool: &Pool) -> Result<()> {
             break;
         };
         let topic = names::rest(&name).try_into().map_or(0, u64::from_be_bytes);
-        if pool.tx.topic(Topic(topic)).await?.is_none()
-            && stream.starts_with(&names::space(names::POOL, names::STREAMS))
-        {
+        if !torc_txn::names::is_name(&stream) || !stream.starts_with(&names::space(names::POOL, names::STREAMS)) {
+            continue;
+        }
+        let is_kept = match pool.tx.get(&stream).await {
+            Some(record) => Stream::if_kept(pool, &record).await.is_ok_and(|kept| kept.is_some()),
+            None => false,
+        };
+        if !is_kept && pool.tx.topic(Topic(topic)).await?.is_none() {
             pool.tx.delete(stream);
             pool.tx.delete(name);
         }
@@ -272,9 +288,4 @@ fn label(ms: u64) -> String {
         "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}",
         ms % 1_000
     )
-}
-
-/// A revision, and six digits that are left for a position among the records of a transaction over several groups.
-fn sequence_number(revision: u64) -> String {
-    format!("{revision:020}000000")
 }

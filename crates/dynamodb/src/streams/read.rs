@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::{Position, Topic};
+use torc_txn::groups::Plan;
+use torc_txn::slots::SLOTS;
 
 use crate::caller::{Access, Caller, Need};
 use crate::error::Result;
@@ -13,6 +15,7 @@ use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::streams::iterator::ShardIterator;
+use crate::streams::shards::{self, Shard};
 use crate::streams::{Request, Stream, StreamId, record};
 
 const RECORDS_MAX: u32 = 1_000;
@@ -40,7 +43,10 @@ pub(crate) struct GetRecords {
 pub(super) fn iterator(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
     // Some clients keep a sequence number as a number, and so lose its first zeros.
     let revision = |text: &str| {
-        let number = text.parse::<u128>().ok().filter(|number| number % 1_000_000 == 0)?;
+        let number = text
+            .parse::<u128>()
+            .ok()
+            .filter(|number| number % 1_000_000 < SLOTS.into())?;
         u64::try_from(number / 1_000_000).ok().filter(|revision| *revision > 1)
     };
     let number = request.text("SequenceNumber");
@@ -63,15 +69,46 @@ pub(super) fn records(request: &Json<'_>, _: &Caller<'_>) -> Result<Compiled> {
     Request::Records(GetRecords { iterator, limit }).compiled()
 }
 
-/// The stream and its floor, if it has this shard and all records after this revision.
-async fn shard_from(pool: &Pool, id: &StreamId, shard: &str, after: Option<u64>) -> Result<(Stream, u64)> {
-    let (stream, floor) = Stream::find(pool, id).await?;
-    match after {
-        _ if shard != stream.shard_id() => Err(messages::no_shard(shard)),
-        Some(after) if after < stream.topic || after > pool.tx.last_revision() => Err(messages::bad_sequence_number()),
-        Some(after) if after < floor => Err(messages::trimmed()),
-        _ => Ok((stream, floor)),
+/// A shard as its group has it.
+struct Open {
+    stream: Stream,
+    shard: Shard,
+    /// Its records up to this revision are gone.
+    floor: u64,
+    /// Its last revision, if a split has closed it.
+    end: Option<u64>,
+}
+
+impl Open {
+    /// It must have all records after this revision.
+    async fn find(pool: &Pool, id: &StreamId, shard_id: &str, after: Option<u64>) -> Result<Self> {
+        let (stream, floor) = Stream::find(pool, id).await?;
+        let shard = Shard::of(shard_id, &stream).ok_or_else(|| messages::no_shard(shard_id))?;
+        let forks = pool.tx.forks(Some(shard.first)).await?;
+        let lineage = shards::all(&stream, forks).remove(&shard);
+        let end = lineage
+            .ok_or_else(|| messages::no_shard(shard_id))?
+            .end
+            .map(|fork| fork.revision);
+        let last = end.unwrap_or(pool.tx.last_revision());
+        let floor = floor.max(shard.start).min(last);
+        match after {
+            Some(after) if after < shard.start || after > last => Err(messages::bad_sequence_number()),
+            Some(after) if after < floor => Err(messages::trimmed()),
+            _ => Ok(Self {
+                stream,
+                shard,
+                floor,
+                end,
+            }),
+        }
     }
+}
+
+async fn plan_shard(pool: &Pool, id: &StreamId, shard_id: &str, plan: &mut Plan) -> Option<()> {
+    let stream = serde_json::from_slice(&pool.tx.get(&id.name()).await?).ok()?;
+    plan.touch(Shard::of(shard_id, &stream)?.first);
+    Some(())
 }
 
 impl Task for GetShardIterator {
@@ -83,14 +120,19 @@ impl Task for GetShardIterator {
         Mode::ConsistentRead
     }
 
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        plan_shard(pool, &self.stream, &self.shard, plan).await
+    }
+
     async fn run(&self, pool: &Pool) -> Result<Reply> {
-        let after = match self.start {
-            Start::Oldest => None,
-            Start::Latest => Some(pool.tx.last_revision()),
-            Start::After(revision) => Some(revision),
+        let after = if let Start::After(revision) = self.start {
+            Some(revision)
+        } else {
+            None
         };
-        let (stream, _) = shard_from(pool, &self.stream, &self.shard, after).await?;
-        let iterator = ShardIterator::text(&stream, after.unwrap_or(0), pool.tx.moment().wall_ms);
+        let Open { stream, shard, end, .. } = Open::find(pool, &self.stream, &self.shard, after).await?;
+        let after = after.or((self.start == Start::Latest).then(|| end.unwrap_or(pool.tx.last_revision())));
+        let iterator = ShardIterator::text(&stream, shard, after.unwrap_or(0), pool.tx.moment().wall_ms);
         Ok(Reply::new().with("ShardIterator", iterator))
     }
 }
@@ -104,18 +146,29 @@ impl Task for GetRecords {
         Mode::ConsistentRead
     }
 
+    async fn plan(&self, pool: &Pool, plan: &mut Plan) -> Option<()> {
+        plan_shard(pool, &self.iterator.stream, &self.iterator.shard, plan).await
+    }
+
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let (iterator, now_ms) = (&self.iterator, pool.tx.moment().wall_ms);
         iterator.check_age(now_ms)?;
         let after = Some(iterator.after).filter(|after| *after > 0);
-        let (stream, floor) = shard_from(pool, &iterator.stream, &iterator.shard, after).await?;
+        let Open {
+            stream,
+            shard,
+            floor,
+            end,
+        } = Open::find(pool, &iterator.stream, &iterator.shard, after).await?;
         let from = Position::after(after.unwrap_or(floor));
         let page = pool.tx.records(Topic(stream.topic), from, self.limit).await?;
-        let records = page.records.iter().map(|record| record::describe(record, &stream));
+        let own = (page.records.iter()).take_while(|record| end.is_none_or(|end| record.position.revision <= end));
+        let records = own.map(|record| record::describe(record, &stream, shard));
         let records: Vec<Reply> = records.collect::<Option<_>>().ok_or_else(damaged)?;
         // Each record has a revision of its own.
         let after = page.next.revision - u64::from(page.next.part == 0);
-        let next = (!page.is_last || stream.ended.is_none()).then(|| ShardIterator::text(&stream, after, now_ms));
+        let is_closed = end.is_some_and(|end| after >= end) || (page.is_last && stream.ended.is_some());
+        let next = (!is_closed).then(|| ShardIterator::text(&stream, shard, after, now_ms));
         Ok((Reply::new().with("Records", records)).with_some("NextShardIterator", next))
     }
 }

@@ -4,14 +4,17 @@
 //! event (1) | length | keys | length | old item | length | new item
 //! ```
 
+use torc_txn::Name;
 use torc_txn::codec::{Reader, put_bytes};
 use torc_txn::feed::{Record, Topic};
 
 use crate::caller::fingerprint;
+use crate::names::Slot;
 use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::Table;
-use crate::streams::{Stream, View, sequence_number};
+use crate::streams::shards::Shard;
+use crate::streams::{Stream, View};
 use crate::value::{Item, StoredItem};
 
 const INSERT: u8 = b'I';
@@ -26,10 +29,10 @@ pub(crate) enum Cause {
 }
 
 /// Tells the table's stream, if it has one, that an item has changed. `attributes` are the old or the new ones.
-pub(crate) fn append(
+pub(crate) async fn append(
     pool: &Pool,
     table: &Table,
-    attributes: &Item,
+    (name, attributes): (&Name, &Item),
     [old, new]: [Option<&StoredItem>; 2],
     cause: Cause,
 ) {
@@ -48,11 +51,11 @@ pub(crate) fn append(
     for item in [Some(&keys), old, new] {
         put_bytes(&mut payload, item.map_or(&[], |item| &item.0));
     }
-    pool.tx.append(Topic(topic), &payload);
+    pool.tx.append(Topic(topic), Slot::of(name).0, &payload).await;
 }
 
 /// The API's `Record`; `None` if it is damaged.
-pub(super) fn describe(record: &Record, stream: &Stream) -> Option<Reply> {
+pub(super) fn describe(record: &Record, stream: &Stream, shard: Shard) -> Option<Reply> {
     let mut reader = Reader::new(&record.payload);
     let event = reader.byte()?;
     let name = match event {
@@ -64,7 +67,7 @@ pub(super) fn describe(record: &Record, stream: &Stream) -> Option<Reply> {
     let items = [reader.bytes()?, reader.bytes()?, reader.bytes()?];
     let items = items.map(|item| (!item.is_empty()).then_some(StoredItem(item)));
     let bytes: usize = items.iter().flatten().map(StoredItem::size).sum();
-    let ([keys, old, new], number) = (items, sequence_number(record.position.revision));
+    let ([keys, old, new], number) = (items, shard.sequence_number(record.position.revision));
     let id = u128::from_be_bytes(fingerprint(&[stream.arn().as_bytes(), number.as_bytes()]));
     let change = Reply::new()
         .with("ApproximateCreationDateTime", record.wall_ms / 1_000)

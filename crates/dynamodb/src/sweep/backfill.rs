@@ -7,13 +7,16 @@ use torc_txn::Name;
 
 use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Number};
+use crate::names::{self, Number, Slot};
 use crate::pool::Pool;
 use crate::schema::{Scope, Table};
 use crate::sweep::chores::Outcome;
-use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, queues, table_of};
 use crate::ttl;
 use crate::value::{Item, StoredItem};
+
+/// A backfill waits while so many of its entries are queued.
+const QUEUED_MAX: usize = 512;
 
 pub(super) async fn index(pool: &Pool, number: Number, from: &[u8], skips_damage: bool) -> Outcome {
     let table = match table_of(pool, number).await {
@@ -29,24 +32,26 @@ pub(super) async fn index(pool: &Pool, number: Number, from: &[u8], skips_damage
         Err(_) if !skips_damage => return Outcome::Damaged(None),
         counts => counts.unwrap_or_default(),
     };
+    let is_split = pool.tx.is_split();
+    if is_split && queues::of_backfill(pool, number).is_none_or(|queued| queued > QUEUED_MAX) {
+        return Outcome::Waits;
+    }
     let (items, outcome) = items(pool, &table, from, skips_damage).await;
     let skipped = usize::from(active(Mutant::BackfillSkipsItem) && !from.is_empty());
-    for (name, item) in items.iter().skip(skipped) {
-        let Some((name, entry)) = entry(pool, &table, &table.indexes[at], item, name).await else {
+    for (item_name, item) in items.iter().skip(skipped) {
+        let Some((name, entry)) = entry(pool, &table, &table.indexes[at], item, item_name).await else {
             continue;
         };
-        if peek(pool, &name).await.is_none() {
+        if is_split {
+            queues::set_or_queue(pool, &table, item_name, (name, Some(entry)), names::BACKFILL_QUEUE).await;
+            continue;
+        } else if peek(pool, &name).await.is_none() {
             counts.replace(Some(scope), None, Some(entry.size()));
         }
         pool.tx.put(name, entry.0);
     }
-    if !items.is_empty() {
-        pool.put_counts(&table, &counts);
-    }
-    if matches!(outcome, Outcome::Done) {
-        let mut table = Table::clone(&table);
-        table.indexes[at].is_backfilling = false;
-        pool.put_schema(&table);
+    if !items.is_empty() && !is_split {
+        pool.put_counts(names::counts(table.number, Slot(0)), &counts);
     }
     outcome
 }
@@ -62,11 +67,6 @@ pub(super) async fn expiries(pool: &Pool, number: Number, from: &[u8], skips_dam
         ttl::forget(pool, &table.former_ttls, name, item);
         ttl::remember(pool, &table, name, item);
     }
-    if matches!(outcome, Outcome::Done) && !table.former_ttls.is_empty() {
-        let mut table = Table::clone(&table);
-        table.former_ttls.clear();
-        pool.put_schema(&table);
-    }
     outcome
 }
 
@@ -81,6 +81,7 @@ async fn items(pool: &Pool, table: &Table, from: &[u8], skips_damage: bool) -> (
         }
         bytes += name.len() + record.len();
         match pool.decode(&StoredItem(record)).await {
+            _ if !pool.tx.slots().contains(Slot::of(&name).0) => {}
             Ok(item) => items.push((name, item)),
             Err(_) if skips_damage => {}
             Err(_) => return (items, Outcome::Damaged(Some(name))),

@@ -1,5 +1,6 @@
 //! Chores: long work on the records of one table or global index. Each has a record with its cursor, which changes
-//! together with the work, so any leader goes on where the last one stopped. They take turns, a page each.
+//! together with the work, so any leader goes on where the last one stopped. They take turns, a page each. In a split
+//! pool every group has the record, with a cursor of its own.
 //!
 //! ```text
 //! pool | 'W' | place 0 | number (2) | kind (1)      JSON
@@ -13,12 +14,22 @@ use serde::{Deserialize, Serialize};
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::{Moment, Name};
 
+use crate::error::Result;
+use crate::limits::PAGE_WORK_MAX;
+use crate::mutants::{Mutant, active};
 use crate::names::{self, Number, Place};
 use crate::pool::Pool;
-use crate::schema::Table;
-use crate::sweep::{REPAIR_MS, RETRY_MS, backfill, clear, page, peek};
+use crate::schema::{Scope, Table};
+use crate::sweep::shares::Report;
+use crate::sweep::{REPAIR_MS, RETRY_MS, Request, backfill, clear, page, peek, queues, table_of};
+use crate::tables::numbers;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The longest pause between two reports of a group, in milliseconds.
+const REPORT_MS_MAX: u64 = 10_000;
+/// With more groups, even an empty table gets a backfill.
+const GROUPS_LOOKED_AT: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[repr(u8)]
 enum Kind {
     /// Deletes all records of a number.
@@ -29,8 +40,8 @@ enum Kind {
     Expiries = b'X',
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Chore(Number, Kind);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Chore(Number, Kind);
 
 /// A chore whose record is damaged begins again.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -40,6 +51,12 @@ pub(super) struct Progress {
     pub from: Vec<u8>,
     /// Of a dropped table: the attributes by which its items may have expiry records.
     pub ttl_attributes: Vec<String>,
+    /// In a split pool: tells it from an earlier chore of its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<u64>,
+    /// In a split pool: this group has been through its records.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_through: bool,
 }
 
 /// How a page of work has ended.
@@ -49,6 +66,10 @@ pub(super) enum Outcome {
     More(Name),
     /// It waits for the repair of the record of this name, or without one, of the table's own records.
     Damaged(Option<Name>),
+    /// It waits for a lock or a delivery.
+    Waits,
+    /// It has told the first group that this one is done.
+    Reported,
 }
 
 /// What a leader knows of the chores. It may know of one that was taken back, which costs a read.
@@ -66,12 +87,18 @@ struct Agenda {
 struct Delay {
     due_ms: u64,
     damaged_since_ms: Option<u64>,
+    /// The pause after the last report.
+    report_ms: u64,
 }
 
 impl Chore {
-    fn name(self) -> Name {
+    pub(super) fn name(self) -> Name {
+        self.name_in(names::CHORES)
+    }
+
+    pub(super) fn name_in(self, space: u8) -> Name {
         let [high, low] = self.0.0.to_be_bytes();
-        names::at(names::POOL, names::CHORES, Place::default(), &[high, low, self.1 as u8])
+        names::at(names::POOL, space, Place::default(), &[high, low, self.1 as u8])
     }
 
     fn of(name: &[u8]) -> Option<Self> {
@@ -83,10 +110,38 @@ impl Chore {
         Some(Self(number, kinds.find(|kind| *kind as u8 == letter)?))
     }
 
-    fn begin(self, pool: &Pool, progress: &Progress) {
-        self.store(pool, progress);
-        let agenda = pool.tx.memo::<RefCell<Agenda>>();
-        agenda.borrow_mut().chores.insert(self, Delay::default());
+    fn begin(self, pool: &Pool, progress: Progress) {
+        let id = pool.tx.is_split().then(|| pool.tx.random());
+        self.store(pool, &Progress { id, ..progress });
+        on_record(pool, &self.name());
+    }
+
+    fn delete(self, pool: &Pool) {
+        pool.tx.delete(self.name());
+        if pool.tx.is_split() {
+            pool.tx.delete(self.name_in(names::SHARES));
+        }
+    }
+
+    /// The last step, once all records have been seen to. An error means damage.
+    pub(super) async fn end(self, pool: &Pool) -> Result<()> {
+        let Self(number, kind) = self;
+        if kind == Kind::Clear {
+            numbers::free(pool, number);
+        } else if let Some(old) = table_of(pool, number).await? {
+            let mut table = Table::clone(&old);
+            for index in &mut table.indexes {
+                index.is_backfilling &= index.scope != Scope::Global(number);
+            }
+            if table.number == number {
+                table.former_ttls.clear();
+            }
+            if table != *old {
+                pool.put_schema(&table);
+            }
+        }
+        self.delete(pool);
+        Ok(())
     }
 
     fn store(self, pool: &Pool, progress: &Progress) {
@@ -106,19 +161,30 @@ impl Agenda {
     }
 }
 
+/// A job has begun a chore.
+pub(super) fn on_record(pool: &Pool, name: &[u8]) {
+    let agenda = pool.tx.memo::<RefCell<Agenda>>();
+    (agenda.borrow_mut().chores).extend(Chore::of(name).map(|chore| (chore, Delay::default())));
+}
+
 /// For a dropped table or index, in place of its other chores.
 pub(crate) fn clear(pool: &Pool, number: Number, ttl_attributes: Vec<String>) {
-    pool.tx.delete(Chore(number, Kind::Index).name());
-    pool.tx.delete(Chore(number, Kind::Expiries).name());
-    let from = Vec::new();
-    Chore(number, Kind::Clear).begin(pool, &Progress { from, ttl_attributes });
+    Chore(number, Kind::Index).delete(pool);
+    Chore(number, Kind::Expiries).delete(pool);
+    Chore(number, Kind::Clear).begin(
+        pool,
+        Progress {
+            ttl_attributes,
+            ..Progress::default()
+        },
+    );
 }
 
 /// For a new global index. False if there is nothing to backfill.
 pub(crate) async fn backfill_index(pool: &Pool, table: &Table, index: Number) -> bool {
     let is_needed = !is_empty(pool, table).await;
     if is_needed {
-        Chore(index, Kind::Index).begin(pool, &Progress::default());
+        Chore(index, Kind::Index).begin(pool, Progress::default());
     }
     is_needed
 }
@@ -128,24 +194,34 @@ pub(crate) async fn backfill_expiries(pool: &Pool, table: &mut Table) {
     if is_empty(pool, table).await {
         table.former_ttls.clear();
     } else {
-        Chore(table.number, Kind::Expiries).begin(pool, &Progress::default());
+        Chore(table.number, Kind::Expiries).begin(pool, Progress::default());
     }
 }
 
 /// True if it is certain after a short look. The count comes first, since a damaged item would fail the request.
 async fn is_empty(pool: &Pool, table: &Table) -> bool {
-    if pool
-        .counts(table)
-        .await
-        .0
-        .get(&None)
-        .is_some_and(|count| count.items > 0)
+    if pool.work() > PAGE_WORK_MAX
+        || pool
+            .counts(table)
+            .await
+            .0
+            .get(&None)
+            .is_some_and(|count| count.items > 0)
     {
         return false;
     }
     let (start, end) = names::bounds(&table.space(None));
-    let page = page(pool, start, end, 1).await;
-    page.records.is_empty() && page.next.is_none()
+    let mut rest = Some(start);
+    // A page ends with its group.
+    for _ in 0..if pool.tx.is_split() { GROUPS_LOOKED_AT } else { 1 } {
+        let Some(start) = rest else { break };
+        let page = page(pool, start, end.clone(), 1).await;
+        if !page.records.is_empty() {
+            return false;
+        }
+        rest = page.next;
+    }
+    rest.is_none()
 }
 
 /// True if more is due at once.
@@ -162,20 +238,29 @@ pub(super) async fn turn(pool: &Pool) -> bool {
     let outcome = work(pool, chore, moment.time_ms >= since_ms + REPAIR_MS).await;
     pool.tx.settle();
     let mut agenda = agenda.borrow_mut();
-    match outcome {
-        Outcome::Done => agenda.chores.remove(&chore),
-        Outcome::More(_) => agenda.chores.insert(chore, Delay::default()),
-        Outcome::Damaged(_) => {
-            let damaged_since_ms = Some(since_ms);
-            agenda.chores.insert(
-                chore,
-                Delay {
-                    due_ms,
-                    damaged_since_ms,
-                },
-            )
+    let next = match outcome {
+        Outcome::Done => None,
+        Outcome::More(_) => Some(Delay::default()),
+        Outcome::Waits => Some(Delay {
+            due_ms: moment.time_ms + 1,
+            ..delay
+        }),
+        Outcome::Damaged(_) => Some(Delay {
+            due_ms,
+            damaged_since_ms: Some(since_ms),
+            ..delay
+        }),
+        Outcome::Reported => {
+            let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
+            Some(Delay {
+                due_ms: moment.time_ms + report_ms,
+                report_ms,
+                ..delay
+            })
         }
     };
+    agenda.chores.remove(&chore);
+    agenda.chores.extend(next.map(|next| (chore, next)));
     is_searching || agenda.next(&moment).is_some()
 }
 
@@ -198,22 +283,52 @@ async fn search(pool: &Pool, agenda: &RefCell<Agenda>) -> bool {
 }
 
 async fn work(pool: &Pool, chore: Chore, skips_damage: bool) -> Outcome {
+    if !pool.tx.may_clean(&chore.name()) {
+        return Outcome::Waits;
+    }
     let Some(record) = peek(pool, &chore.name()).await else {
         return Outcome::Done;
     };
-    let progress: Progress = serde_json::from_slice(&record).unwrap_or_default();
+    let (is_split, progress) = (pool.tx.is_split(), serde_json::from_slice::<Progress>(&record));
+    let progress = match progress {
+        // Other groups know it by its id.
+        Err(_) if is_split => return Outcome::Damaged(None),
+        progress => progress.unwrap_or_default(),
+    };
     let outcome = match chore {
+        _ if progress.is_through => return report(pool, chore, progress.id),
         Chore(number, Kind::Clear) => clear::page_of(pool, number, &progress).await,
         Chore(number, Kind::Index) => backfill::index(pool, number, &progress.from, skips_damage).await,
         Chore(number, Kind::Expiries) => backfill::expiries(pool, number, &progress.from, skips_damage).await,
     };
     match &outcome {
-        Outcome::Done => pool.tx.delete(chore.name()),
+        Outcome::Done if is_split => {
+            chore.store(
+                pool,
+                &Progress {
+                    is_through: true,
+                    ..progress
+                },
+            );
+            return Outcome::Waits;
+        }
+        Outcome::Done if chore.end(pool).await.is_err() => return Outcome::Damaged(None),
         Outcome::More(from) | Outcome::Damaged(Some(from)) if *from != progress.from => {
             let from = from.to_vec();
             chore.store(pool, &Progress { from, ..progress });
         }
-        Outcome::More(_) | Outcome::Damaged(_) => {}
+        _ => {}
     }
     outcome
+}
+
+/// A group is done once its backfill's entries have been delivered too.
+fn report(pool: &Pool, chore: Chore, id: Option<u64>) -> Outcome {
+    if chore.1 == Kind::Index && queues::of_backfill(pool, chore.0) != Some(0) && !active(Mutant::ActiveBeforeDelivery)
+    {
+        return Outcome::Waits;
+    }
+    let slots = pool.tx.slots();
+    Request::Report(Report { chore, id, slots }).run_apart(pool);
+    Outcome::Reported
 }

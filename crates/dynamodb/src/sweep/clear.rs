@@ -1,4 +1,4 @@
-//! Deletes the records of a dropped table or global index, and then frees its number.
+//! Deletes the records of a dropped table or global index.
 
 use torc_txn::Name;
 use torc_txn::limits::PAGE_RECORDS_MAX;
@@ -7,7 +7,6 @@ use crate::names::{self, Number};
 use crate::pool::Pool;
 use crate::sweep::chores::{Outcome, Progress};
 use crate::sweep::{TURN_BYTES, page};
-use crate::tables::numbers;
 use crate::ttl;
 use crate::value::StoredItem;
 
@@ -27,9 +26,6 @@ pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) ->
             ttl::forget(pool, &progress.ttl_attributes, &name, &item);
         }
         pool.tx.delete(name);
-    }
-    if page.next.is_none() {
-        numbers::free(pool, number);
     }
     page.next.map_or(Outcome::Done, Outcome::More)
 }

@@ -170,6 +170,13 @@ impl Turn<'_> {
     /// Works on one page, and answers where the slot goes on.
     async fn expire_slot(&mut self, slot: Slot, (second, item): Position) -> Option<Position> {
         let start = ttl::record_name(slot, second, &item);
+        if !self.pool.tx.may_clean(&start) {
+            if self.pool.tx.slots().contains(slot.0) {
+                let until_ms = self.pool.tx.moment().time_ms + RETRY_MS;
+                self.schedule.borrow_mut().put_off(slot, second, until_ms);
+            }
+            return None;
+        }
         let page = page(self.pool, start, slot_end(slot), PAGE_RECORDS).await;
         let records_left = self.records_left;
         let mut next = page.next;

@@ -1,5 +1,6 @@
-//! The pool's background work: expired items, chores, and old retry records. Each piece gives each of the three a
-//! bounded turn, and reads nothing while nothing is due.
+//! The pool's background work: expired items, chores, old retry records, the queues of global indexes, and counts. Each
+//! piece gives each of them a bounded turn, and reads nothing while nothing is due. In a split pool each group does its
+//! own, and leaves locked slots alone.
 //!
 //! An abort may end a piece at any read. So work is settled before memory counts it as done, and whatever was being
 //! worked on is put off for a while: what aborts every time must not hold up the rest.
@@ -7,20 +8,27 @@
 mod backfill;
 pub(crate) mod chores;
 mod clear;
+mod counts;
 pub(crate) mod expiries;
+pub(crate) mod queues;
+mod shares;
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use torc_txn::feed::Write;
 use torc_txn::{Name, Page, Range, Walk};
 
+use crate::counts::Counts;
 use crate::error::Result;
+use crate::job::{self, Call, tasks};
 use crate::messages::jobs::damaged;
-use crate::names::{self, Number};
-use crate::pool::{Counts, Pool};
-use crate::retries;
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Number, POOL, Slot};
+use crate::pool::Pool;
 use crate::schema::Table;
+use crate::{retries, ttl};
 
 /// A turn ends once it has read this much. It writes little more.
 const TURN_BYTES: usize = 1 << 20;
@@ -31,6 +39,22 @@ const RETRY_MS: u64 = 500;
 /// Far longer than it takes until a damaged record is repaired from another node, if one has it.
 const REPAIR_MS: u64 = 60_000;
 
+const TURNS: u8 = 5;
+
+tasks! {
+    /// What the sweep of one group can't do alone.
+    Request {
+        Deliver(queues::Delivery),
+        Report(shares::Report),
+    }
+}
+
+impl Request {
+    fn run_apart(self, pool: &Pool) {
+        pool.tx.run_apart(Call::new(job::Request::Sweep(self), None).job);
+    }
+}
+
 /// Who goes first. It changes with each piece, since an abort takes the turns of those that follow.
 #[derive(Default)]
 struct First(Cell<u8>);
@@ -38,17 +62,43 @@ struct First(Cell<u8>);
 /// True if more is due at once.
 pub(crate) async fn piece(pool: &Pool) -> bool {
     let memo = pool.tx.memo::<First>();
-    let first = memo.0.replace((memo.0.get() + 1) % 3);
+    let first = memo.0.replace((memo.0.get() + 1) % TURNS);
     let mut is_more = false;
-    for turn in first..first + 3 {
-        is_more |= match turn % 3 {
+    for turn in first..first + TURNS {
+        is_more |= match turn % TURNS {
             0 => expiries::turn(pool).await,
             1 => chores::turn(pool).await,
-            _ => retries::sweep(pool).await,
+            2 => retries::sweep(pool).await,
+            3 => queues::turn(pool).await,
+            _ => counts::turn(pool).await,
         };
         pool.tx.settle();
     }
     is_more
+}
+
+/// See [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep of its own expiries, chores and
+/// replies.
+pub(crate) fn on_writes(pool: &Pool, writes: &[Write], are_adopted: bool) -> bool {
+    let mut is_due = false;
+    for (name, record) in writes {
+        let (is_of_table, is_of_pool) = (Number::of(name).is_some(), name.starts_with(&POOL.0.to_be_bytes()));
+        match (name[2], record) {
+            (names::COUNTS, _) if is_of_table => counts::on_record(pool, name, record.as_ref()),
+            (names::BACKFILL_QUEUE | names::WRITE_QUEUE, _) if is_of_table => {
+                is_due |= queues::on_record(pool, name, record.is_some(), are_adopted);
+            }
+            (names::SCHEMAS, Some(record)) if is_of_pool => queues::on_schema(pool, name, record),
+            _ if !(is_of_pool && are_adopted) || active(Mutant::AdoptedUnheard) => {}
+            (names::EXPIRIES, Some(_)) => {
+                expiries::on_record(pool, Slot::of(name), ttl::split(name).map_or(0, |it| it.0))
+            }
+            (names::CHORES, Some(_)) => chores::on_record(pool, name),
+            (names::REPLIES, Some(_)) => retries::on_record(pool),
+            _ => {}
+        }
+    }
+    is_due
 }
 
 /// Reads one record by a scan. That shows the sweep a damaged record as an empty one, where a get would abort it.
@@ -68,9 +118,10 @@ async fn table_of(pool: &Pool, number: Number) -> Result<Option<Rc<Table>>> {
     record.map(|record| pool.decode_schema(name, &record)).transpose()
 }
 
+/// Those in the group's first slot.
 async fn counts_of(pool: &Pool, table: &Table) -> Result<Counts> {
-    match peek(pool, &names::counts(table.number)).await {
-        Some(record) => postcard::from_bytes(&record).map_err(|_| damaged()),
+    match peek(pool, &names::counts(table.number, Slot(pool.tx.slots().first))).await {
+        Some(record) => Counts::decode(&record).ok_or_else(damaged),
         None => Ok(Counts::default()),
     }
 }

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::caller::{Access, Caller, Need};
+use crate::counts::Counts;
 use crate::error::Result;
 use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::limits::{GLOBAL_INDEXES_MAX, LOCAL_INDEXES_MAX};
 use crate::messages::tables as messages;
 use crate::operations::Compiled;
-use crate::pool::{Counts, Pool};
+use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::{Keys, Scope, Table};
 use crate::streams::{self, View};

@@ -4,12 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::arn;
 use crate::caller::{Access, Caller, Need};
+use crate::counts::{Count, Counts};
 use crate::error::Result;
 use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::messages::tables as messages;
 use crate::operations::Compiled;
-use crate::pool::{Count, Counts, Pool};
+use crate::pool::Pool;
 use crate::reply::{Plain, Reply};
 use crate::schema::{Index, Keys, Projected, Scope, Table};
 use crate::tables::settings::Settings;

@@ -115,13 +115,22 @@ impl Task for Inventory {
         let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
         while let Some((name, record)) = listing.next(pool).await? {
             let table = pool.decode_schema(&name, &record)?;
-            let counts = pool.counts(&table).await;
+            // A split pool has to ask every group for each table.
+            let counts = if pool.check_work().is_ok() {
+                Some(pool.counts(&table).await)
+            } else {
+                None
+            };
             let bucket = |name: String, mode: &str, scope| {
-                let count = counts.0.get(&scope).copied().unwrap_or_default();
+                let count = counts
+                    .as_ref()
+                    .map(|counts| counts.0.get(&scope).copied().unwrap_or_default());
                 let named = Reply::new()
                     .with("Name", format!("{BUCKET_PREFIX}{name}"))
                     .with("Mode", mode);
-                named.with("Items", count.items).with("Bytes", count.bytes)
+                named
+                    .with_some("Items", count.map(|it| it.items))
+                    .with_some("Bytes", count.map(|it| it.bytes))
             };
             buckets.push(bucket(name.clone(), "table", None));
             for (_, index) in table.global_indexes() {

@@ -7,19 +7,22 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use torc_txn::feed::writes_in;
+use torc_txn::groups::Plan;
 use torc_txn::{Job, Name, Walk};
 
 use crate::caller::Need;
+use crate::counts::Counts;
 use crate::error::Result;
 use crate::job::{self, Call, Mode, Task};
 use crate::messages::jobs::damaged;
 use crate::messages::tables as messages;
-use crate::names::{self, Number, Place};
+use crate::names::{self, Number, Place, Slot};
 use crate::pool::Pool;
 use crate::reply::Reply;
 use crate::schema::{Scope, Table};
@@ -117,6 +120,15 @@ impl Task for Restore {
         Mode::Write
     }
 
+    async fn plan(&self, _: &Pool, plan: &mut Plan) -> Option<()> {
+        plan.read(name_of(None));
+        if let RestoreStep::Load { writes, .. } = &self.step {
+            let writes = writes_in(&Bytes::copy_from_slice(writes))?;
+            writes.iter().for_each(|(name, _)| plan.touch(Slot::of(name).0));
+        }
+        Some(())
+    }
+
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let mut progress: Progress = read(pool, &name_of(None)).await?.unwrap_or_default();
         if self.number < progress.number {
@@ -187,27 +199,41 @@ async fn replaced(pool: &Pool, name: &str, replaces: bool) -> Result<Option<Tabl
 
 async fn load(pool: &Pool, writes: &[u8]) -> Result<()> {
     pool.check_space()?;
-    let mut numbers = BTreeMap::new();
+    let mut all = BTreeMap::new();
     for (name, value) in writes_in(&Bytes::copy_from_slice(writes)).ok_or_else(messages::malformed)? {
         let former = Number::of(&name).filter(|_| torc_txn::names::is_data(&name));
         let former = former.ok_or_else(messages::malformed)?;
-        let number = match numbers.get(&former) {
-            Some(number) => *number,
-            None => {
-                let staged: Option<Staged> = read(pool, &name_of(Some(former))).await?;
-                *numbers
-                    .entry(former)
-                    .or_insert(staged.ok_or_else(messages::malformed)?.number)
-            }
-        };
+        if let Entry::Vacant(unread) = all.entry(former) {
+            let staged: Option<Staged> = read(pool, &name_of(Some(former))).await?;
+            unread.insert(staged.ok_or_else(messages::malformed)?);
+        }
+        let Staged { number, indexes, .. } = &all[&former];
+        let is_of_counts = name[2] == names::COUNTS;
         let name = [&number.0.to_be_bytes(), &name[2..]].concat().into();
         match value {
+            Some(value) if is_of_counts => pool.put_counts(name, &renumbered(&value, indexes)),
             Some(value) => pool.tx.put(name, value),
             None => pool.tx.delete(name),
         }
         pool.tx.work(1).await;
     }
     Ok(())
+}
+
+/// The counts of an index that the table no longer has are left out.
+fn renumbered(record: &[u8], indexes: &[(Number, Number)]) -> Counts {
+    let new = |(scope, count)| match scope {
+        Some(Scope::Global(former)) => Some((Some(Scope::Global(indexes.iter().find(|it| it.0 == former)?.1)), count)),
+        other => Some((other, count)),
+    };
+    Counts(
+        Counts::decode(record)
+            .unwrap_or_default()
+            .0
+            .into_iter()
+            .filter_map(new)
+            .collect(),
+    )
 }
 
 async fn install(pool: &Pool) -> Result<()> {
@@ -217,15 +243,6 @@ async fn install(pool: &Pool) -> Result<()> {
         if let Some(mut old) = replaced(pool, &table.name, staged.replaces).await? {
             delete::remove(pool, &mut old).await?;
         }
-        let mut counts = pool.counts(&table).await;
-        let moved =
-            (staged.indexes.iter()).map(|(former, number)| (counts.0.remove(&Some(Scope::Global(*former))), number));
-        for (count, number) in Vec::from_iter(moved) {
-            counts
-                .0
-                .extend(count.map(|count| (Some(Scope::Global(*number)), count)));
-        }
-        pool.put_counts(&table, &counts);
         // Chores and expiry records belong to the pool, and have not come along.
         for at in 0..table.indexes.len() {
             if let (Scope::Global(number), true) = (table.indexes[at].scope, table.indexes[at].is_backfilling) {

@@ -9,6 +9,7 @@ use crate::job::{Mode, Task};
 use crate::json::Json;
 use crate::limits::GLOBAL_INDEXES_MAX;
 use crate::messages::tables as messages;
+use crate::names::Slot;
 use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
@@ -276,9 +277,9 @@ async fn delete_index(pool: &Pool, table: &mut Table, settings: &mut Settings, n
     let (number, _) = found.ok_or_else(|| no_global_index(table, "delete", name))?;
     table.indexes.retain(|index| index.name != name);
     settings.index_throughputs.remove(name);
-    let mut counts = pool.counts(table).await;
+    let mut counts = pool.take_counts(table).await;
     counts.0.remove(&Some(Scope::Global(number)));
-    pool.put_counts(table, &counts);
+    pool.put_counts(crate::names::counts(table.number, Slot(0)), &counts);
     numbers::give_up(pool, number, Vec::new()).await
 }
 

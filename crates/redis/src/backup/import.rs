@@ -36,7 +36,13 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     };
     let hash = XxHash3_64::oneshot_with_seed(piece.stamp, key);
     // The key takes over the records of the one that awaits its next piece.
-    let tag = || tx.is_split().then(|| tag_of(slot_of(key)).to_vec()).unwrap_or_default();
+    let tag = || {
+        if tx.is_split() {
+            tag_of(slot_of(key)).to_vec()
+        } else {
+            Vec::new()
+        }
+    };
     let awaiting = |number| Bytes::from([UNFINISHED, format!("{hash:016x}:{number}").as_bytes(), &tag()].concat());
     let before = if piece.number == 0 {
         key.clone()

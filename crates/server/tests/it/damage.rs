@@ -423,8 +423,15 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
         is_gone && metric(&cluster, 1, "torc_copied_bytes_total") > 0.0 && cluster[1].get("/readyz").status == 200
     });
     assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired replica answers too");
-    let copied = (0..CONSISTENT_COUNT).map(|at| value(at).len()).sum::<usize>() as f64;
-    eventually("the consistent bucket is copied", REPAIR_TIME_MAX, || {
-        metric(&cluster, 1, "torc_copied_bytes_total") >= copied
-    });
+    eventually(
+        "it serves the consistent bucket from its own records",
+        REPAIR_TIME_MAX,
+        || {
+            let stale_reads = || metric(&cluster, 1, "torc_stale_reads_total") as usize;
+            let before = stale_reads();
+            let is_right = |at| cluster[1].get(&format!("/v1/kv/strong/k{at}?stale")).body == value(at);
+            (0..CONSISTENT_COUNT).all(is_right)
+                && (stale_reads() == before + CONSISTENT_COUNT || cluster.roles("strong")[0] == 1)
+        },
+    );
 }

@@ -11,6 +11,7 @@ pub(crate) mod plan;
 mod replay;
 mod shown;
 pub mod split;
+pub mod split_tables;
 mod strikes;
 pub mod tables;
 mod tracker;
@@ -60,7 +61,9 @@ struct Run<W> {
 }
 
 pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
-    if world.setup.has_tables() {
+    if world.setup.has_tables() && world.setup.is_split() {
+        run_with::<split_tables::Clients>(plan, world, tells_trace)
+    } else if world.setup.has_tables() {
         run_with::<tables::Clients>(plan, world, tells_trace)
     } else if world.setup.is_split() {
         run_with::<split::Clients>(plan, world, tells_trace)

@@ -6,7 +6,7 @@ use torc_core::consistent::Budget;
 use torc_core::model::bucket::{Bucket, POOL_ID};
 
 use crate::consistent::model::DRIFT_PPM_MAX;
-use crate::consistent::{BUCKET, split, tables};
+use crate::consistent::{BUCKET, split, split_tables, tables};
 use crate::rng::Rng;
 use crate::setup::changes::{Action, RingPlan};
 use crate::setup::{FaultKind, Setup, draw_network};
@@ -101,6 +101,10 @@ impl Setup {
         self.hostile_us = self.hostile_us.min(16_000_000);
         self.load.keys = rng.pick(&[2, 4, 8]);
         self.load.think_us_max = rng.pick(&[100_000, 500_000, 2_000_000]);
+        if self.seed >= split_tables::SEEDS_FROM {
+            // The pool begins whole.
+            (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
+        }
     }
 
     /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped
@@ -119,7 +123,7 @@ impl Setup {
     /// True if clients call the pool. It begins with the replicas of the bucket that the setup names.
     #[must_use]
     pub(crate) fn has_tables(&self) -> bool {
-        (tables::SEEDS_FROM..split::SEEDS_FROM).contains(&self.seed)
+        (tables::SEEDS_FROM..split::SEEDS_FROM).contains(&self.seed) || self.seed >= split_tables::SEEDS_FROM
     }
 
     /// True if the bucket may have several groups.

@@ -34,6 +34,7 @@ pub struct Calm {
     pub now: Now,
     /// Calls of `Node::step`.
     pub steps: u64,
+    pub steps_by_node: Vec<u64>,
     /// Answers that nobody has taken: which node's, and to what.
     pub replies: VecDeque<(usize, RequestId, Outcome)>,
     /// What nodes told their operator.
@@ -54,7 +55,13 @@ impl Calm {
     /// The same with more nodes. Only those are connected that requests need: a million greetings would take minutes.
     #[must_use]
     pub fn of_size(nodes: usize, partitions: u32, seed: u64) -> Self {
-        let members = (1..=nodes).map(|number| Member::named(&format!("n{number}"))).collect();
+        let members = (1..=nodes).map(|number| Member::named(&format!("n{number}")));
+        Self::of_members(members.collect(), partitions, seed, NODES)
+    }
+
+    /// The first `asked` nodes are connected to all.
+    pub(crate) fn of_members(members: Vec<Member>, partitions: u32, seed: u64, asked: usize) -> Self {
+        let nodes = members.len();
         let cluster = Cluster::found(1, partitions, members, Bucket::initial().into_iter().collect());
         let snapshot = cluster::Snapshot::founding(cluster.clone(), NodeId(1), seed);
         let ring = Arc::new(Ring::of(Arc::new(cluster)));
@@ -92,6 +99,7 @@ impl Calm {
             ring: Arc::clone(&ring),
             now,
             steps: 0,
+            steps_by_node: vec![0; nodes],
             replies: VecDeque::new(),
             notices: VecDeque::new(),
             disks: (0..nodes).map(|_| FastMap::default()).collect(),
@@ -99,14 +107,14 @@ impl Calm {
             ids,
             inputs: VecDeque::new(),
         };
-        calm.connect();
+        calm.connect(asked);
         calm
     }
 
-    fn connect(&mut self) {
+    fn connect(&mut self, asked: usize) {
         let mut pairs = BTreeSet::new();
         for part in self.ring.cluster().parts() {
-            let concerned = || part.replicas.iter().chain(&self.ids[..NODES]).copied();
+            let concerned = || part.replicas.iter().chain(&self.ids[..asked]).copied();
             pairs.extend(concerned().flat_map(|a| concerned().map(move |b| (a, b))));
         }
         for (own, node) in pairs.into_iter().filter(|(a, b)| a != b) {
@@ -163,8 +171,9 @@ impl Calm {
         self.inputs.is_empty()
     }
 
-    fn step(&mut self, index: usize, input: Input) {
+    pub(crate) fn step(&mut self, index: usize, input: Input) {
         self.steps += 1;
+        self.steps_by_node[index] += 1;
         let mut out = Outbox::new();
         self.nodes[index].step(self.now, input, &mut out);
         while let Some(effect) = out.pop() {

@@ -2,5 +2,6 @@
 
 pub mod calm;
 pub mod gossip;
+pub mod groups;
 pub mod placements;
 pub mod rate;

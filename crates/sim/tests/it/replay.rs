@@ -26,6 +26,7 @@ fn one_seed_gives_one_trace_in_two_processes() {
         torc_sim::access::SEEDS_FROM,
         tables::SEEDS_FROM,
         torc_sim::consistent::split::SEEDS_FROM,
+        torc_sim::consistent::split_tables::SEEDS_FROM,
     ] {
         let first = hash_in_another_process(seed);
         assert_eq!(first, hash_in_another_process(seed), "seed {seed}");

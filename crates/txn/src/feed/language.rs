@@ -33,8 +33,9 @@ impl Language for FeedLanguage {
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
         let mut reply = vec![0];
-        // The caller's node reads a split bucket group by group.
-        let done = match Call::of(job).filter(|_| !tx.is_split()).ok_or(Error::Malformed)? {
+        let done = match Call::of(job).ok_or(Error::Malformed)? {
+            // The caller's node asks group by group, once it has heard that the bucket is split.
+            _ if tx.is_split() => Err(Refusal::Unreadable),
             Call::Mark { kept_ms } => mark(&tx, kept_ms).await.map(|mark| mark.encode(&mut reply)),
             Call::Read(from) => read(&tx, from, &mut reply).await,
             Call::Page(from) => {
@@ -61,11 +62,16 @@ impl Language for FeedLanguage {
 async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
     let moment = tx.moment();
     tx.keep_feed(kept_ms, tx.last_revision()).await?;
-    let root = tx.state().root;
+    let root = &mut tx.state().root;
+    let is_dated = moment.may_split && root.feed.is_on();
     Ok(Mark {
         revision: root.revision,
         time_ms: moment.time_ms,
-        wall_ms: moment.wall_ms,
+        wall_ms: if is_dated {
+            root.feed.date(&moment)
+        } else {
+            moment.wall_ms
+        },
         root: root.encode(),
     })
 }

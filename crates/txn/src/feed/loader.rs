@@ -21,6 +21,8 @@ pub struct Loader {
     mark: Mark,
     stage: u64,
     is_past_until: bool,
+    /// The records come from several groups, so only marks are in the order of their dates.
+    pub is_split: bool,
     writes: Vec<u8>,
     weight: usize,
 }
@@ -34,6 +36,7 @@ impl Loader {
             mark: first,
             stage: 1,
             is_past_until: false,
+            is_split: false,
             writes: Vec::new(),
             weight: 0,
         }
@@ -48,8 +51,9 @@ impl Loader {
     /// Adds the next record of the feed. The last batch of pages must have been taken.
     pub fn push_feed(&mut self, record: &Record) -> Result<(), Refusal> {
         let revision = record.position.revision;
-        self.is_past_until |= revision > self.first && record.wall_ms > self.until_ms;
-        if self.is_past_until {
+        let is_late = revision > self.first && record.wall_ms > self.until_ms;
+        self.is_past_until |= is_late && !self.is_split;
+        if self.is_past_until || is_late {
             return Ok(());
         }
         let Payload { entries, root } = Payload::decode(&record.payload).ok_or(Refusal::Malformed)?;

@@ -243,27 +243,55 @@ impl Tx {
 
     /// Its records stay for their time.
     pub async fn close_topic(&self, topic: Topic) -> Result<()> {
-        if let Some(old) = self.topic(topic).await? {
+        if self.state().scope.granted().is_some() {
+            self.delete(names::topic_change(None, 0, topic.0));
+        } else if let Some(old) = self.topic(topic).await? {
             let closed_ms = Some(self.moment().time_ms);
             self.put(topic.name(), TopicState { closed_ms, ..old }.encode());
         }
         Ok(())
     }
 
-    /// Adds a record to an open topic of a language, under a new revision.
-    pub fn append(&self, topic: Topic, payload: &[u8]) {
+    /// Adds a record to an open topic of a language, under a new revision. In a split bucket each group has its own
+    /// part of the topic, and the record goes to the one with this slot.
+    pub async fn append(&self, topic: Topic, slot: u16, payload: &[u8]) {
+        let is_in_group = self.state().scope.group().is_some();
+        if is_in_group && self.topic(topic).await == Ok(None) {
+            self.open_topic(topic, topic.0).await.expect("it has no record");
+        }
         let Moment { time_ms, wall_ms, .. } = self.moment();
-        let mut record = header(time_ms, wall_ms);
-        record.extend_from_slice(payload);
         let state = &mut *self.state();
         state.root.revision += 1;
+        if state.scope.granted().is_some() {
+            let name = names::topic_change(Some(slot), state.root.revision, topic.0);
+            return state.write(name, Some(Bytes::copy_from_slice(payload)));
+        }
+        let mut record = header(time_ms, wall_ms);
+        record.extend_from_slice(payload);
         let name = topic.name_at(Position::after(state.root.revision - 1));
         state.draft.write(name, Some(record.into()));
     }
 
+    /// Does in a group what a transaction has done to a topic.
+    pub(crate) async fn change_topic(&self, name: &Name, payload: Option<Bytes>) {
+        let topic = name
+            .get(16..)
+            .and_then(<[u8]>::first_chunk)
+            .map(|bytes| Topic(u64::from_be_bytes(*bytes)));
+        match (
+            topic.filter(|topic| (1..=self.last_revision()).contains(&topic.0)),
+            payload,
+        ) {
+            (Some(topic), Some(payload)) => self.append(topic, names::slot_in(name), &payload).await,
+            // A topic whose record is damaged stays open.
+            (Some(topic), None) => drop(self.close_topic(topic).await),
+            (None, _) => {}
+        }
+    }
+
     /// A page of a topic. The caller has checked the position against the floor.
     pub async fn records(&self, topic: Topic, from: Position, records_max: u32) -> Result<Records> {
-        let end = Position::after(self.last_revision());
+        let mut end = Position::after(self.last_revision());
         let range = topic.from(from, records_max.clamp(1, PAGE_RECORDS_MAX));
         let page = if from < end {
             self.scan(range).await
@@ -279,6 +307,10 @@ impl Tx {
             bytes += name.len() + value.len();
             records.push(Record::from_stored(&name, &value).ok_or(Error::Damaged)?);
         }
+        // A transaction knows the group's revision as of its lock.
+        end = records
+            .last()
+            .map_or(end, |last| end.max(Position::after(last.position.revision)));
         // A page may end at a name that no record has.
         let rest = next.map(|name| Position::of(&name).ok_or(Error::Damaged)).transpose()?;
         let rest = rest.filter(|_| !active(Mutant::FeedPageSkipsRest));

@@ -21,8 +21,8 @@ pub(crate) struct Fed {
     pub bytes: usize,
     /// The last revision before the next entry. A reader may have been told that it has all up to here.
     pub revision: u64,
-    /// The job applies a transaction of several groups, whose records begin here.
-    pub fixed: Option<Position>,
+    /// The job applies a transaction of several groups, whose records begin here and have this date.
+    pub fixed: Option<(Position, u64)>,
     full: Vec<(Position, Vec<u8>)>,
     open: Vec<u8>,
 }
@@ -32,7 +32,9 @@ impl Fed {
         let revision = self.revision;
         let position = match self.full.last() {
             Some((last, _)) if last.revision == revision => last.next(),
-            _ => self.fixed.unwrap_or(Position { revision, part: 0 }),
+            _ => self
+                .fixed
+                .map_or(Position { revision, part: 0 }, |(position, _)| position),
         };
         self.open.push(0);
         self.full.push((position, std::mem::take(&mut self.open)));
@@ -60,10 +62,15 @@ impl State {
         if fed.fixed.is_none() {
             root.revision = root.revision.max(fed.revision + 1);
         }
-        fed.revision = fed.fixed.map_or(root.revision, |position| position.revision);
+        fed.revision = fed.fixed.map_or(root.revision, |(position, _)| position.revision);
+        let wall_ms = match fed.fixed {
+            Some((_, wall_ms)) => wall_ms,
+            None if root.is_split || self.moment.may_split => root.feed.date(&self.moment),
+            None => self.moment.wall_ms,
+        };
         loop {
             if fed.open.is_empty() {
-                fed.open = header(self.moment.time_ms, self.moment.wall_ms);
+                fed.open = header(self.moment.time_ms, wall_ms);
             }
             let before = fed.open.len();
             put_number(&mut fed.open, fed.revision);

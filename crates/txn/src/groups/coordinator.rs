@@ -1,5 +1,6 @@
 //! The coordinator of a transaction, at the client's node: it locks, runs the job on records that it fetches, and ends
-//! with a two-phase commit. It keeps nothing that others need. If it dies, locks lapse and prepared groups ask the home.
+//! with a two-phase commit. It keeps nothing that others need. If it dies, locks lapse and prepared groups ask the
+//! home.
 //!
 //! It asks all groups at once and without waiting. After a refusal it releases all, and then waits for them one by one
 //! in the order of their slots, so nothing deadlocks.
@@ -12,19 +13,20 @@ use crate::answers::CallId;
 use crate::database::Database;
 use crate::error::Error;
 use crate::feed::Refusal;
+use crate::groups::directory::Plan;
 use crate::groups::effects::Effects;
 use crate::groups::granted::Granted;
-use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS, Wanted};
+use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
 use crate::groups::map::{GroupNumber, Map, Needs};
 use crate::groups::recovery::tell_commit;
-use crate::groups::requests::{Reply, Request};
+use crate::groups::requests::{Reads, Reply, Request};
 use crate::groups::routine::{Link, Report, Routine, TIMEOUT_MS};
 use crate::groups::scope::{Need, Scope};
 use crate::job::Job;
 use crate::language::Languages;
 use crate::mutants::{Mutant, active};
-use crate::root::Root;
-use crate::slots::{Slots, slot_of};
+use crate::root::{Feed, Root};
+use crate::slots::{SLOTS, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
 
 /// A job that waits for elements in several groups looks again after so long, in milliseconds.
@@ -42,10 +44,10 @@ impl Routine {
         (wait_ms, job_ms_max): (u64, u64),
     ) -> Self {
         Self::new(map, moment, async move |link| {
-            let mut keys = Vec::new();
+            let mut reads = Reads::default();
             if let Some(language) = languages.find(job.language()) {
                 language.declare(&job, &mut |named| {
-                    keys.extend(named.iter().map(|key| job.as_bytes().slice_ref(key)));
+                    reads.keys.extend(named.iter().map(|key| job.as_bytes().slice_ref(key)));
                     true
                 });
             }
@@ -54,7 +56,7 @@ impl Routine {
                 coordinator: Coordinator::new(link),
                 languages,
                 job,
-                keys,
+                reads,
                 needs,
                 job_ms_max,
             };
@@ -67,6 +69,7 @@ impl Routine {
 pub(super) struct Coordinator {
     pub link: Link,
     refusals: u32,
+    patience_ms: u64,
     /// When it first asked for locks.
     first_ms: Option<u64>,
     renewed_ms: u64,
@@ -87,13 +90,14 @@ impl Coordinator {
         Self {
             link,
             refusals: 0,
+            patience_ms: PATIENCE_MS,
             first_ms: None,
             renewed_ms: 0,
         }
     }
 
     /// `None` if it holds nothing, and may try again.
-    pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, keys: &[Bytes]) -> Option<Granted> {
+    pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
         let (link, parts) = (self.link.clone(), self.link.map().share_out(slots));
         let (txn, began_ms) = (link.random(), link.now_ms());
         let mut granted = Granted {
@@ -102,6 +106,7 @@ impl Coordinator {
             is_bucket: slots.is_all(),
             grants: Vec::new(),
             slack_ms: 0,
+            wall_ms: 0,
         };
         let first_ms = *self.first_ms.get_or_insert(began_ms);
         self.renewed_ms = began_ms;
@@ -115,18 +120,18 @@ impl Coordinator {
         };
         // A slow link must not fail for ever.
         let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
-        let mut refusal = None;
+        let (mut refusal, home) = (None, parts[0].0);
         for parts in parts.chunks(at_once) {
             let send = |(group, slots): &(GroupNumber, Slots)| {
-                let keys = Vec::from_iter(keys.iter().filter(|key| slots.around(slot_of(key)).is_some()).cloned());
+                let reads = reads.within(slots, *group == home);
                 let wanted = Wanted {
                     txn,
                     mode,
                     slots: slots.clone(),
                     age_ms: link.now_ms() - first_ms,
                 };
-                let wait_ms = if is_patient { PATIENCE_MS } else { 0 };
-                link.send(*group, &Request::Lock(wanted, keys), wait_ms, timeout_ms)
+                let wait_ms = if is_patient { self.patience_ms } else { 0 };
+                link.send(*group, &Request::Lock(wanted, reads), wait_ms, timeout_ms)
             };
             let replies = link.answers(parts.iter().map(send).collect()).await;
             for ((group, slots), reply) in parts.iter().zip(replies) {
@@ -134,7 +139,14 @@ impl Coordinator {
                     Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == *slots => {
                         granted.grants.push((*group, *grant));
                     }
-                    other => refusal = Some((*group, other)),
+                    other => {
+                        // It may have granted the lock, and then met a damaged record.
+                        if let Some(Reply::Refused(_)) = other {
+                            let is_committed = false;
+                            link.tell(*group, &Request::End { txn, is_committed });
+                        }
+                        refusal = Some((*group, other));
+                    }
                 }
             }
             if refusal.is_some() || link.is_cancelled() {
@@ -144,6 +156,14 @@ impl Coordinator {
         }
         granted.slack_ms = link.now_ms() - began_ms + 1;
         if granted.grants.len() == parts.len() {
+            let moment = link.shared().moment;
+            let dates = granted.grants.iter().map(|(_, grant)| grant.wall_ms);
+            let latest = dates.max().filter(|_| !active(Mutant::OwnDateOnly)).unwrap_or(0);
+            granted.wall_ms = Feed {
+                wall_ms: latest,
+                ..Feed::default()
+            }
+            .date(&moment);
             return Some(granted);
         }
         self.release(&granted);
@@ -151,6 +171,10 @@ impl Coordinator {
         match refusal {
             Some((group, Some(Reply::Moved(end)))) => link.on_moved(group, end).await,
             Some((_, Some(Reply::Busy))) if !is_patient => {}
+            Some((_, Some(Reply::Busy))) => {
+                self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
+                link.sleep(1 + link.random() % 20).await;
+            }
             // It waits for a group that is down while it holds nothing.
             Some((group, None)) => {
                 let is_committed = false;
@@ -216,7 +240,7 @@ struct Transaction {
     coordinator: Coordinator,
     languages: Languages,
     job: Job,
-    keys: Vec<Bytes>,
+    reads: Reads,
     needs: Needs,
     waits_until_ms: u64,
     job_ms_max: u64,
@@ -225,8 +249,12 @@ struct Transaction {
 impl Transaction {
     /// False if it has had no effect, and is to be tried again.
     async fn attempt(&mut self) -> bool {
-        let (slots, mode) = self.needs.locks(&self.job, &self.keys);
-        let Some(mut granted) = self.coordinator.lock(&slots, mode, &self.keys).await else {
+        let Some(Plan { slots, names }) = self.plan().await else {
+            return false;
+        };
+        self.reads.names = names;
+        let (slots, mode) = self.needs.locks(&self.job, &self.reads, &slots);
+        let Some(mut granted) = self.coordinator.lock(&slots, mode, &self.reads).await else {
             return false;
         };
         if granted.grants.iter().any(|(_, grant)| grant.is_unaligned) && !granted.meets(Need::Alignment) {
@@ -262,7 +290,7 @@ impl Transaction {
             let confirm = |(group, held)| (group, Request::Confirm(held));
             let all = (0..granted.grants.len()).map(|place| confirm(granted.held(place)));
             let are_held = (link.call_all(all).await.iter()).all(|reply| *reply == Some(Reply::Done));
-            let is_done = (are_held || active(Mutant::ReadUnconfirmed)) && !self.needs.writes;
+            let is_done = (are_held || active(Mutant::ReaderUnconfirmed)) && !self.needs.writes;
             if is_done {
                 self.answer(replies, done.published);
             }
@@ -275,6 +303,33 @@ impl Transaction {
             self.coordinator.finish(&granted).await;
         }
         verdict != Verdict::Aborted
+    }
+
+    /// `None` if a group has not answered.
+    async fn plan(&self) -> Option<Plan> {
+        let (link, map) = (&self.coordinator.link, self.coordinator.link.map());
+        let Some(language) = self.languages.find(self.job.language()).filter(|it| it.plans()) else {
+            return Some(Plan::default());
+        };
+        let mut is_fresh = false;
+        loop {
+            match map.directory.plan(language, &self.job) {
+                Ok(plan) if is_fresh || self.needs.are_in(&plan) => return Some(plan),
+                Ok(plan) => {
+                    map.directory.forget(&plan);
+                    is_fresh = true;
+                }
+                Err(name) => {
+                    let (group, peek) = (map.group_of(link.random() as u16 % SLOTS), Request::Peek(name.clone()));
+                    let Some(Reply::Record(record)) = link.answer(link.send(group, &peek, 0, LAPSE_MS / 2)).await
+                    else {
+                        link.sleep(1 + link.random() % 20).await;
+                        return None;
+                    };
+                    map.directory.insert(name, record);
+                }
+            }
+        }
     }
 
     fn answer(&self, replies: crate::job::Replies, published: Vec<(Bytes, Bytes)>) {

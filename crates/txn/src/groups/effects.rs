@@ -25,6 +25,8 @@ pub(super) struct Effects {
     pub expiry_held_until_ms: Option<u64>,
     /// See [`Call::Mark`](crate::feed::Call::Mark).
     pub feed_kept_ms: u64,
+    /// Its date in the feed.
+    pub wall_ms: u64,
     pub signals: Vec<Bytes>,
     /// Expiries are in the group's time.
     pub writes: Vec<Write>,
@@ -41,10 +43,11 @@ impl Effects {
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
-            state.draft.fed.fixed = Some(Position {
-                revision: self.revision,
-                part: (1 << 31) | (u32::from(first_slot) << 16),
-            });
+            let (revision, part) = (self.revision, (1 << 31) | (u32::from(first_slot) << 16));
+            state.draft.fed.fixed = Some((Position { revision, part }, self.wall_ms));
+            if (state.root.feed.is_on() || self.feed_kept_ms > 0) && !active(Mutant::DateNotRaised) {
+                state.root.feed.wall_ms = state.root.feed.wall_ms.max(self.wall_ms);
+            }
             if !self.writes.is_empty() || !active(Mutant::RevisionNotRaised) {
                 state.root.revision = state.root.revision.max(self.revision);
             }
@@ -57,6 +60,10 @@ impl Effects {
             self.signals.into_iter().for_each(|signal| state.draft.signal(signal));
         }
         for (name, record) in self.writes {
+            if name.starts_with(names::TOPIC_CHANGES) {
+                tx.change_topic(&name, record).await;
+                continue;
+            }
             let old = tx.get(&name).await;
             tx.state().adopt(name, old, record, self.revision);
         }

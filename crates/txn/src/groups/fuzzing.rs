@@ -6,7 +6,7 @@ use crate::groups::effects::Effects;
 use crate::groups::handover::Piece;
 use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{Mode, Wanted};
-use crate::groups::requests::{Held, Reply, Request, decode};
+use crate::groups::requests::{Held, Reads, Reply, Request, decode};
 use crate::groups::scope::Redirect;
 use crate::job::{Job, JobWriter};
 use crate::language::Languages;
@@ -16,13 +16,13 @@ use crate::page::Range;
 use crate::slots::SlotRange;
 use crate::step::{Ending, Split};
 
-fn group(slots: SlotRange) -> Memory {
+pub(super) fn group(slots: SlotRange) -> Memory {
     let mut group = Memory::new(Languages::default());
     group.moment.split = Some(Split { salt: 1, slots });
     group
 }
 
-fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
+pub(super) fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
     match group.call(job).ending {
         Ending::Answered(replies) | Ending::TimedOut(replies) => decode(&replies.0),
         _ => None,
@@ -53,12 +53,16 @@ fn samples(held: Held) -> Vec<Request> {
         writes: writes.clone(),
         ..Piece::default()
     };
+    let mut of_topics = writes.clone();
+    of_topics.push((names::topic_change(Some(9_000), 7, 2), Some("record".into())));
+    of_topics.push((names::topic_change(None, 0, 2), None));
     let (attempt, from) = (1, Bytes::new());
     #[rustfmt::skip]
     let all = vec![
-        Request::Lock(wanted, vec!["key".into()]),
+        Request::Lock(wanted, Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
         Request::Prepare { held, home: 3, effects: effects.clone() },
-        Request::Decide { held, others: vec![4], effects },
+        Request::Decide { held, others: vec![4], effects: Effects { writes: of_topics, ..effects } },
+        Request::Peek(head.clone()),
         Request::End { txn, is_committed: true },
         Request::Get(held, head.clone()),
         Request::Scan(held, Range::backwards(from.clone(), head, 5)),
@@ -139,7 +143,7 @@ mod tests {
             floor,
             effects,
         };
-        let bytes = b"\0\x01\x02\x03\x01\x80\x40\x80\x80\x01\x06\x07\0\0\0\x64\0\x01\
+        let bytes = b"\0\x01\x02\x03\x01\x80\x40\x80\x80\x01\x06\x07\0\0\0\x64\0\0\x01\
                       \x0b\0\x01H\x8c\xa0\0\0\x05key\x01\x07\0\x07value";
         assert_eq!(prepared.encode(), bytes[..]);
         assert_eq!(

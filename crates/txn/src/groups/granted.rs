@@ -31,12 +31,15 @@ pub(crate) struct Grant {
     pub flushes: u64,
     pub flushes_swept: u64,
     pub expiry_held_until_ms: u64,
+    /// The latest date in its feed.
+    pub wall_ms: u64,
     pub is_full: bool,
+    pub is_behind: bool,
     /// The group takes no transaction but one that locks all slots.
     pub is_unaligned: bool,
     /// Of the whole group. Only readers of all its slots learn which keys expire.
     pub statistics: Statistics,
-    /// Of the keys that the job names.
+    /// Of the keys that the job names, and the other records that it will read.
     pub heads: Vec<Write>,
 }
 
@@ -49,6 +52,8 @@ pub(crate) struct Granted {
     pub(super) grants: Vec<(GroupNumber, Grant)>,
     /// How long the locking took.
     pub slack_ms: u64,
+    /// Its date in the feed: no earlier than that of any change in its groups.
+    pub(super) wall_ms: u64,
 }
 
 impl Grant {
@@ -166,11 +171,16 @@ impl Granted {
 
     /// Shares out what a job has done that has left this root, one for each grant.
     pub(super) fn effects(&self, root: &Root, writes: Vec<Write>, signals: Vec<Bytes>) -> Vec<Effects> {
-        let is_hold_changed = root.expiry_held_until_ms != self.root(root.salt).expiry_held_until_ms;
+        let before = self.root(root.salt);
+        let is_hold_changed = root.expiry_held_until_ms != before.expiry_held_until_ms;
+        // Only writes of keys take a revision by themselves, and the feed needs one for every change.
+        let is_change = !writes.is_empty() && !active(Mutant::NoRevisionWithoutKeys);
+        let revision = root.revision.max(before.revision + u64::from(is_change));
         let of_group = |place: usize| Effects {
-            revision: root.revision,
+            revision,
             flushes: root.flushes,
             is_of_bucket: self.is_bucket,
+            wall_ms: self.wall_ms,
             expiry_held_until_ms: is_hold_changed.then(|| root.expiry_held_until_ms.saturating_sub(self.lag_ms(place))),
             ..Effects::default()
         };

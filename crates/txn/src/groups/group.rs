@@ -27,6 +27,8 @@ pub(crate) struct Group {
     pub locks: Locks,
     pub(super) ledger: Ledger,
     pub errands: Vec<Errand>,
+    /// See [`Tx::set_behind`].
+    pub(super) is_behind: bool,
     /// The slots that it copies to a new group.
     pub(super) copy: Option<Copy>,
     pub(super) rebuild: Rebuild,
@@ -65,10 +67,11 @@ impl Group {
     }
 }
 
-/// Reads the group's records, once in a term and before any job.
+/// Reads the group's records, once in a term and before any job. A bucket that turns out to be whole has none.
 pub(crate) async fn open(tx: &Tx) -> Result<()> {
     let stored = match tx.get(&names::GROUP).await {
         Some(record) => record.strip_prefix(&[VERSION]).and_then(decode),
+        None if tx.moment().split.is_none() => return Ok(()),
         None => Some(Stored::default()),
     };
     let is_sound = |stored: &Stored| stored.slots.is_sound() || stored.slots == SlotRange::default();
@@ -97,11 +100,17 @@ impl State {
         self.draft.write(names::GROUP, Some(record.into()));
     }
 
+    #[inline]
+    pub(crate) fn is_newly_split(&self) -> bool {
+        self.moment.split.is_some() && matches!(self.scope, Scope::Whole)
+    }
+
     /// Takes over what the cluster knows, before each job.
     #[inline]
     pub(crate) fn follow_map(&mut self) {
+        self.root.is_split = !matches!(self.scope, Scope::Whole);
         let Some(split) = self.moment.split else { return };
-        (self.root.is_split, self.root.salt) = (true, split.salt);
+        self.root.salt = split.salt;
         let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
             return;
         };
@@ -118,7 +127,8 @@ impl State {
         self.scope.group().is_some_and(|group| group.slots().is_empty())
     }
 
-    /// True if a rescue may have lost a flush. The group must learn of that before it takes writes, which it would delete.
+    /// True if a rescue may have lost a flush. The group must learn of that before it takes writes, which it would
+    /// delete.
     #[inline]
     pub(super) fn is_unaligned(&self) -> bool {
         (self.scope.group()).is_some_and(|group| group.stored.aligned_min < self.moment.revision_min)

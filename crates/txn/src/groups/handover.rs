@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::Result;
 use crate::feed::{PAGE_BYTES, Refusal, Topic, Write};
 use crate::groups::group::slotted_from;
+use crate::groups::history::Fork;
 use crate::groups::locks::Mode;
 use crate::groups::requests::{Held, NUMBER_MAX, Reply, is_shipped};
 use crate::limits::PAGE_RECORDS_MAX;
@@ -44,6 +45,7 @@ pub(crate) struct Handover {
     time_ms: u64,
     feed_floor: Option<u64>,
     root: Bytes,
+    fork: Fork,
 }
 
 pub(super) struct Copy {
@@ -176,12 +178,11 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     Reply::Piece(piece)
 }
 
-/// Heads and elements lie in the order of their slots, so those that stay need not be read.
+/// All but expiries lie in the order of their slots, so those that stay need not be read.
 fn skip_to(from: Name, slots: SlotRange) -> Name {
     match (&from[..], names::home_of(&from)) {
-        (&[high, low, space @ (b'E' | b'H'), ..], Home::Slot(slot)) if [high, low] != [0, 0] && slot < slots.first => {
-            names::start_of(&[&[high, low, space][..], &(slots.first << 2).to_be_bytes()].concat())
-        }
+        ([0, 0, ..] | [_, _, b'X', ..], _) => from,
+        (_, Home::Slot(slot)) if slot < slots.first => names::at_slot(&from, slots.first),
         _ => from,
     }
 }
@@ -198,7 +199,16 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
     if !is_locked && !active(Mutant::SplitIgnoresLocks) {
         return Ok(Reply::Lost);
     }
+    state.root.revision += 1;
+    let fork = Fork {
+        parent: state.group().slots().first,
+        child: slots.first,
+        revision: state.root.revision,
+        wall_ms: state.moment.wall_ms,
+    };
+    state.note_fork(fork.parent, fork);
     let handover = Handover {
+        fork,
         slots,
         attempt,
         time_ms: state.moment.time_ms,
@@ -296,6 +306,7 @@ pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
     };
     state.deletions.any = parent.revision;
     state.group().stored.slots = handover.slots;
+    state.note_fork(handover.slots.first, handover.fork);
     state.save_group();
     state.draft.wakes_all = true;
     Ok(Reply::Done)

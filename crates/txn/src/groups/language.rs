@@ -25,8 +25,9 @@ impl Language for GroupLanguage {
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
-        let is_in_group = tx.state().scope.group().is_some();
-        let request = Request::of(job).filter(|_| is_in_group).ok_or(Error::Malformed)?;
+        let request = Request::of(job).ok_or(Error::Malformed)?;
+        // This node may have yet to hear that the bucket is split.
+        tx.state().scope.group().ok_or(Error::Unreadable)?;
         {
             let state = &mut *tx.state();
             state.draft.is_unchecked = true;
@@ -45,7 +46,8 @@ impl Language for GroupLanguage {
 
 async fn serve(tx: &Tx, request: Request) -> Result<Reply> {
     Ok(match request {
-        Request::Lock(wanted, keys) => participant::lock(tx, wanted, &keys).await,
+        Request::Lock(wanted, reads) => participant::lock(tx, wanted, reads).await,
+        Request::Peek(name) => participant::peek(tx, &name).await,
         Request::Get(held, name) => participant::get(tx, held, &name).await,
         Request::Scan(held, range) => participant::scan(tx, held, range).await,
         Request::Renew(txn) => participant::renew(&mut tx.state(), txn),

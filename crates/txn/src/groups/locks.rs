@@ -11,9 +11,11 @@ use crate::slots::{SLOTS, Slots};
 
 /// A lock that is not prepared ends when its coordinator has been silent for so long, in milliseconds.
 pub(super) const LAPSE_MS: u64 = 2_000;
-/// A request waits for so long at most. Then its coordinator releases all that it has, so that one dead group stops no
+/// A request waits for so long at first. Then its coordinator releases all that it has, so that one dead group stops no
 /// other.
 pub(super) const PATIENCE_MS: u64 = 250;
+/// It waits twice as long each time: over slow links, others hold their locks for longer.
+pub(super) const PATIENCE_MS_MAX: u64 = LAPSE_MS / 2;
 /// In `Locks::holders`.
 const WRITER: u16 = u16::MAX;
 /// More requests are refused. Each is compared with all that wait.
@@ -121,7 +123,7 @@ impl Locks {
                 slots: slots.clone(),
                 began_ms,
                 arrival,
-                until_ms: now_ms + 2 * PATIENCE_MS,
+                until_ms: now_ms + PATIENCE_MS_MAX + PATIENCE_MS,
             });
         }
         obstacle

@@ -1,7 +1,9 @@
 //! Routing: which group has which slots, as far as a node knows, and so where a job goes. A map is only a hint. Groups
 //! never get slots back, so one that is out of date costs a redirect and no more.
 
+use crate::groups::directory::{Directory, Plan};
 use crate::groups::locks::Mode;
+use crate::groups::requests::Reads;
 use crate::groups::scope::Need;
 use crate::job::Job;
 use crate::language::Languages;
@@ -13,12 +15,13 @@ const MISSES_MAX: usize = 3;
 /// Names a group to the driver.
 pub type GroupNumber = u64;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Map {
     /// Each with its first slot, in order. The first has slot 0.
     groups: Vec<(u16, GroupNumber)>,
     /// Some group is being split.
     pub(super) is_changing: bool,
+    pub(super) directory: Directory,
 }
 
 /// What earlier attempts of a job have lacked.
@@ -47,7 +50,11 @@ impl Map {
             groups.first().is_some_and(|first| first.0 == 0),
             "every slot has a group"
         );
-        Self { groups, is_changing }
+        Self {
+            groups,
+            is_changing,
+            directory: Directory::new(),
+        }
     }
 
     #[inline]
@@ -70,11 +77,20 @@ impl Map {
     /// Cuts a pipeline where its group changes, and says how what is left is to run. The client's connection submits
     /// the rest when this is answered, so a pipeline takes effect in order.
     pub fn route(&self, languages: &Languages, job: &mut Job, needs: &Needs) -> Route {
-        let mut groups = needs.slots.iter().map(|slot| self.group_of(*slot));
+        let language = languages.find(job.language());
+        let plan = match language.filter(|language| language.plans() && self.groups.len() > 1) {
+            Some(language) => match self.directory.plan(language, job) {
+                Ok(plan) if needs.are_in(&plan) => plan,
+                // The coordinator fetches what the directory lacks.
+                _ => return Route::Transaction,
+            },
+            None => Plan::default(),
+        };
+        let mut groups = needs.slots.iter().chain(&plan.slots).map(|slot| self.group_of(*slot));
         let mut chosen = groups.next();
         let mut is_spread = needs.of_bucket.is_some() || groups.any(|group| Some(group) != chosen);
         let mut is_first = true;
-        let shorter = languages.find(job.language()).and_then(|language| {
+        let shorter = language.and_then(|language| {
             language.declare(job, &mut |keys| {
                 let mut groups = keys.iter().map(|key| self.group_of(slot_of(key))).peekable();
                 let group = chosen.or(groups.peek().copied());
@@ -111,14 +127,19 @@ impl Needs {
         true
     }
 
-    /// What a transaction locks that names these keys.
-    pub(super) fn locks(&self, job: &Job, keys: &[bytes::Bytes]) -> (Slots, Mode) {
+    /// False if the plan has missed a slot.
+    pub(super) fn are_in(&self, plan: &Plan) -> bool {
+        self.slots.iter().all(|slot| plan.slots.contains(slot))
+    }
+
+    /// What a transaction locks that reads these keys, and plans on these slots.
+    pub(super) fn locks(&self, job: &Job, reads: &Reads, planned: &[u16]) -> (Slots, Mode) {
         let mode = match self.of_bucket {
             _ if job.may_write() || self.writes => Mode::Exclusive,
             Some(Need::Survey) if !job.is_transaction() => Mode::Passing,
             _ => Mode::Shared,
         };
-        let named = keys.iter().map(|key| slot_of(key)).chain(self.slots.iter().copied());
+        let named = (reads.keys.iter().map(|key| slot_of(key))).chain(self.slots.iter().chain(planned).copied());
         let slots = match self.of_bucket {
             Some(_) => SlotRange::ALL.into(),
             None => Slots::from_iter(named),

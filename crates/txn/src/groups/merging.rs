@@ -11,7 +11,7 @@ use crate::feed::{Call, Mark, Position, Record, Records, Refusal, continued, enc
 use crate::groups::coordinator::{Coordinator, Verdict};
 use crate::groups::locks::Mode;
 use crate::groups::map::Map;
-use crate::groups::requests::{NUMBER_MAX, Reply, Request, are_shipped, is_shipped};
+use crate::groups::requests::{NUMBER_MAX, Reads, Reply, Request, are_shipped, is_shipped};
 use crate::groups::routine::{Link, Report, Routine, TIMEOUT_MS};
 use crate::job::{Job, Replies};
 use crate::mutants::{Mutant, active};
@@ -65,10 +65,13 @@ fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Attempt {
 }
 
 async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
-    let Some(granted) = coordinator.lock(&SlotRange::ALL.into(), Mode::Exclusive, &[]).await else {
+    let Some(granted) = coordinator
+        .lock(&SlotRange::ALL.into(), Mode::Exclusive, &Reads::default())
+        .await
+    else {
         return Ok(None);
     };
-    let (root, wall_ms) = (granted.root(0), coordinator.link.shared().moment.wall_ms);
+    let (root, wall_ms) = (granted.root(0), granted.wall_ms);
     let mut effects = granted.effects(&root, Vec::new(), Vec::new());
     effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
     if coordinator.commit(&granted, effects).await != Verdict::Committed {
@@ -172,13 +175,13 @@ async fn tails(link: &Link, after: u64, revision_min: u64) -> Result<Option<Tail
     Ok(Some(all))
 }
 
-/// Makes one entry of all that have one revision, with one date. Unrelated jobs of two groups may share it.
+/// Makes one entry of all that have one revision. Unrelated jobs of two groups may share it.
 fn merged(mut records: Vec<Record>) -> Option<Vec<Record>> {
     records.sort_by_key(|record| record.position.revision);
     for equal in records.chunk_by_mut(|a, b| a.position.revision == b.position.revision) {
-        let (wall_ms, count) = (equal.iter().map(|record| record.wall_ms).max()?, equal.len() as u32);
+        let count = equal.len() as u32;
         for (part, record) in (0..).zip(equal) {
-            (record.position.part, record.wall_ms) = (part, wall_ms);
+            record.position.part = part;
             if part + 1 < count {
                 record.payload = continued(&record.payload)?;
             }

@@ -7,25 +7,31 @@
 
 mod backups;
 mod coordinator;
+mod directory;
 mod effects;
 mod fuzzing;
 mod granted;
 mod group;
 mod handover;
+mod history;
 mod language;
 mod ledger;
 mod locks;
 mod map;
 mod merging;
 mod participant;
+#[cfg(test)]
+mod planted;
 mod recovery;
 mod requests;
 mod routine;
 mod scope;
 mod splitting;
 
+pub use directory::Plan;
 pub use fuzzing::take_untrusted;
 pub(crate) use group::{delete_leftovers, open};
+pub use history::Fork;
 pub use language::GROUP_LANGUAGE;
 pub(crate) use language::GroupLanguage;
 pub use map::{GroupNumber, Map, Needs, Route};

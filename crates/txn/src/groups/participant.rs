@@ -12,7 +12,7 @@ use crate::groups::granted::Grant;
 use crate::groups::ledger::{Decision, Entry};
 use crate::groups::locks::{Lock, Mode, TxnId, Wanted};
 use crate::groups::map::GroupNumber;
-use crate::groups::requests::{Held, Reply};
+use crate::groups::requests::{Held, Reads, Reply};
 use crate::limits::{KEY_BYTES_MAX, PIPELINE_BYTES};
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
@@ -21,18 +21,19 @@ use crate::slots::SLOTS;
 use crate::statistics::Statistics;
 use crate::tx::{State, Tx};
 
-pub(super) async fn lock(tx: &Tx, wanted: Wanted, keys: &[Bytes]) -> Reply {
+pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
     let drawn = tx.random();
     let ticket = match take_lock(&mut tx.state(), &wanted, drawn) {
         Ok(ticket) => ticket,
         Err(refusal) => return refusal,
     };
     let (mut heads, mut bytes) = (Vec::new(), 0);
-    for key in keys.iter().filter(|key| key.len() <= KEY_BYTES_MAX) {
+    let keys = reads.keys.iter().filter(|key| key.len() <= KEY_BYTES_MAX);
+    let of_keys = keys.map(|key| Bytes::copy_from_slice(&tx.state().root.head_name(key)));
+    for name in of_keys.chain(reads.names) {
         if bytes >= PIPELINE_BYTES {
             break;
         }
-        let name = Bytes::copy_from_slice(&tx.state().root.head_name(key));
         let record = tx.get(&name).await;
         bytes += name.len() + record.as_ref().map_or(0, Bytes::len);
         heads.push((name, record));
@@ -58,7 +59,9 @@ pub(super) async fn lock(tx: &Tx, wanted: Wanted, keys: &[Bytes]) -> Reply {
         flushes: state.root.flushes,
         flushes_swept: state.root.flushes_swept,
         expiry_held_until_ms: state.root.expiry_held_until_ms,
+        wall_ms: state.root.feed.wall_ms,
         is_full: state.moment.is_full,
+        is_behind: state.scope.group().is_some_and(|group| group.is_behind),
         is_unaligned: state.is_unaligned(),
         statistics,
         slots,
@@ -130,6 +133,11 @@ pub(super) async fn get(tx: &Tx, held: Held, name: &Name) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
     }
+    Reply::Record(tx.get(name).await)
+}
+
+pub(super) async fn peek(tx: &Tx, name: &Name) -> Reply {
+    tx.state().draft.is_provisional = true;
     Reply::Record(tx.get(name).await)
 }
 

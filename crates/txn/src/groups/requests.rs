@@ -16,7 +16,7 @@ use crate::job::{Job, JobWriter};
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Home, Name};
 use crate::page::{Page, Range};
-use crate::slots::{SLOTS, SlotRange};
+use crate::slots::{SLOTS, SlotRange, Slots, slot_of};
 
 /// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
 pub(super) const NUMBER_MAX: u64 = 1 << 61;
@@ -28,11 +28,20 @@ pub(crate) struct Held {
     pub ticket: u64,
 }
 
+/// What a job will read. It comes with the locks, which saves a round trip for each.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Reads {
+    pub keys: Vec<Bytes>,
+    pub names: Vec<Name>,
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[rustfmt::skip]
 pub(super) enum Request {
-    /// `Granted` with the heads of these keys, `Busy` or `Moved`.
-    Lock(Wanted, Vec<Bytes>),
+    /// `Granted`, `Busy` or `Moved`.
+    Lock(Wanted, Reads),
+    /// The `Record` of a name that all groups have, for the directory.
+    Peek(Name),
     /// `Record` or `Lost`.
     Get(Held, Name),
     /// `Page` or `Lost`.
@@ -104,6 +113,21 @@ pub(super) enum Reply {
     Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
 }
 
+impl Reads {
+    /// The share of a group. The home gives the records that all groups have.
+    pub(super) fn within(&self, slots: &Slots, is_home: bool) -> Self {
+        let has_key = |key: &&Bytes| slots.around(slot_of(key)).is_some();
+        let has_name = |name: &&Name| match names::home_of(name) {
+            Home::Slot(slot) => slots.around(slot).is_some(),
+            Home::Everywhere | Home::Group => is_home,
+        };
+        Self {
+            keys: self.keys.iter().filter(has_key).cloned().collect(),
+            names: self.names.iter().filter(has_name).cloned().collect(),
+        }
+    }
+}
+
 impl Request {
     pub(super) fn job(&self) -> Job {
         let mut writer = JobWriter::new(GROUP_LANGUAGE);
@@ -129,8 +153,8 @@ impl Request {
 
     fn is_sound(&self) -> bool {
         match self {
-            Self::Lock(wanted, _) => wanted.slots.is_sound(),
-            Self::Get(_, name) => names::is_name(name),
+            Self::Lock(wanted, reads) => wanted.slots.is_sound() && reads.names.iter().all(|it| names::is_name(it)),
+            Self::Get(_, name) | Self::Peek(name) => names::is_name(name),
             Self::Scan(_, range) => {
                 is_bound(&range.start)
                     && is_bound(&range.end)

@@ -9,6 +9,7 @@ use crate::groups::granted::Granted;
 use crate::groups::group::Group;
 use crate::groups::locks::Mode;
 use crate::groups::requests::{decode, encode};
+use crate::job::Job;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Home, Name};
 use crate::page::Range;
@@ -147,7 +148,7 @@ impl State {
         }
     }
 
-    /// Ends a range of heads where the job's slots end. Answers that name, if the range went further.
+    /// Ends a range that spans several slots where the job's slots end. Answers that name, if the range went further.
     pub(crate) fn cut_to_reach(&mut self, range: &mut Range) -> Option<Name> {
         if !self.root.is_split || self.draft.is_unchecked {
             return None;
@@ -156,25 +157,27 @@ impl State {
             self.check_read(&range.start);
             return None;
         };
-        let (is_of_heads, obstacle) = (
-            names::is_head(&range.start),
-            self.scope.obstacle_at(first, Mode::Shared),
-        );
+        let (is_of_heads, is_of_keys) = (names::is_head(&range.start), names::generation_of(&range.start) > 0);
+        let is_by_place = is_of_heads || !(is_of_keys || range.start.starts_with(b"\0\0L"));
+        let goes_beyond = |slot: u16| slot < SLOTS && names::at_slot(&range.start, slot) < range.end;
+        let is_wide = is_by_place && goes_beyond(first + 1);
         // A long walk would always meet some lock, unless it queues for them all.
         let is_walk = is_of_heads && std::mem::replace(&mut self.draft.has_scanned_heads, true);
-        if !self.note_obstacle(obstacle.map(|other| if is_walk { Obstacle::Needs(Need::Bucket) } else { other })) {
+        let obstacle = self.scope.obstacle_at(first, Mode::Shared).map(|other| match other {
+            _ if is_walk => Obstacle::Needs(Need::Bucket),
+            _ if is_wide && !is_of_heads => Obstacle::Needs(Need::Survey),
+            other => other,
+        });
+        if !self.note_obstacle(obstacle) || !is_wide {
             return None;
         }
         let end = match &self.scope {
-            Scope::Group(group) if is_of_heads => group.locks.first_barred(first, group.slots().end),
-            Scope::Transaction(granted) if is_of_heads => granted.grant_of(first)?.slots.around(first)?.end,
-            _ => SLOTS,
+            Scope::Group(group) => group.locks.first_barred(first, group.slots().end),
+            Scope::Transaction(granted) => granted.grant_of(first)?.slots.around(first)?.end,
+            Scope::Whole => SLOTS,
         };
-        let generation = names::generation_of(&range.start);
-        let bound = (end < SLOTS).then(|| names::heads_from(generation, names::place_in(end, 0)).0);
-        let bound = bound.filter(|bound| *bound < range.end)?;
-        range.end = bound.clone();
-        Some(bound)
+        range.end = goes_beyond(end).then(|| names::at_slot(&range.start, end))?;
+        Some(range.end.clone())
     }
 }
 
@@ -203,12 +206,55 @@ impl Tx {
     /// False if the expiry sweep must leave this record and its key alone for now: its slot is locked, or has left.
     pub fn may_clean(&self, name: &[u8]) -> bool {
         let state = self.state();
-        match (state.root.is_split.then(|| names::home_of(name)), state.scope.group()) {
-            (Some(Home::Slot(slot)), Some(group)) => {
-                let is_free = !group.locks.bars(slot, Mode::Exclusive) || active(Mutant::SweepPassesLock);
-                is_free && group.slots().contains(slot)
-            }
-            _ => true,
+        let Some(group) = state.scope.group() else { return true };
+        let (slot, mode) = match names::home_of(name) {
+            Home::Slot(slot) => (slot, Mode::Exclusive),
+            // A transaction that writes it has locked the last slot, and so has a split that copies it.
+            Home::Everywhere => (group.slots().end - 1, Mode::Shared),
+            Home::Group => return true,
+        };
+        group.slots().contains(slot) && (!group.locks.bars(slot, mode) || active(Mutant::SweepPassesLock))
+    }
+
+    /// True if the job can read and write records in this slot without ending.
+    pub fn can_reach(&self, slot: u16) -> bool {
+        self.state().scope.obstacle_at(slot, Mode::Exclusive).is_none()
+    }
+
+    /// The group's slots, or the first range that the transaction has locked.
+    pub fn slots(&self) -> SlotRange {
+        match &self.state().scope {
+            Scope::Whole => SlotRange::ALL,
+            Scope::Group(group) => group.slots(),
+            Scope::Transaction(granted) => granted.grants[0].1.slots.ranges()[0],
+        }
+    }
+
+    /// The time of the group that has this slot. A transaction runs in the latest of its groups' times.
+    pub fn time_ms_at(&self, slot: u16) -> u64 {
+        let state = self.state();
+        let grant = state.scope.granted().and_then(|granted| granted.grant_of(slot));
+        grant.map_or(state.moment.time_ms, |grant| grant.time_ms)
+    }
+
+    /// For the sweep: see [`Done::jobs`](crate::Done::jobs).
+    pub fn run_apart(&self, job: Job) {
+        self.state().draft.jobs.push(job);
+    }
+
+    /// The group's sweep does not keep up with its writers.
+    pub fn set_behind(&self, is_behind: bool) {
+        if let Some(group) = self.state().scope.group_mut() {
+            group.is_behind = is_behind;
+        }
+    }
+
+    /// True if the sweep of one of the job's groups has said so.
+    pub fn is_behind(&self) -> bool {
+        match &self.state().scope {
+            Scope::Whole => false,
+            Scope::Group(group) => group.is_behind,
+            Scope::Transaction(granted) => granted.grants.iter().any(|(_, grant)| grant.is_behind),
         }
     }
 

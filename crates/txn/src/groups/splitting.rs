@@ -9,7 +9,7 @@ use crate::groups::granted::Granted;
 use crate::groups::handover::Handover;
 use crate::groups::locks::Mode;
 use crate::groups::map::{GroupNumber, Map};
-use crate::groups::requests::{Held, Reply, Request};
+use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::{Link, Report, Routine};
 use crate::mutants::{Mutant, active};
 use crate::names::Name;
@@ -118,7 +118,10 @@ impl Copy<'_> {
             if active(Mutant::SplitIgnoresLocks) {
                 return self.hand(Held::default()).await;
             }
-            let Some(granted) = coordinator.lock(&slots.into(), Mode::Exclusive, &[]).await else {
+            let Some(granted) = coordinator
+                .lock(&slots.into(), Mode::Exclusive, &Reads::default())
+                .await
+            else {
                 continue;
             };
             let handover = self.finish(&mut coordinator, &granted).await;

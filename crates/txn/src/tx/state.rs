@@ -12,6 +12,7 @@ use crate::eviction::Uses;
 use crate::feed::Fed;
 use crate::groups::{Obstacle, Scope};
 use crate::head::Head;
+use crate::job::Job;
 use crate::limits::ITEM_BYTES;
 use crate::names::{self, Name};
 use crate::root::Root;
@@ -32,6 +33,7 @@ pub(crate) struct State {
     pub sweep: Progress,
     pub expiring: Option<Expiring>,
     pub count: Option<Count>,
+    pub estimated_bytes: u64,
     pub uses: Uses,
     pub changed: Option<Changed>,
     /// The topic that the sweep trims next, and when it has begun to rest, or 0.
@@ -89,6 +91,7 @@ pub(crate) struct Draft {
     pub wakes_all: bool,
     /// Signals that stand for no key.
     pub plain_signals: Vec<Bytes>,
+    pub jobs: Vec<Job>,
 }
 
 pub(crate) struct Savepoint {

@@ -166,3 +166,27 @@ fn writes_during_a_snapshot_transfer_outlast_the_loss_of_the_leader() {
     cluster.disks.get_mut(&copying).expect("a disk").unreadable.clear();
     cluster.until_equal(copying, down);
 }
+
+#[test]
+fn a_member_that_has_missed_much_copies_only_what_has_changed() {
+    let (mut cluster, [leader, behind, _]) = Cluster::counting();
+    for id in cluster.names.clone() {
+        let old = cluster.nodes[&leader].ring().cluster().member(id).expect("a member");
+        let member = torc_core::cluster::Member {
+            features: torc_core::base::features::ALL,
+            ..old.clone()
+        };
+        cluster.decide(|expected| torc_core::cluster::Command::Describe { expected, id, member });
+    }
+    cluster.limit_groups();
+    for number in 0..100 {
+        (cluster.call(leader, &format!("SET old{number} {number:0VALUE_BYTES$}"))).expect("it is stored");
+    }
+    cluster.until_equal(behind, leader);
+    cluster.cut(behind);
+    cluster.flood(leader, &[STRONG], 30, HELD_MAX);
+    cluster.bring_back(behind);
+    cluster.until_equal(behind, leader);
+    let copied = cluster.nodes[&behind].stats().copied_bytes as usize;
+    assert!((7 * VALUE_BYTES..8 * VALUE_BYTES).contains(&copied), "{copied}");
+}

@@ -36,7 +36,7 @@ fn money_moves_during_backups_and_the_restored_sum_holds() {
     let target = Target::new();
     let cluster = target.cluster(3, "");
     fill(&cluster[0], 0..3_000, 0);
-    move_money_and_restore(&cluster, |between| format!("latest --until {between}"));
+    move_money_and_restore(&cluster);
 }
 
 #[test]
@@ -54,19 +54,15 @@ fn so_it_does_while_the_bucket_is_split() {
         redis.call(line);
     }
     run(&cluster, "bucket set strong --groups 4");
-    move_money_and_restore(&cluster, |between| {
-        let line = format!("restore latest --until {between} --bucket strong --as other --yes");
-        assert_has(&refused(&cluster, &line), "comes back only as of a backup");
-        "latest".into()
-    });
+    move_money_and_restore(&cluster);
     redis.call("TORC.USE bank2");
     assert_eq!(redis.call("DBSIZE"), Reply::Integer(ACCOUNTS as i64 + 1));
     assert!((8_000..=9_000).contains(&redis.call("TTL lease").text().parse().expect("seconds")));
     assert_eq!(run(&cluster, "bucket show bank2")["groups"], 4);
 }
 
-/// Restores two backups, and what `middle` names for a moment between them.
-fn move_money_and_restore(cluster: &Cluster, middle: impl FnOnce(&str) -> String) {
+/// Restores two backups, and a moment between them.
+fn move_money_and_restore(cluster: &Cluster) {
     let mut redis = cluster[1].database(1);
     let opened = redis.call(&format!(
         "MSET{}",
@@ -99,7 +95,10 @@ fn move_money_and_restore(cluster: &Cluster, middle: impl FnOnce(&str) -> String
         )
     });
     let mut states = Vec::new();
-    for (at, what) in [&ids[0], &middle(&between), &ids[1]].into_iter().enumerate() {
+    for (at, what) in [&ids[0], &format!("latest --until {between}"), &ids[1]]
+        .into_iter()
+        .enumerate()
+    {
         run(cluster, &format!("restore {what} --bucket strong --as bank{at} --yes"));
         states.push(balances(&cluster[2], &format!("bank{at}")));
         assert_eq!(states[at].iter().sum::<i64>(), 100 * ACCOUNTS as i64, "{what}");
@@ -112,8 +111,22 @@ fn move_money_and_restore(cluster: &Cluster, middle: impl FnOnce(&str) -> String
 
 #[test]
 fn a_flush_and_a_deleted_table_are_undone_with_until() {
+    undo_with_until(|_| {});
+}
+
+#[test]
+fn so_they_are_in_split_buckets() {
+    undo_with_until(|cluster| {
+        cluster.split_strong(4);
+        run(cluster, "bucket set ddb. --groups 4");
+        run(cluster, "cluster wait --timeout 60");
+    });
+}
+
+fn undo_with_until(prepare: impl FnOnce(&Cluster)) {
     let target = Target::new();
     let cluster = target.cluster(3, "");
+    prepare(&cluster);
     let (node, mut redis) = (&cluster[1], cluster[0].database(1));
     fill(node, 0..500, 0);
     create_orders(node);
@@ -137,7 +150,7 @@ fn a_flush_and_a_deleted_table_are_undone_with_until() {
         &cluster,
         &format!("restore latest --bucket ddb.Orders --as ddb.Then --until {until} --yes"),
     );
-    assert_eq!(orders(node, "Then"), ["a", "b"]);
+    eventually("the index has both", SOON, || orders(node, "Then") == ["a", "b"]);
     back_up(&cluster);
     let revision = node.json("/v1/keys/strong")["revision"].take();
     run(
@@ -157,10 +170,11 @@ fn a_flush_and_a_deleted_table_are_undone_with_until() {
         &format!("restore latest --bucket ddb.Orders --until {until} --yes"),
     );
     put_order(node, "c");
-    assert_eq!(orders(node, "Orders"), ["a", "b", "c"]);
+    eventually("the index has all", SOON, || orders(node, "Orders") == ["a", "b", "c"]);
 
     let plan = json!({ "backup": "latest", "bucket": "ddb.Then", "replace": true });
-    assert_ne!(node.at_socket("POST", "/v1/restore/plan", &plan).json()["bytes"], 0);
+    let plan = node.ask("POST", "/v1/restore/plan", &[], plan.to_string().as_bytes());
+    assert_ne!(plan.expect(200).json()["bytes"], 0);
     let protection = json!({ "TableName": "Then", "DeletionProtectionEnabled": true });
     dynamodb(node, "UpdateTable", &protection);
     for (flags, cause) in [
@@ -188,4 +202,32 @@ fn a_flush_and_a_deleted_table_are_undone_with_until() {
     ] {
         assert_has(&refused(&cluster, &format!("restore latest {flags} --yes")), cause);
     }
+}
+
+/// Such a transaction once took no revision unless a stream did, and lay at the mark before it.
+#[test]
+fn a_later_backup_has_the_transactions_of_a_split_pool() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    let node = &cluster[0];
+    run(&cluster, "bucket set ddb. --groups 4");
+    run(&cluster, "cluster wait --timeout 60");
+    create_orders(node);
+    let stream = json!({ "TableName": "Orders", "StreamSpecification": { "StreamEnabled": false } });
+    dynamodb(node, "UpdateTable", &stream);
+    back_up(&cluster);
+    let ids = Vec::from_iter((10..35).map(|id| id.to_string()));
+    let put = |id: &String| json!({ "PutRequest": { "Item": { "id": { "S": id }, "shop": { "S": id } } } });
+    let batch = json!({ "RequestItems": { "Orders": Vec::from_iter(ids.iter().map(put)) } });
+    dynamodb(node, "BatchWriteItem", &batch);
+    let id = back_up(&cluster);
+
+    let new = target.cluster(1, "");
+    run(&new, &format!("restore {id} --bucket ddb. --yes"));
+    eventually("a whole pool has them all", SOON, || orders(&new[0], "Orders") == ids);
+    let table = dynamodb(&new[0], "DescribeTable", &json!({ "TableName": "Orders" }))["Table"].take();
+    assert_eq!(
+        [&table["ItemCount"], &table["GlobalSecondaryIndexes"][0]["ItemCount"]],
+        [25, 25]
+    );
 }

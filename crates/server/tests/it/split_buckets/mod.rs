@@ -3,6 +3,7 @@
 mod commands;
 mod growth;
 mod stored;
+mod tables;
 
 use std::time::Duration;
 

@@ -69,6 +69,16 @@ fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
                     .all(|line| redis.call(line).text().len() > 6)
             );
         }
+        run(&cluster, "restore latest --bucket ddb.Orders --as ddb.Restored --yes");
+        for (table, index) in ["Orders", "Restored"]
+            .into_iter()
+            .flat_map(|it| [(it, None), (it, Some("by-shop"))])
+        {
+            eventually("it has all items", SOON, || {
+                tables::count(&cluster[0], table, index) == 50
+            });
+        }
+        assert_eq!(tables::streamed(&cluster[0]).concat().len(), 50);
     }
 }
 
@@ -85,7 +95,12 @@ fn store_a_split_bucket() {
         .for_each(|line| assert!(!matches!(redis.call(line), Reply::Error(_)), "{line}"));
     run(&cluster, "bucket set strong --groups 4");
     cluster.await_groups(|count| count == 4);
+    tables::create(&cluster[0]);
+    tables::put(&cluster[0], 0, 1);
+    run(&cluster, "bucket set ddb. --groups 2");
+    run(&cluster, "cluster wait --timeout 60");
     run(&cluster, "backup now");
+    tables::put(&cluster[0], 1, 1);
     redis.insist(&[b"RPUSH", b"list", &[b'x'; 5_000]]);
     run(&cluster, "backup now");
     cluster.stop_all();

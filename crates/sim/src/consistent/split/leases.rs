@@ -50,9 +50,9 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], is_calm: bool) -> Result<()
         }
         let explains = |holder: &Use<'_>| {
             let until_us = holder.call.ended_us + holder.ttl_us + LATE_US_MAX;
-            holder.call.number != later.call.number && (holder.call.began_us..until_us).contains(&later.call.began_us)
-                || (later.call.began_us..=later.call.ended_us).contains(&holder.call.began_us)
-                    && holder.call.number != later.call.number
+            let is_held = (holder.call.began_us..until_us).contains(&later.call.began_us)
+                || (later.call.began_us..=later.call.ended_us).contains(&holder.call.began_us);
+            is_held && holder.call.number != later.call.number
         };
         let are_all_known = calls.iter().all(|call| call.fate != Fate::Unknown);
         if is_calm && are_all_known && !is_free && !holders().any(explains) {

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
 use torc_txn::names::{Home, home_of};
+use torc_txn::slots::SlotRange;
 
 pub(super) use self::clients::Clients;
 pub(crate) use self::language::Lists;
@@ -24,7 +25,7 @@ use crate::consistent::workload::Workload;
 use crate::consistent::{Run, views};
 use crate::world::World;
 
-/// All seeds from this one up simulate a split bucket.
+/// All seeds from this one up to those about a split pool simulate a split bucket.
 pub const SEEDS_FROM: u64 = 6_000_000_000;
 
 impl Workload for Clients {
@@ -109,16 +110,21 @@ impl Run<Clients> {
             fate => Violation::new("rest", format!("host {host} does not serve: {fate:?}")),
         }
     }
+}
 
+impl<W: Workload> Run<W> {
     /// At rest no split is under way and nothing is locked. A group has no ledger, and only the records of its slots.
-    fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
+    pub(super) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
         let cluster = self.world.ring.cluster();
         let mut all = hosts.iter().flat_map(|host| views(*host, &self.world));
         if let Some(view) = all.find(|view| view.is_filling || view.locks > 0) {
             return Violation::new("rest", format!("{view:?} is still being split, or has locks"));
         }
         for members in self.groups() {
-            let slots = cluster.slot_group(members.group()).expect("no group goes").slots;
+            // The pool may have stayed whole.
+            let slots = cluster
+                .slot_group(members.group())
+                .map_or(SlotRange::ALL, |group| group.slots);
             let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
             let mut names = members.records.records.keys();
             if let Some(name) = names.find(|name| name.starts_with(b"\0\0B") || is_foreign(name)) {

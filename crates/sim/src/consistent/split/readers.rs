@@ -52,6 +52,8 @@ struct Backup {
     began_us: u64,
     revision: u64,
     heads: BTreeMap<Bytes, Head>,
+    /// The date of each append in its feed, by the list's key and length.
+    dates: BTreeMap<(Bytes, usize), u64>,
 }
 
 impl Copy {
@@ -80,8 +82,21 @@ impl Copy {
             began_us,
             revision,
             heads: heads.filter(|(key, _)| key.starts_with(b"{")).collect(),
+            dates: self.feed.iter().flat_map(dates_in).collect(),
         }
     }
+}
+
+fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
+    let mut loader = Loader::new(Mark::default(), None);
+    loader.push_feed(record).expect("the feed can be read");
+    let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
+    let lists = writes
+        .into_iter()
+        .filter(|(name, _)| name.starts_with(b"\0\x01H") && name.ends_with(b"}"));
+    let dated =
+        |(name, head): feed::Write| Some(((name.slice(8..), length_in(&Head::decode(&head?)?)), record.wall_ms));
+    lists.filter_map(dated).collect()
 }
 
 impl Readers {
@@ -218,6 +233,11 @@ impl Readers {
 
 impl Backup {
     fn check(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
+        // A restore to a date takes the changes up to it, so none may be older than what it depends on.
+        let mut pairs = self.dates.iter().zip(self.dates.iter().skip(1));
+        if let Some(pair) = pairs.find(|(one, next)| one.0.0 == next.0.0 && one.1 > next.1) {
+            return Violation::new("backup", format!("the dates of a list fall: {pair:?}"));
+        }
         let mut due = BTreeMap::new();
         for (list, entries) in (0..).zip(versions) {
             let (key, length) = (

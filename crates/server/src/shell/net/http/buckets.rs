@@ -31,8 +31,8 @@ struct Inventory {
 struct Entry {
     name: String,
     mode: BucketMode,
-    items: u64,
-    bytes: u64,
+    items: Option<u64>,
+    bytes: Option<u64>,
 }
 
 pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpReply {
@@ -103,8 +103,8 @@ async fn tables(
     let view = |entry: Entry| BucketView {
         name: entry.name,
         mode: entry.mode,
-        items: Some(entry.items),
-        bytes: Some(entry.bytes),
+        items: entry.items,
+        bytes: entry.bytes,
         value_bytes_max: ITEM_BYTES_MAX as u32,
         ..pool.clone()
     };

@@ -1,0 +1,162 @@
+//! DynamoDB's tables are split by their size, and their indexes and streams go on.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::harness::Node;
+
+const BATCHES: usize = 40;
+
+pub(super) fn ask(node: &Node, operation: &str, request: Value) -> Value {
+    let target = format!("/v1/dynamodb/{operation}");
+    let answer = node.ask("POST", &target, &[], request.to_string().as_bytes());
+    answer.expect(200).json()
+}
+
+fn key(name: &str) -> Value {
+    json!([{ "AttributeName": name, "KeyType": "HASH" }])
+}
+
+fn index_on(name: &str) -> Value {
+    let projection = json!({ "ProjectionType": "KEYS_ONLY" });
+    json!({ "IndexName": format!("by-{name}"), "KeySchema": key(name), "Projection": projection })
+}
+
+fn definitions(names: &[&str]) -> Value {
+    (names
+        .iter()
+        .map(|name| json!({ "AttributeName": name, "AttributeType": "S" })))
+    .collect()
+}
+
+/// `Orders`, with an index on `shop` and a stream.
+pub(super) fn create(node: &Node) {
+    let table = json!({
+        "TableName": "Orders",
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": definitions(&["id", "shop"]),
+        "KeySchema": key("id"),
+        "GlobalSecondaryIndexes": [index_on("shop")],
+        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
+    });
+    ask(node, "CreateTable", table);
+}
+
+/// Puts the 25 items of a batch, with a note of this length.
+pub(super) fn put(node: &Node, batch: usize, note: usize) {
+    let item = |id: usize| {
+        let [id, shop, town, note] = [
+            id.to_string(),
+            (id % 7).to_string(),
+            (id % 50).to_string(),
+            "x".repeat(note),
+        ];
+        json!({ "id": { "S": id }, "shop": { "S": shop }, "town": { "S": town }, "note": { "S": note } })
+    };
+    let puts = Vec::from_iter((25 * batch..25 * (batch + 1)).map(|id| json!({ "PutRequest": { "Item": item(id) } })));
+    let answer = ask(node, "BatchWriteItem", json!({ "RequestItems": { "Orders": puts } }));
+    assert_eq!(answer["UnprocessedItems"], json!({}));
+}
+
+pub(super) fn count(node: &Node, table: &str, index: Option<&str>) -> u64 {
+    let (mut count, mut after) = (0, Value::Null);
+    loop {
+        let scan = json!({ "TableName": table, "IndexName": index, "Select": "COUNT", "ExclusiveStartKey": after });
+        let mut page = ask(node, "Scan", scan);
+        (count, after) = (
+            count + page["Count"].as_u64().expect("a count"),
+            page["LastEvaluatedKey"].take(),
+        );
+        if after.is_null() {
+            return count;
+        }
+    }
+}
+
+fn describe(node: &Node) -> Value {
+    ask(node, "DescribeTable", json!({ "TableName": "Orders" }))["Table"].take()
+}
+
+/// The keys of the stream's records, shard by shard.
+pub(super) fn streamed(node: &Node) -> Vec<Vec<String>> {
+    let arn = describe(node)["LatestStreamArn"].take();
+    let shards = ask(node, "DescribeStream", json!({ "StreamArn": arn }))["StreamDescription"]["Shards"].take();
+    let read = |shard: &Value| {
+        let start = json!({ "StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON" });
+        let (mut iterator, mut keys) = (ask(node, "GetShardIterator", start)["ShardIterator"].take(), Vec::new());
+        loop {
+            let mut page = ask(node, "GetRecords", json!({ "ShardIterator": iterator }));
+            iterator = page["NextShardIterator"].take();
+            let records = page["Records"].as_array().expect("records");
+            keys.extend(records.iter().map(|record| record["dynamodb"]["Keys"].to_string()));
+            if records.is_empty() || iterator.is_null() {
+                let is_closed = shard["SequenceNumberRange"].get("EndingSequenceNumber").is_some();
+                assert_eq!(iterator.is_null(), is_closed, "{shard}");
+                return keys;
+            }
+        }
+    };
+    shards.as_array().expect("shards").iter().map(read).collect()
+}
+
+#[test]
+fn tables_split_by_their_size_with_their_indexes_and_streams() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 3,
+        top: "partitions = 32\ngroup_bytes_max = \"4MiB\"",
+        ..Settings::default()
+    });
+    let (node, items) = (&cluster[0], 25 * BATCHES as u64);
+    let groups = || run(&cluster, "bucket show ddb.").matches("slots ").count();
+    create(node);
+    for batch in 0..BATCHES {
+        put(&cluster[batch % 3], batch, 1_000);
+        if batch == BATCHES / 2 {
+            eventually("the pool is split", SOON, || groups() > 1);
+            run(&cluster, "cluster wait --timeout 60");
+        }
+    }
+    let update = json!({
+        "TableName": "Orders",
+        "AttributeDefinitions": definitions(&["town"]),
+        "GlobalSecondaryIndexUpdates": [{ "Create": index_on("town") }],
+    });
+    ask(node, "UpdateTable", update);
+    eventually("the indexes are complete", SOON, || {
+        let indexes = describe(node)["GlobalSecondaryIndexes"].take();
+        (0..2).all(|at| indexes[at]["IndexStatus"] == "ACTIVE" && indexes[at]["ItemCount"] == items)
+    });
+    let counts = [None, Some("by-shop"), Some("by-town")].map(|index| count(&cluster[1], "Orders", index));
+    assert_eq!((counts, &describe(node)["ItemCount"]), ([items; 3], &json!(items)));
+    let query = json!({
+        "TableName": "Orders",
+        "IndexName": "by-town",
+        "KeyConditionExpression": "town = :town",
+        "ExpressionAttributeValues": { ":town": { "S": "7" } },
+    });
+    assert_eq!(ask(&cluster[2], "Query", query)["Count"], items / 50);
+
+    eventually("the splits are over", SOON, || groups() >= 4);
+    run(&cluster, "cluster wait --timeout 60");
+    let shards = streamed(&cluster[2]);
+    let keys = shards.concat();
+    assert_eq!([keys.len(), BTreeSet::from_iter(&keys).len()], [items as usize; 2]);
+    assert!(
+        shards.iter().filter(|keys| !keys.is_empty()).count() >= 3,
+        "{} shards",
+        shards.len()
+    );
+
+    ask(node, "DeleteTable", json!({ "TableName": "Orders" }));
+    eventually("all groups are empty", SOON, || {
+        let sizes = (0..3).flat_map(|at| {
+            cluster[at].json("/v1/status")["groups"]
+                .as_array()
+                .expect("groups")
+                .clone()
+        });
+        sizes.filter_map(|group| group["bytes"].as_u64()).sum::<u64>() == 0
+    });
+}

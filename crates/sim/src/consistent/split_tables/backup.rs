@@ -1,0 +1,48 @@
+//! The feed is turned on while the pool is empty. In the end it is read as by a later backup, and must give the records
+//! of all tables.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torc_txn::feed::{Copied, Copier, Loader, Mark, writes_in};
+
+use super::Clients;
+use crate::checkers::Violation;
+use crate::consistent::Run;
+
+/// Longer than any run.
+pub(super) const KEPT_MS: u64 = 3_600_000;
+
+impl Run<Clients> {
+    pub(super) fn check_backup(&mut self, host: usize) -> Result<(), Violation> {
+        let Some(first) = self.clients.first_mark else {
+            return Ok(());
+        };
+        let (mut copier, mut loader) = (Copier::after(first, KEPT_MS), Loader::new(Mark::default(), None));
+        loop {
+            let copied = copier.on_replies(&self.call(host, copier.job(), "feed".into())?);
+            let copied =
+                copied.or_else(|refusal| Violation::new("rest", format!("the feed is refused: {refusal:?}")))?;
+            if let Copied::Feed(records, mark) = copied {
+                (records.iter()).for_each(|record| loader.push_feed(record).expect("the feed can be read"));
+                if mark.is_some() {
+                    break;
+                }
+            }
+        }
+        let is_of_table = |name: &[u8]| name[..2] > [0, 1][..];
+        let mut restored =
+            BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("they are sound"));
+        restored.retain(|name, record| is_of_table(name) && record.is_some());
+        let all = self.groups().flat_map(|members| &members.records.records);
+        // Every group has a table's settings.
+        for (name, record) in BTreeSet::from_iter(all.filter(|(name, _)| is_of_table(name))) {
+            if restored.remove(name).flatten().as_ref() != Some(record) {
+                return Violation::new("backup", format!("it lacks the last write of {name:?}"));
+            }
+        }
+        match restored.first_key_value() {
+            Some((name, _)) => Violation::new("backup", format!("it lacks the deletion of {name:?}")),
+            None => Ok(()),
+        }
+    }
+}

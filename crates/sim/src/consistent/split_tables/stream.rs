@@ -1,0 +1,69 @@
+//! Reads a stream as a client does that minds the order of shards: a child only once its parent has ended. Every record
+//! must continue the last one of its item, and together they give the table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::requests::key_of;
+use super::{Clients, Items};
+use crate::checkers::Violation;
+use crate::consistent::Run;
+
+impl Run<Clients> {
+    pub(super) fn check_stream(&mut self, host: usize, arn: &Value, items: &Items) -> Result<(), Violation> {
+        let described = self.ask(host, "DescribeStream", json!({"StreamArn": arn}))?;
+        let shards = described["StreamDescription"]["Shards"]
+            .as_array()
+            .expect("it has shards");
+        let (mut replayed, mut ended, mut numbers) = (Items::new(), BTreeSet::new(), BTreeMap::new());
+        for shard in shards {
+            if shard["ParentShardId"]
+                .as_str()
+                .is_some_and(|parent| !ended.contains(parent))
+            {
+                return Violation::new("stream", format!("the parent of {shard} has not ended"));
+            }
+            let start = json!({"StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"});
+            let mut iterator = self.ask(host, "GetShardIterator", start)?["ShardIterator"].take();
+            let is_closed = shard["SequenceNumberRange"].get("EndingSequenceNumber").is_some();
+            while !iterator.is_null() {
+                let mut page = self.ask(host, "GetRecords", json!({"ShardIterator": iterator, "Limit": 40}))?;
+                // An iterator expires if the clocks of two nodes are far apart.
+                if !page["Records"].is_array() {
+                    return Violation::new("rest", format!("GetRecords gets {page}"));
+                }
+                let is_at_end = page["NextShardIterator"].as_str().map(position) == iterator.as_str().map(position);
+                iterator = page["NextShardIterator"].take();
+                for change in page["Records"]
+                    .as_array()
+                    .expect("a page")
+                    .iter()
+                    .map(|it| &it["dynamodb"])
+                {
+                    let (key, number) = (key_of(&change["Keys"]), change["SequenceNumber"].to_string());
+                    let is_later = numbers.insert(key, number.clone()).is_none_or(|last| last < number);
+                    if replayed.remove(&key).as_ref() != change.get("OldImage") || !is_later {
+                        return Violation::new("stream", format!("{change} does not follow its item's last record"));
+                    }
+                    replayed.extend(change.get("NewImage").map(|item| (key, item.clone())));
+                }
+                if is_at_end && is_closed {
+                    return Violation::new("stream", format!("{shard} is closed, and does not end"));
+                } else if is_at_end {
+                    break;
+                }
+            }
+            ended.extend(shard["ShardId"].as_str().filter(|_| iterator.is_null()));
+        }
+        if replayed != *items {
+            return Violation::new("stream", format!("it gives {replayed:?} for {items:?}"));
+        }
+        Ok(())
+    }
+}
+
+/// An iterator without the time at which it was issued.
+fn position(iterator: &str) -> &str {
+    iterator.rsplit_once('|').expect("it has parts").0
+}

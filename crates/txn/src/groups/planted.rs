@@ -1,0 +1,200 @@
+//! Rules that matter only in a rare order of events. Each test stages one, and must fail with its planted bug.
+
+use std::panic::catch_unwind;
+use std::rc::Rc;
+
+use crate::groups::effects::Effects;
+use crate::groups::fuzzing::{group, reply_to};
+use crate::groups::handover::Piece;
+use crate::groups::locks::{Mode, Wanted};
+use crate::groups::requests::{Held, Reads, Reply, Request};
+use crate::groups::{Map, Needs, Report, Routine};
+use crate::mutants::{ACTIVE, Mutant};
+use crate::slots::SlotRange;
+use crate::{CallId, Ending, Error, Job, JobWriter, Language, LanguageId, Languages, Memory, Name, Result, Tx, names};
+
+/// A job writes a record that all groups have, or else counts the keys.
+struct OfBucket;
+
+impl Language for OfBucket {
+    const ID: LanguageId = LanguageId(9);
+
+    fn check(&self, job: Job) -> Option<Job> {
+        Some(job)
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
+        if job.may_write() {
+            tx.put(names::lasting(b's', b""), "script".into());
+        } else {
+            tx.need_bucket()?;
+        }
+        tx.reply(|out, _| {
+            out.push(1);
+            true
+        })
+    }
+
+    fn refuse(&self, _: Error, _: &mut Vec<u8>) {}
+}
+
+fn job(may_write: bool) -> Job {
+    let mut writer = JobWriter::new(OfBucket::ID);
+    if may_write {
+        writer.set_may_write();
+    }
+    writer.out().push(0);
+    writer.finish()
+}
+
+fn ask(group: &mut Memory, request: Request) -> Reply {
+    reply_to(&request.job(), group).expect("it is answered")
+}
+
+fn lock(group: &mut Memory, mode: Mode) -> Held {
+    let (txn, slots, age_ms) = (1, [7].into_iter().collect(), 0);
+    match ask(
+        group,
+        Request::Lock(
+            Wanted {
+                txn,
+                mode,
+                slots,
+                age_ms,
+            },
+            Reads::default(),
+        ),
+    ) {
+        Reply::Granted(grant) => Held {
+            txn,
+            ticket: grant.ticket,
+        },
+        other => panic!("{other:?}"),
+    }
+}
+
+fn prepare(group: &mut Memory, held: Held) -> Reply {
+    let (home, effects) = (2, Effects::default());
+    ask(group, Request::Prepare { held, home, effects })
+}
+
+/// Its node has run it as a transaction meanwhile.
+#[test]
+fn a_late_copy_of_a_redirected_call_does_not_run() {
+    let mut one = Memory::new(Languages::default().with(OfBucket));
+    one.moment.split = group(SlotRange::ALL).moment.split;
+    let (held, call) = (
+        lock(&mut one, Mode::Shared),
+        CallId {
+            caller: 5,
+            lane: 0,
+            number: 1,
+        },
+    );
+    let redirect = one.submit(call, &job(true)).ending;
+    assert!(matches!(redirect, Ending::Redirected(_)));
+    assert_eq!(ask(&mut one, Request::Confirm(held)), Reply::Done);
+    assert_eq!(one.submit(call, &job(true)).ending, redirect);
+}
+
+/// Others may have written since the transaction has read.
+#[test]
+fn a_lock_that_went_with_its_leader_is_not_prepared() {
+    let mut one = group(SlotRange::ALL);
+    let held = lock(&mut one, Mode::Exclusive);
+    one.change_leader();
+    assert_eq!(prepare(&mut one, held), Reply::Lost);
+}
+
+#[test]
+fn nor_is_it_when_a_late_request_has_taken_it_again() {
+    let mut one = group(SlotRange::ALL);
+    let held = lock(&mut one, Mode::Exclusive);
+    one.change_leader();
+    lock(&mut one, Mode::Exclusive);
+    assert_eq!(prepare(&mut one, held), Reply::Lost);
+}
+
+/// A leader that is deposed without knowing it lacks the decision of its successor.
+#[test]
+fn a_home_says_aborted_only_once_a_majority_has_confirmed_it() {
+    assert!(!group(SlotRange::ALL).call(&Request::Outcome(1).job()).is_provisional);
+}
+
+#[test]
+fn a_new_group_takes_no_piece_of_an_earlier_attempt() {
+    let mut child = group(SlotRange::default());
+    ask(
+        &mut child,
+        Request::Clear {
+            attempt: 2,
+            from: Name::new(),
+        },
+    );
+    let (attempt, piece) = (1, Piece::default());
+    assert_eq!(ask(&mut child, Request::Take { attempt, piece }), Reply::Lost);
+}
+
+#[test]
+fn a_reader_that_has_lost_a_lock_reads_again() {
+    let mut groups = [(0, 9_000), (9_000, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
+    let (map, languages) = (
+        Rc::new(Map::new([(0, 0), (9_000, 1)], false)),
+        Languages::default().with(OfBucket),
+    );
+    let mut needs = Needs::default();
+    needs.add(crate::groups::Need::Bucket);
+    let mut routine = Routine::transaction(
+        map.clone(),
+        groups[0].moment,
+        languages,
+        (job(false), needs),
+        (0, 1_000),
+    );
+    let mut locks = 0;
+    for now_ms in 0..100 {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let Report::Call(call) = report else {
+                return assert_eq!(locks, 4, "{report:?}");
+            };
+            let (group, is_lock) = (
+                &mut groups[call.group as usize],
+                matches!(Request::of(&call.job), Some(Request::Lock(..))),
+            );
+            if let (Ending::Answered(replies), Some(number)) = (group.call(&call.job).ending, call.number) {
+                routine.on_answer(number, Some(&replies));
+            }
+            locks += usize::from(is_lock);
+            if is_lock && locks == 2 {
+                group.change_leader();
+            }
+        }
+    }
+    panic!("it has no answer");
+}
+
+#[test]
+fn each_planted_bug_fails_its_test() {
+    let all: [(Mutant, fn()); 6] = [
+        (Mutant::RedirectUnstored, a_late_copy_of_a_redirected_call_does_not_run),
+        (
+            Mutant::PrepareWithoutLock,
+            a_lock_that_went_with_its_leader_is_not_prepared,
+        ),
+        (
+            Mutant::TicketUnchecked,
+            nor_is_it_when_a_late_request_has_taken_it_again,
+        ),
+        (
+            Mutant::AbortUnconfirmed,
+            a_home_says_aborted_only_once_a_majority_has_confirmed_it,
+        ),
+        (Mutant::LatePieceTaken, a_new_group_takes_no_piece_of_an_earlier_attempt),
+        (Mutant::ReaderUnconfirmed, a_reader_that_has_lost_a_lock_reads_again),
+    ];
+    for (mutant, test) in all {
+        ACTIVE.set(Some(mutant));
+        assert!(catch_unwind(test).is_err(), "{mutant:?} is not caught");
+    }
+    ACTIVE.set(None);
+}
