@@ -164,6 +164,7 @@ impl BucketEntry {
 fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
     Bucket {
         restore: 0,
+        groups: 0,
         is_hidden: false,
         id: BucketId(id),
         name: name.into(),

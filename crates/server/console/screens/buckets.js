@@ -228,11 +228,16 @@ function groups(name) {
   return card(
     "Raft groups",
     "torc bucket show has their sizes",
-    table("Raft groups", groupsOf(name), [
-      ["Slots", (group) => h("span.data", {}, group.slots ?? "")],
-      ["Leader", leadership],
-      ["Voters", (group) => h("span.row", {}, group.voters.map(nodeLink))],
-    ]),
+    table(
+      "Raft groups",
+      groupsOf(name),
+      [
+        ["Slots", (group) => h("span.data", {}, group.slots ?? "")],
+        ["Leader", leadership],
+        ["Voters", (group) => h("span.row", {}, group.voters.map(nodeLink))],
+      ],
+      "This node knows no group of the bucket yet.",
+    ),
   );
 }
 

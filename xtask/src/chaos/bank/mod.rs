@@ -188,8 +188,8 @@ impl<'a> Bank<'a> {
         let [failures, groups] = [&self.failures, &self.groups].map(|count| count.load(Relaxed));
         let anomalies = self.anomalies.lock().expect("no holder panics");
         println!(
-            "chaos: bank: {transfers} transfers, {watched} watched, {moved} jobs moved, {sums} sums, {failures} failed, \
-             {groups} groups, {} anomalies",
+            "chaos: bank: {transfers} transfers, {watched} watched, {moved} jobs moved, {sums} sums, \
+             {failures} failed, {groups} groups, {} anomalies",
             anomalies.len()
         );
         let has_locked = self.tokens.iter().any(|token| token.load(Relaxed) > 0);
