@@ -14,7 +14,7 @@ streams = boto3.client("dynamodbstreams")
 view = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 client.create_table(**table_of("streamed", pk="S"), StreamSpecification=view)
 (stream,) = streams.list_streams(TableName="streamed")["Streams"]
-(shard,) = streams.describe_stream(StreamArn=stream["StreamArn"])["StreamDescription"]["Shards"]
+shards = streams.describe_stream(StreamArn=stream["StreamArn"])["StreamDescription"]["Shards"]
 
 
 def add(_: int) -> None:
@@ -26,7 +26,7 @@ def add(_: int) -> None:
     )
 
 
-def read(**start: str) -> list[dict[str, Any]]:
+def read(shard: dict[str, Any], **start: str) -> list[dict[str, Any]]:
     """All records until the shard ends."""
     answer = streams.get_shard_iterator(StreamArn=stream["StreamArn"], ShardId=shard["ShardId"], **start)
     iterator, records = answer["ShardIterator"], []
@@ -38,17 +38,18 @@ def read(**start: str) -> list[dict[str, Any]]:
 
 
 add(0)
-with ThreadPoolExecutor(1) as pool:
-    reading = pool.submit(read, ShardIteratorType="TRIM_HORIZON")
+with ThreadPoolExecutor(len(shards)) as pool:
+    readings = [(shard, pool.submit(read, shard, ShardIteratorType="TRIM_HORIZON")) for shard in shards]
     try:
         together(COUNT - 1, add)
     finally:
         client.delete_table(TableName="streamed")
-    found = reading.result()
+    # One item is in one shard.
+    ((holder, found),) = [(shard, reading.result()) for shard, reading in readings if reading.result()]
 
 same([record["eventName"] for record in found], ["INSERT"] + ["MODIFY"] * (COUNT - 1))
 same([int(record["dynamodb"]["NewImage"]["n"]["N"]) for record in found], list(range(1, COUNT + 1)))
 changes = [record["dynamodb"] for record in found]
 same([change["OldImage"] for change in changes[1:]], [change["NewImage"] for change in changes[:-1]])
 middle = found[COUNT // 2]["dynamodb"]["SequenceNumber"]
-same(read(ShardIteratorType="AT_SEQUENCE_NUMBER", SequenceNumber=middle), found[COUNT // 2 :])
+same(read(holder, ShardIteratorType="AT_SEQUENCE_NUMBER", SequenceNumber=middle), found[COUNT // 2 :])

@@ -8,6 +8,7 @@ import software.amazon.awssdk.services.dynamodb.model.AttributeDefinition;
 import software.amazon.awssdk.services.dynamodb.model.AttributeValue;
 import software.amazon.awssdk.services.dynamodb.model.GetRecordsRequest;
 import software.amazon.awssdk.services.dynamodb.model.KeySchemaElement;
+import software.amazon.awssdk.services.dynamodb.model.Shard;
 import software.amazon.awssdk.services.dynamodb.streams.DynamoDbStreamsClient;
 
 /** The SDK for Java: a stream is read from its start while the table is written and the leader dies. */
@@ -23,7 +24,9 @@ final class WithJavaStreams {
                 .keySchema(KeySchemaElement.builder().attributeName("pk").keyType("HASH").build())
                 .streamSpecification(stream -> stream.streamEnabled(true).streamViewType("NEW_IMAGE")))
                 .tableDescription().latestStreamArn();
-        var reading = CompletableFuture.supplyAsync(() -> read(arn));
+        var readings = STREAMS.describeStream(stream -> stream.streamArn(arn)).streamDescription().shards().stream()
+                .map(shard -> CompletableFuture.supplyAsync(() -> read(arn, shard), task -> new Thread(task).start()))
+                .toList();
         Cluster.together(COUNT, number -> {
             if (number == COUNT / 3) {
                 Cluster.killLeader();
@@ -33,13 +36,13 @@ final class WithJavaStreams {
                     .expressionAttributeValues(Map.of(":one", AttributeValue.fromN("1"))));
         });
         CLIENT.updateTable(table -> table.tableName(TABLE).streamSpecification(stream -> stream.streamEnabled(false)));
-        Cluster.same(reading.get(), IntStream.rangeClosed(1, COUNT).boxed().toList());
+        var counts = readings.stream().flatMap(reading -> reading.join().stream()).toList();
+        Cluster.same(counts, IntStream.rangeClosed(1, COUNT).boxed().toList());
         CLIENT.deleteTable(table -> table.tableName(TABLE));
     }
 
     /** The counts in all records, until the shard ends. */
-    private static List<Integer> read(String arn) {
-        var shard = STREAMS.describeStream(stream -> stream.streamArn(arn)).streamDescription().shards().get(0);
+    private static List<Integer> read(String arn, Shard shard) {
         var iterator = STREAMS.getShardIterator(
                 start -> start.streamArn(arn).shardId(shard.shardId()).shardIteratorType("TRIM_HORIZON"))
                 .shardIterator();
