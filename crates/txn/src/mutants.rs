@@ -47,6 +47,8 @@ pub enum Mutant {
     ReaderUnconfirmed,
     /// A decision is told before it is committed.
     ToldBeforeCommit,
+    /// A home tells the others of an old decision, although no majority may have it.
+    TellsUnconfirmed,
     /// A group that a transaction has only read keeps its revision.
     RevisionNotRaised,
     /// A decision is forgotten though some group has not applied it.
@@ -104,7 +106,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 25] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 26] = [
         Self::WritePassesLock,
         Self::ReadPassesLock,
         Self::SweepPassesLock,
@@ -112,6 +114,7 @@ impl Mutant {
         Self::YesBeforeCommit,
         Self::PreparedNotRelocked,
         Self::ToldBeforeCommit,
+        Self::TellsUnconfirmed,
         Self::RevisionNotRaised,
         Self::DecisionDroppedEarly,
         Self::AppliedBeforeCommit,

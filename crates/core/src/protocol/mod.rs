@@ -1,7 +1,7 @@
 //! A node's protocol: inputs and effects, the messages between nodes, and their wire format.
 
 pub mod anti_entropy;
-pub(crate) mod consistent;
+pub mod consistent;
 pub mod effect;
 pub mod message;
 pub(crate) mod metadata;

@@ -180,12 +180,13 @@ impl<W: Workload> Run<W> {
                 // A node that has restarted may know an older map.
                 let view = views.remove(&members.group());
                 if view.is_some() || !self.world.setup.is_split() {
-                    changes.extend(members.check(host, view, &mut self.world)?);
+                    let change = members.check(host, view, &mut self.world)?;
+                    changes.extend(change.map(|change| (members.group(), change)));
                 }
             }
             changes
                 .into_iter()
-                .for_each(|(before, after)| self.on_change(host, before, after));
+                .for_each(|(group, (before, after))| self.on_change(host, group, before, after));
             self.interrupt_clearing(host);
         }
         for happening in std::mem::take(&mut self.world.happenings) {

@@ -36,6 +36,8 @@ pub struct GroupPlan {
     pub stale_reads: u64,
     /// A split bucket's groups are split at a sixteenth of this.
     pub group_bytes_max: u64,
+    /// Of a thousand entries, so many are followed by a cut between their leader and its group.
+    pub group_cuts: u64,
 }
 
 impl Setup {
@@ -82,6 +84,7 @@ impl Setup {
             reads: rng.pick(&[20, 40, 80]),
             stale_reads: Rng::new(self.seed, STALE_STREAM).pick(&[0, 0, 0, 70]),
             group_bytes_max: GROUP_BYTES_MAX,
+            group_cuts: 0,
         });
         if self.is_split() {
             self.make_split(&mut Rng::new(self.seed, SPLIT_STREAM));
@@ -101,6 +104,7 @@ impl Setup {
         self.hostile_us = self.hostile_us.min(16_000_000);
         self.load.keys = rng.pick(&[2, 4, 8]);
         self.load.think_us_max = rng.pick(&[100_000, 500_000, 2_000_000]);
+        plan.group_cuts = rng.pick(&[0, 0, 10, 40]) * u64::from(!self.faults.is_empty());
         if self.seed >= split_tables::SEEDS_FROM {
             // The pool begins whole.
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));

@@ -4,6 +4,7 @@
 //! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any
 //! state by then.
 
+use torc_core::base::id::GroupId;
 use torc_core::cluster::group_view::MemberView;
 
 use crate::consistent::members::Members;
@@ -48,11 +49,26 @@ impl<W: Workload> Run<W> {
     }
 
     /// A member's view has changed. An ambush hits that member, or the leader on which it depends.
-    pub(super) fn on_change(&mut self, host: usize, before: MemberView, after: MemberView) {
+    pub(super) fn on_change(&mut self, host: usize, group: GroupId, before: MemberView, after: MemberView) {
+        if after.is_leading && after.last > before.last {
+            self.cut_off_in(group, host);
+        }
         if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
             self.ambushes.swap_remove(at);
             let victim = self.leader().filter(|_| self.rng.percent(30));
             self.strike(victim.unwrap_or(host));
+        }
+    }
+
+    /// A leader that has just logged an entry may lose its group, and nothing else. Until it steps down it still talks
+    /// to other groups and to coordinators, as it would in a cluster so large that they share no nodes.
+    fn cut_off_in(&mut self, group: GroupId, host: usize) {
+        let (setup, now_us) = (&self.world.setup, self.world.now_us);
+        let per_mille = setup.group.as_ref().map_or(0, |plan| plan.group_cuts);
+        if per_mille > 0 && now_us < setup.hostile_us && self.rng.below(1_000) < per_mille {
+            let until_us = now_us + self.rng.between(500_000, 5_000_000);
+            self.world.network.group_cuts.insert((host, group), until_us);
+            (self.world.trace).event(now_us, host, || format!("is cut off in {group:?} until {until_us}"));
         }
     }
 

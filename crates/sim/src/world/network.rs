@@ -1,7 +1,9 @@
 //! The simulated network: how long each message takes, which are lost or duplicated, which directions are cut, and what
 //! each end believes of its connections. A message once sent may arrive whatever has happened to both ends since.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use torc_core::base::id::GroupId;
 
 use crate::rng::Rng;
 use crate::setup::NetworkPlan;
@@ -22,6 +24,8 @@ pub(crate) struct Network {
     ends: Vec<Vec<End>>,
     /// Directed links on which everything is dropped while connections stay up.
     cuts: BTreeSet<(usize, usize)>,
+    /// Until when a host neither sends nor gets a group's Raft messages, in microseconds.
+    pub group_cuts: BTreeMap<(usize, GroupId), u64>,
     /// Pairs that can't connect.
     severed: BTreeSet<(usize, usize)>,
     /// How much longer each host's messages take, in microseconds.
@@ -37,6 +41,7 @@ impl Network {
             plan,
             ends: vec![vec![End::default(); hosts]; hosts],
             cuts: BTreeSet::new(),
+            group_cuts: BTreeMap::new(),
             severed: BTreeSet::new(),
             slow_us: vec![0; hosts],
             rng: Rng::new(seed, 2),
@@ -101,6 +106,7 @@ impl Network {
     /// No cut, loss, duplicate or tail latency from now on.
     pub(crate) fn calm(&mut self) {
         self.cuts.clear();
+        self.group_cuts.clear();
         self.severed.clear();
         self.slow_us.fill(0);
         self.plan.loss = 0;

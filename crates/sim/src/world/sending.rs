@@ -4,6 +4,7 @@ use std::iter::repeat_n;
 
 use bytes::{Bytes, BytesMut};
 use torc_core::base::id::NodeId;
+use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::{Envelope, Message, WriteReply, WriteResult};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
 
@@ -36,9 +37,19 @@ impl World {
             return self.send_on_links(from, to, &envelope);
         }
         let is_of_group = matches!(envelope.message, Message::Raft(..) | Message::Cluster(_));
+        let raft_group = match &envelope.message {
+            Message::Consistent(ConsistentMessage::Group(group, message)) => {
+                matches!(**message, GroupMessage::Raft(..)).then_some(*group)
+            }
+            _ => None,
+        };
         let parcel = self.pack(envelope);
         for (&node, parcel) in to.iter().zip(repeat_n(parcel, to.len())) {
             let to = self.index_of(node);
+            let cut_until_us = |host| self.network.group_cuts.get(&(host, raft_group?));
+            if cut_until_us(from).max(cut_until_us(to)) > Some(&self.now_us) {
+                continue;
+            }
             let at = self.now_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
             let arrivals = self.network.arrivals(from, to);
             for (parcel, delay_us) in repeat_n(parcel, arrivals.len()).zip(arrivals) {

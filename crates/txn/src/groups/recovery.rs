@@ -29,7 +29,13 @@ impl Routine {
                 };
                 link.call(group, &Request::End { txn, is_committed }).await;
             }
-            Errand::Tell { txn, others } => _ = tell_commit(&link, txn, group, &others).await,
+            Errand::Tell { txn, others } => {
+                // The errand comes from the leader's memory, where a decision stands before it is committed.
+                let outcome = Request::Outcome(txn);
+                if active(Mutant::TellsUnconfirmed) || link.call(group, &outcome).await == Some(Reply::Done) {
+                    tell_commit(&link, txn, group, &others).await;
+                }
+            }
         })
     }
 }

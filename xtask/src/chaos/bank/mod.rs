@@ -173,7 +173,11 @@ impl<'a> Bank<'a> {
     }
 
     fn note(&self, anomaly: String) {
-        self.anomalies.lock().expect("no holder panics").push(anomaly);
+        let mut anomalies = self.anomalies.lock().expect("no holder panics");
+        if anomalies.is_empty() {
+            self.cluster.note(format!("the bank's first anomaly: {anomaly}"));
+        }
+        anomalies.push(anomaly);
     }
 
     /// Reads once more, prints a line, and fails if there was an anomaly.
