@@ -19,6 +19,12 @@ impl Time {
         Self(self.0.saturating_add(ms.saturating_mul(1_000)))
     }
 
+    /// The next later time that is a multiple of `ms` milliseconds. Timers that use it fire together.
+    #[must_use]
+    pub(crate) fn next_multiple_of_ms(self, ms: u64) -> Self {
+        Self((self.0 / (ms * 1_000) + 1) * ms * 1_000)
+    }
+
     /// Whole milliseconds from `self` until `later`; 0 if it has passed.
     #[must_use]
     pub fn ms_until(self, later: Self) -> u64 {

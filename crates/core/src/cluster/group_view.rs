@@ -72,6 +72,8 @@ pub struct MemberView {
     pub is_caught_up: bool,
     pub is_voter: bool,
     pub is_leading: bool,
+    /// Its group is idle, and sends no heartbeats.
+    pub is_quiescent: bool,
     /// Bytes of entries in memory.
     pub log_bytes: u64,
 }

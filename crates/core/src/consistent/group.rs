@@ -39,7 +39,7 @@ const HOPELESS_MS: u64 = 3_000;
 
 #[derive(Debug)]
 pub(crate) struct BucketGroup {
-    id: GroupId,
+    pub id: GroupId,
     pub calls: Calls,
     pub census: Census,
     pub member: Option<GroupMember>,
@@ -59,6 +59,10 @@ pub(crate) struct BucketGroup {
     pub indexed: index::Entry,
     /// It is in the node's queue for the backlog budget.
     pub is_starved: bool,
+    /// When it last had a call.
+    pub used_at: Time,
+    /// It was quiescent after the last event.
+    pub was_quiescent: bool,
     pub look_at: Time,
     /// When the next turn is to end.
     pub due: Time,
@@ -87,6 +91,8 @@ impl BucketGroup {
             held: Held::default(),
             indexed: index::Entry::ABSENT,
             is_starved: false,
+            used_at: site.now.time,
+            was_quiescent: false,
             look_at: site.now.time,
             due: site.now.time,
         };
@@ -94,7 +100,7 @@ impl BucketGroup {
         group
     }
 
-    fn role(&self, site: &Site) -> Role {
+    pub(crate) fn role(&self, site: &Site) -> Role {
         part_of(self.id, site).map_or(Role::Nobody, |part| role_of(site.id, part))
     }
 
@@ -104,6 +110,7 @@ impl BucketGroup {
 
     /// Becomes a member, or stops being one, as ring and group descriptor say.
     pub(crate) fn follow_ring(&mut self, site: &mut Site) {
+        self.resume(site);
         self.look_at = site.now.time;
         let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
         // Calls to a bucket that is created on first use wait for its creation.
@@ -189,6 +196,7 @@ impl BucketGroup {
             // The member could not make its promises durable. To the others it is down until it is restarted.
             (self.member, self.clearing) = (None, None);
         }
+        self.resume_if_used(site);
         match &mut self.member {
             Some(GroupMember {
                 stale_reader, journal, ..
@@ -202,6 +210,7 @@ impl BucketGroup {
             member.go_on(settings, storage, site);
         }
         self.send_answers(site);
+        self.look_if_resumed(now);
         if leader.is_some() {
             self.leaderless_since = Time::NEVER;
         } else if self.calls.len() > 0 && self.leaderless_since == Time::NEVER {
@@ -305,6 +314,9 @@ impl BucketGroup {
     }
 
     fn look(&mut self, site: &mut Site) {
+        if self.look_quiescently(site) {
+            return;
+        }
         let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
         if needs_leader && now >= self.propose_at {
             self.propose_creation(site);
@@ -333,11 +345,10 @@ impl BucketGroup {
         if let Some(clearing) = &mut self.clearing {
             clearing.go_on(site);
         }
-        let heartbeat_us = HEARTBEAT_MS * 1_000;
         self.look_at = if self.is_clear() {
             Time::NEVER
         } else {
-            Time((now.0 / heartbeat_us + 1) * heartbeat_us)
+            now.next_multiple_of_ms(HEARTBEAT_MS)
         };
     }
 
@@ -361,6 +372,7 @@ impl BucketGroup {
     fn status(&mut self, asker: NodeId, is_needed: bool, site: &mut Site) -> Status {
         if is_needed {
             self.take_member_id(0, site);
+            self.resume(site);
         }
         let member = self.member.as_ref();
         member.map(|member| member.status(asker, site)).unwrap_or_default()
@@ -418,6 +430,7 @@ impl BucketGroup {
                 self.on_status(from, status, site)
             }
             (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
+            (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
             (GroupMessage::Pull(pull), Some(member)) => {
                 member.transfer.on_pull(from, pull, Bytes::new(), &member.journal, site)
             }
@@ -462,11 +475,12 @@ impl BucketGroup {
     }
 
     /// The connection to a node broke.
-    pub(crate) fn on_broken(&mut self, node: NodeId, now: Time) {
+    pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.resume(site);
         self.calls.on_broken(node);
         self.census.forget(node);
         if let Some(member) = &mut self.member {
-            member.journal.raft.on_broken(now, node);
+            member.journal.raft.on_broken(site.now.time, node);
         }
         if let Some(service) = self.service() {
             service.queue.drop_calls_of(|from| from == node);

@@ -72,6 +72,11 @@ impl LeadershipTransfer {
         }
     }
 
+    /// True while it is open whether this leader's disk is slow.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.timing.is_in_doubt()
+    }
+
     /// The member id of a node that could take over now without harm.
     pub(crate) fn steady_successor(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
         let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;

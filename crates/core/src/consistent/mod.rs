@@ -22,6 +22,7 @@ mod member;
 mod moment;
 mod overlay;
 mod queue;
+mod quiescence;
 pub mod records;
 mod requests;
 mod routines;
@@ -49,6 +50,7 @@ use crate::consistent::budget::{Held, Share};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::index::Index;
 use crate::consistent::member::GroupMember;
+use crate::consistent::quiescence::Circumstances;
 use crate::consistent::requests::Router;
 use crate::consistent::routines::Routines;
 use crate::consistent::splits::Splits;
@@ -95,6 +97,7 @@ pub struct Groups {
     router: Router,
     routines: Routines,
     splits: Splits,
+    circumstances: Circumstances,
     due: Time,
 }
 
@@ -186,6 +189,7 @@ impl Groups {
             router: Router::default(),
             routines: Routines::default(),
             splits: Splits::default(),
+            circumstances: Circumstances::default(),
             due: Time::NEVER,
         };
         of_buckets(logs).for_each(|log| groups.add(log.group, Some(log), site));
@@ -387,13 +391,16 @@ impl Groups {
 
     /// The connection to a node broke.
     pub(crate) fn on_broken(&mut self, node: NodeId, site: &mut Site) {
-        self.with_each(site, |group, site| group.on_broken(node, site.now.time));
+        self.with_each(site, |group, site| group.on_broken(node, site));
     }
 
     /// The node is about to stop: it hands over what it leads.
     pub(crate) fn on_leave(&mut self, site: &mut Site) {
         self.settings.is_leaving = true;
-        self.with_each(site, |group, site| group.look_at = site.now.time);
+        self.with_each(site, |group, site| {
+            group.resume(site);
+            group.look_at = site.now.time;
+        });
     }
 
     /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn after those

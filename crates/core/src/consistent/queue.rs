@@ -126,6 +126,11 @@ impl Queue {
         self.is_open(task)
     }
 
+    /// True if a call has no answer yet.
+    pub(crate) fn has_calls(&self) -> bool {
+        !self.open.is_empty()
+    }
+
     /// True if a task may be ready to run.
     pub(crate) fn has_work(&self) -> bool {
         !self.ready.is_empty() || !self.signals.is_empty()

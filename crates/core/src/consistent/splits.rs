@@ -51,11 +51,12 @@ impl Splits {
 
 impl Groups {
     pub(super) fn look_after_splits(&mut self, site: &mut Site) {
-        let (now, heartbeat_us) = (site.now.time, HEARTBEAT_MS * 1_000);
+        let now = site.now.time;
         if now < self.splits.look_at {
             return;
         }
-        self.splits.look_at = Time((now.0 / heartbeat_us + 1) * heartbeat_us);
+        self.splits.look_at = now.next_multiple_of_ms(HEARTBEAT_MS);
+        self.resume_if_circumstances_change(site);
         self.split_pool_if_large(site);
         let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
         for (id, mapped) in cluster.slot_groups() {

@@ -81,6 +81,7 @@ fn member_view(GroupMember { journal, .. }: &GroupMember) -> MemberView {
         is_caught_up: journal.lack.is_none(),
         is_voter: journal.raft.voters().contains(&journal.member_id()),
         is_leading: journal.is_leading(),
+        is_quiescent: journal.raft.is_quiescent(),
         log_bytes: journal.raft.bytes(),
     }
 }

@@ -42,6 +42,8 @@ pub enum GroupMessage {
     Compare(Pull, Bytes),
     /// The answer, without the records that the bits name by their digests.
     Compared(u64, Pulled, Bytes),
+    /// The leader of a split bucket's group stops its heartbeats, in this era and at this last entry.
+    Quiesce(u64, Position),
 }
 
 /// Accompanies every Raft message.
@@ -149,6 +151,7 @@ impl ConsistentMessage {
         };
         match **message {
             GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
+            GroupMessage::Quiesce(..) => Urgency::Control,
             GroupMessage::Calls(_) | GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
             GroupMessage::Pull(_) | GroupMessage::Pulled(..) => Urgency::Background,
             GroupMessage::Compare(..) | GroupMessage::Compared(..) => Urgency::Background,
@@ -180,6 +183,7 @@ enums! {
         8 Pulled { 0 nonce 1 page }
         9 Compare { 0 pull 1 digests }
         10 Compared { 0 nonce 1 page 2 bits }
+        11 Quiesce { 0 era 1 last }
     }
     Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } 3 Redirected { 0 redirect } }
 }
@@ -247,6 +251,7 @@ mod tests {
             GroupMessage::Status(status),
             GroupMessage::Compared(7, page.clone(), "bits".into()),
             GroupMessage::Pulled(7, Some(page)),
+            GroupMessage::Quiesce(1, Position { term: 2, index: 3 }),
         ] {
             let message = ConsistentMessage::Group(GroupId(3), Box::new(message));
             let bytes = to_bytes(1, &message);

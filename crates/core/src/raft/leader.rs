@@ -426,6 +426,5 @@ impl Raft {
 
 /// The next of the moments at which all leaders send heartbeats.
 fn next_heartbeat(now: Time) -> Time {
-    let heartbeat_us = HEARTBEAT_MS * 1_000;
-    Time((now.0 / heartbeat_us + 1) * heartbeat_us)
+    now.next_multiple_of_ms(HEARTBEAT_MS)
 }

@@ -130,8 +130,9 @@ impl Raft {
             let Role::Leading(leadership) = &self.role else {
                 return false;
             };
-            let is_heard = *member_id != self.member_id && leadership.hears(&[*member_id], PATIENCE_MS / 2, now);
+            let is_heard = self.is_quiescent || leadership.hears(&[*member_id], PATIENCE_MS / 2, now);
             leadership.successor.is_none()
+                && *member_id != self.member_id
                 && is_heard
                 && self.is_wanted(*member_id)
                 && self.is_caught_up(leadership, *member_id)

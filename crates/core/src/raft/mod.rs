@@ -10,6 +10,7 @@ mod leader;
 mod log;
 mod members;
 mod message;
+mod quiescence;
 #[cfg(test)]
 mod tests;
 mod timing;
@@ -108,6 +109,7 @@ pub struct Raft {
     /// Until then this member would vote for nobody but its leader.
     loyal_until: Time,
     deadline: Time,
+    is_quiescent: bool,
     random: Random,
     asked: Asked,
 }
@@ -163,6 +165,7 @@ impl Raft {
             window_bytes: RAFT_IN_FLIGHT_BYTES_MAX,
             loyal_until: Time(0),
             deadline: Time::NEVER,
+            is_quiescent: false,
             random: Random::new(seed),
             asked,
         };
@@ -295,11 +298,9 @@ impl Raft {
         self.window_bytes = bytes.clamp(1, RAFT_IN_FLIGHT_BYTES_MAX);
     }
 
-    /// Another member leads in this term, and does not replicate to this one. It is told if that term is over.
-    pub(crate) fn on_other_leader(&self, leader: MemberId, term: u64, out: &mut Vec<Effect>) {
-        if term < self.ballot.term {
-            self.send(leader, Rpc::Newer, out);
-        }
+    /// Another member leads in an earlier term, and does not replicate to this one. It is told that its term is over.
+    pub(crate) fn on_older_leader(&self, leader: MemberId, out: &mut Vec<Effect>) {
+        self.send(leader, Rpc::Newer, out);
     }
 
     /// A member that knows no leader starts a pre-vote by then.

@@ -2,6 +2,7 @@
 
 mod leaders;
 mod memory;
+mod quiescence;
 mod stale_reads;
 mod weather;
 

@@ -34,6 +34,8 @@ const APPLY_MS: u64 = 50;
 /// that has missed it can't be elected with an older time. So a leader change, or a restart of all members, delays
 /// expiries by about this much at most.
 const NOTE_TIME_MS: u64 = 10_000;
+/// The same in a quiescent group.
+pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
 /// No group gets this old, in milliseconds.
 const TIME_MS_MAX: u64 = 1 << 48;
 
@@ -98,6 +100,8 @@ pub(crate) struct Journal {
     pub unreadable: u64,
     /// The leader was told that there is no memory for entries.
     said_crowded: bool,
+    /// When it last stopped being quiescent.
+    pub resumed_at: Option<Time>,
     /// Raft effects for the member to handle.
     pub news: Vec<Effect>,
     /// What the disk was asked to hold last. The records show no entry after `head.committed`.
@@ -170,6 +174,7 @@ impl Journal {
             share: Share::default(),
             unreadable: 0,
             said_crowded: false,
+            resumed_at: None,
             news: Vec::new(),
             head,
             applied: 0,
@@ -257,6 +262,7 @@ impl Journal {
 
     /// Lets Raft do something, and does what follows from it.
     pub(crate) fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+        self.resume(site);
         let mut effects = Vec::new();
         let result = action(&mut self.raft, site.now.time, &mut effects);
         self.perform(effects, site);
@@ -264,6 +270,7 @@ impl Journal {
     }
 
     pub(crate) fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
+        self.resume(site);
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
         if let raft::Rpc::Append(append) = &mut message.rpc
             && self.share.for_entries().is_full(self.held().unstored)
@@ -292,7 +299,7 @@ impl Journal {
         self.perform(effects, site);
     }
 
-    fn perform(&mut self, effects: Vec<Effect>, site: &mut Site) {
+    pub(super) fn perform(&mut self, effects: Vec<Effect>, site: &mut Site) {
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),
@@ -448,7 +455,12 @@ impl Journal {
     fn note_time_at(&self) -> Time {
         if self.may_note_time() {
             // Idle groups share their syncs.
-            let (latest, step_us) = (self.written_at.plus_ms(NOTE_TIME_MS), NOTE_TIME_MS * 1_000 / 4);
+            let every_ms = if self.raft.is_quiescent() {
+                QUIESCENT_NOTE_TIME_MS
+            } else {
+                NOTE_TIME_MS
+            };
+            let (latest, step_us) = (self.written_at.plus_ms(every_ms), NOTE_TIME_MS * 1_000 / 4);
             Time(latest.0 - latest.0 % step_us)
         } else {
             Time::NEVER

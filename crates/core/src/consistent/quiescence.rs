@@ -1,0 +1,156 @@
+//! Decides when a group of a split bucket is quiescent: a node may have thousands, and most have nothing to do.
+//!
+//! The leader of an idle group sends `Quiesce` in place of a heartbeat. Whatever then involves Raft at any member
+//! resumes them all, and so do a call, a new ring, and a change in the node's health or in the peers that it reaches.
+//! The leader's expiry sweep goes on meanwhile.
+
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::cluster::role::Role;
+use crate::consistent::group::BucketGroup;
+use crate::consistent::journal::{Journal, QUIESCENT_NOTE_TIME_MS};
+use crate::consistent::{Groups, say};
+use crate::model::storage::StoreHealth;
+use crate::protocol::consistent::GroupMessage;
+use crate::raft::{HEARTBEAT_MS, Position};
+use crate::site::Site;
+
+/// A group is idle after so many milliseconds without a call.
+const IDLE_MS: u64 = 2_000;
+/// The leader of a quiescent group sweeps this often, in milliseconds.
+const SWEEP_MS: u64 = 1_000;
+/// A member resumes by itself after so many milliseconds. By then its leader should have noted the time.
+const QUIESCENT_MS_MAX: u64 = QUIESCENT_NOTE_TIME_MS * 3 / 2;
+
+/// What quiescent groups assume of their node.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Circumstances {
+    peers_up: Vec<NodeId>,
+    health: StoreHealth,
+}
+
+impl Groups {
+    pub(super) fn resume_if_circumstances_change(&mut self, site: &mut Site) {
+        let circumstances = Circumstances {
+            peers_up: site.peers.up().collect(),
+            health: site.health,
+        };
+        if circumstances != self.circumstances {
+            self.circumstances = circumstances;
+            let quiescent = self.groups.iter().filter(|(_, group)| group.is_quiescent());
+            for id in Vec::from_iter(quiescent.map(|(id, _)| *id)) {
+                self.with(id, site, BucketGroup::resume);
+            }
+        }
+    }
+}
+
+impl Journal {
+    #[inline]
+    pub(crate) fn resume(&mut self, site: &mut Site) {
+        if self.raft.is_quiescent() {
+            let mut effects = Vec::new();
+            self.raft.resume(site.now.time, &mut effects);
+            self.resumed_at = Some(site.now.time);
+            self.perform(effects, site);
+        }
+    }
+
+    /// True if it was quiescent within so many milliseconds.
+    pub(crate) fn has_just_resumed(&self, within_ms: u64, now: Time) -> bool {
+        self.resumed_at.is_some_and(|at| now < at.plus_ms(within_ms))
+    }
+}
+
+impl BucketGroup {
+    fn is_quiescent(&self) -> bool {
+        (self.member.as_ref()).is_some_and(|member| member.journal.raft.is_quiescent())
+    }
+
+    pub(crate) fn resume(&mut self, site: &mut Site) {
+        if let Some(member) = &mut self.member {
+            member.journal.resume(site);
+        }
+    }
+
+    /// To be called before the work that follows from an event, which may end a call.
+    pub(crate) fn resume_if_used(&mut self, site: &mut Site) {
+        if self.calls.len() > 0 || self.service().is_some_and(|service| service.queue.has_calls()) {
+            self.used_at = site.now.time;
+            self.resume(site);
+        }
+    }
+
+    /// To be called after that work: a group that has resumed is looked at with each heartbeat again.
+    pub(crate) fn look_if_resumed(&mut self, now: Time) {
+        if self.was_quiescent && !self.is_quiescent() {
+            (self.was_quiescent, self.look_at) = (false, self.look_at.min(now.next_multiple_of_ms(HEARTBEAT_MS)));
+        }
+    }
+
+    fn may_quiesce(&self, site: &Site) -> bool {
+        let (now, Some(member)) = (site.now.time, &self.member) else {
+            return false;
+        };
+        let (journal, cluster) = (&member.journal, site.routing.ring().cluster());
+        now >= self.used_at.plus_ms(IDLE_MS)
+            && journal.raft.is_at_rest()
+            && journal.stored() == journal.raft.committed()
+            && cluster.slot_group(self.id).is_some_and(|group| group.is_serving)
+            && self.role(site) == Role::Replica
+            && (journal.raft.voters().iter()).all(|voter| site.is_reachable(voter.node))
+    }
+
+    fn quiesce(&mut self, now: Time) {
+        if let Some(member) = &mut self.member {
+            member.journal.raft.quiesce(now.plus_ms(QUIESCENT_MS_MAX));
+            (self.was_quiescent, self.look_at) = (true, Time::NEVER);
+        }
+    }
+
+    /// Takes the place of a look while the group is quiescent, or if it becomes so now; false otherwise.
+    pub(crate) fn look_quiescently(&mut self, site: &mut Site) -> bool {
+        if !self.is_quiescent() && !self.quiesce_as_leader(site) {
+            return false;
+        }
+        self.look_at = self.service().map_or(Time::NEVER, |service| {
+            service.is_sweep_due = true;
+            site.now.time.next_multiple_of_ms(SWEEP_MS)
+        });
+        true
+    }
+
+    fn quiesce_as_leader(&mut self, site: &mut Site) -> bool {
+        let Some(member) = &self.member else { return false };
+        let (journal, now) = (&member.journal, site.now.time);
+        let has_no_locks = (member.service.as_ref()).is_some_and(|service| service.database.lock_count() == 0);
+        // Members report their fitness with their answers to heartbeats.
+        let has_heard_all = !journal.has_just_resumed(2 * HEARTBEAT_MS, now) && !member.handover.is_in_doubt();
+        if !(has_no_locks && has_heard_all && journal.is_fit && self.may_quiesce(site)) {
+            return false;
+        }
+        let others = journal.raft.voters().iter().map(|voter| voter.node);
+        let others = Vec::from_iter(others.filter(|node| *node != site.id));
+        say(
+            &others,
+            self.id,
+            GroupMessage::Quiesce(journal.era, journal.raft.last()),
+            site,
+        );
+        self.quiesce(now);
+        true
+    }
+
+    /// The leader is quiescent with this last entry. A follower that is not idle answers, which resumes the leader.
+    pub(crate) fn on_quiesce(&mut self, from: NodeId, era: u64, last: Position, site: &mut Site) {
+        let may_quiesce = self.may_quiesce(site);
+        let Some(member) = &mut self.member else { return };
+        let journal = &mut member.journal;
+        let is_of_leader = journal.raft.leader().is_some_and(|leader| leader.node == from);
+        if may_quiesce && is_of_leader && (journal.era, journal.raft.last()) == (era, last) {
+            self.quiesce(site.now.time);
+        } else if journal.is_member() {
+            journal.act(site, |raft, _, out| raft.acknowledge(out));
+        }
+    }
+}

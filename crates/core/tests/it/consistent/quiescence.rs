@@ -1,0 +1,165 @@
+//! Idle groups of split buckets: they fall silent, and resume for whatever needs them.
+
+use torc_core::base::features;
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::group_view::GroupView;
+use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{self, Member};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::command::Command;
+use torc_core::model::storage::{DiskSpace, StoreHealth};
+use torc_core::protocol::effect::Input;
+use torc_redis::Reply;
+
+use super::{N1, call_in, reply};
+use crate::cluster::Cluster;
+
+struct Idle {
+    cluster: Cluster,
+    bucket: BucketId,
+    leader: NodeId,
+    followers: [NodeId; 2],
+}
+
+impl Idle {
+    /// Three nodes with a split bucket of one group, which has run a command and is quiescent.
+    fn after(line: &str) -> Self {
+        let mut cluster = Cluster::new(3);
+        for id in cluster.names.clone() {
+            let member = Member {
+                features: features::ALL,
+                ..cluster.ring().cluster().member(id).expect("a member").clone()
+            };
+            cluster.decide(|expected| cluster::Command::Describe { expected, id, member });
+        }
+        let bucket = Bucket {
+            groups: 1,
+            ..Bucket::consistent(BucketId(0), "split")
+        };
+        let creation = cluster.ring().cluster().to_create(bucket, Wanted::Copies(3));
+        cluster.decide(|_| creation);
+        cluster.run_for_ms(1_000);
+        let bucket = cluster.ring().cluster().bucket_named("split").expect("created").id;
+        reply(cluster.ask(N1, call_in(bucket, line))).expect("all are there");
+        let mut idle = Self {
+            cluster,
+            bucket,
+            leader: N1,
+            followers: [N1; 2],
+        };
+        idle.cluster.run_for_ms(4_000);
+        assert_eq!(idle.quiescent(), 3);
+        idle.leader = idle.view(N1).leader.expect("a leader");
+        let others = idle.cluster.names.iter().copied().filter(|node| *node != idle.leader);
+        idle.followers = Vec::from_iter(others).try_into().expect("two followers");
+        idle
+    }
+
+    fn view(&self, node: NodeId) -> GroupView {
+        let mut views = self.cluster.nodes[&node].groups().into_iter();
+        views.find(|view| view.bucket == self.bucket).expect("a group")
+    }
+
+    fn quiescent(&self) -> usize {
+        let copies = self.cluster.names.iter().filter_map(|node| self.view(*node).copy);
+        copies.filter(|copy| copy.is_quiescent).count()
+    }
+
+    fn term_and_last(&self, node: NodeId) -> (u64, u64) {
+        let copy = self.view(node).copy.expect("a member");
+        (copy.term, copy.last)
+    }
+
+    fn call(&mut self, node: NodeId, line: &str) -> Reply {
+        reply(self.cluster.ask(node, call_in(self.bucket, line))).expect("a majority is there")
+    }
+}
+
+#[test]
+fn an_idle_group_notes_its_time_once_a_minute_and_holds_no_election() {
+    let mut idle = Idle::after("SET a 1");
+    let (term, last) = idle.term_and_last(N1);
+    let mut awake_seconds = 0;
+    for _ in 0..200 {
+        // The console asks as often.
+        idle.cluster.step(idle.followers[0], Input::LookAtGroups);
+        idle.cluster.run_for_ms(1_000);
+        awake_seconds += usize::from(idle.quiescent() < 3);
+    }
+    assert!(awake_seconds <= 6, "{awake_seconds}");
+    assert_eq!(idle.term_and_last(N1), (term, last + 3));
+    assert_eq!(idle.call(idle.followers[1], "INCR a"), Reply::Integer(2));
+    idle.cluster.run_for_ms(300);
+    assert_eq!((idle.quiescent(), idle.term_and_last(N1).0), (0, term));
+}
+
+#[test]
+fn a_key_expires_in_a_quiescent_group() {
+    let mut idle = Idle::after("SET a 1 PX 25000");
+    let (term, last) = idle.term_and_last(N1);
+    idle.cluster.run_for_ms(20_000);
+    assert_eq!(idle.term_and_last(N1), (term, last));
+    idle.cluster.run_for_ms(2_200);
+    assert_eq!(idle.term_and_last(idle.followers[0]), (term, last + 1));
+}
+
+#[test]
+fn a_quiescent_leader_that_dies_or_falls_silent_is_replaced_without_a_call() {
+    for is_silent in [false, true] {
+        let mut idle = Idle::after("SET a 1");
+        let leader = idle.leader;
+        if is_silent {
+            idle.cluster
+                .endure(15_000, 1_000, |from, to| from != leader && to != leader);
+        } else {
+            idle.cluster.cut(leader);
+            idle.cluster.run_for_ms(2_000);
+        }
+        let successor = idle.view(idle.followers[0]).leader;
+        assert!(successor.is_some_and(|node| node != leader), "{is_silent}");
+        assert_eq!(idle.view(leader).leader, None, "{is_silent}");
+    }
+}
+
+#[test]
+fn a_call_does_not_wait_until_a_silent_leader_is_suspected() {
+    let mut idle = Idle::after("SET a 1");
+    let leader = idle.leader;
+    let request = idle.cluster.begin(idle.followers[0], call_in(idle.bucket, "INCR a"));
+    idle.cluster
+        .endure(3_100, 1_000, |from, to| from != leader && to != leader);
+    assert_eq!(idle.cluster.outcome(request).map(reply), Some(Ok(Reply::Integer(2))));
+}
+
+#[test]
+fn a_quiescent_leader_whose_disk_fills_hands_over() {
+    let mut idle = Idle::after("SET a 1");
+    let health = StoreHealth {
+        space: DiskSpace::Scarce,
+        ..StoreHealth::default()
+    };
+    idle.cluster.step(idle.leader, Input::StoreHealth(health));
+    idle.cluster.run_for_ms(1_500);
+    assert!(idle.view(N1).leader.is_some_and(|node| node != idle.leader));
+}
+
+#[test]
+fn stale_reads_keep_their_follower_awake_and_need_no_leader() {
+    let mut idle = Idle::after("SET a 1");
+    let (leader, bucket) = (idle.leader, idle.bucket);
+    let stale = || {
+        let Command::Call(mut call) = call_in(bucket, "GET a") else {
+            unreachable!()
+        };
+        call.options.stale = true;
+        Command::Call(call)
+    };
+    let mut local = 0;
+    for _ in 0..20 {
+        let request = idle.cluster.begin(idle.followers[0], stale());
+        idle.cluster.endure(50, 1_000, |_, to| to != leader);
+        local += usize::from(idle.cluster.is_answered(request));
+        idle.cluster.run_for_ms(1_400);
+    }
+    assert!(local >= 17, "{local}");
+}
