@@ -59,7 +59,7 @@ pub(crate) struct BucketGroup {
     pub indexed: index::Entry,
     /// It is in the node's queue for the backlog budget.
     pub is_starved: bool,
-    /// When it last had a call.
+    /// When it last had a call, or another reason not to be quiescent.
     pub used_at: Time,
     /// It was quiescent after the last event.
     pub was_quiescent: bool,
@@ -192,11 +192,11 @@ impl BucketGroup {
     /// Does what follows from the last event.
     pub(crate) fn go_on(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         let now = site.now.time;
+        self.resume_if_used(site);
         if site.out_of_service {
             // The member could not make its promises durable. To the others it is down until it is restarted.
             (self.member, self.clearing) = (None, None);
         }
-        self.resume_if_used(site);
         match &mut self.member {
             Some(GroupMember {
                 stale_reader, journal, ..

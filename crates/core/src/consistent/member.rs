@@ -21,7 +21,7 @@ use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
 use crate::model::storage::{AtHand, DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
-use crate::raft::{self, Effect, Goal, HEARTBEAT_MS, MemberId, PATIENCE_MS};
+use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
 use bytes::Bytes;
 
@@ -172,10 +172,7 @@ impl GroupMember {
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
             service.queue.drop_late(now);
-            // A leader that was quiescent may have lost its majority any time since.
-            if !self.journal.has_just_resumed(PATIENCE_MS + HEARTBEAT_MS, now) {
-                self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
-            }
+            self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
         }
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;

@@ -37,10 +37,7 @@ impl Groups {
         };
         if circumstances != self.circumstances {
             self.circumstances = circumstances;
-            let quiescent = self.groups.iter().filter(|(_, group)| group.is_quiescent());
-            for id in Vec::from_iter(quiescent.map(|(id, _)| *id)) {
-                self.with(id, site, BucketGroup::resume);
-            }
+            self.with_each(site, BucketGroup::resume);
         }
     }
 }
@@ -51,14 +48,9 @@ impl Journal {
         if self.raft.is_quiescent() {
             let mut effects = Vec::new();
             self.raft.resume(site.now.time, &mut effects);
-            self.resumed_at = Some(site.now.time);
+            self.resumed_at = site.now.time;
             self.perform(effects, site);
         }
-    }
-
-    /// True if it was quiescent within so many milliseconds.
-    pub(crate) fn has_just_resumed(&self, within_ms: u64, now: Time) -> bool {
-        self.resumed_at.is_some_and(|at| now < at.plus_ms(within_ms))
     }
 }
 
@@ -67,7 +59,9 @@ impl BucketGroup {
         (self.member.as_ref()).is_some_and(|member| member.journal.raft.is_quiescent())
     }
 
+    /// Keeps the group awake for a while, so that it acts on whatever has happened.
     pub(crate) fn resume(&mut self, site: &mut Site) {
+        self.used_at = site.now.time;
         if let Some(member) = &mut self.member {
             member.journal.resume(site);
         }
@@ -75,8 +69,9 @@ impl BucketGroup {
 
     /// To be called before the work that follows from an event, which may end a call.
     pub(crate) fn resume_if_used(&mut self, site: &mut Site) {
-        if self.calls.len() > 0 || self.service().is_some_and(|service| service.queue.has_calls()) {
-            self.used_at = site.now.time;
+        let has_calls = self.calls.len() > 0 || self.service().is_some_and(|service| service.queue.has_calls());
+        // Followers must miss the heartbeats of a leader whose store has failed.
+        if has_calls || site.out_of_service {
             self.resume(site);
         }
     }
@@ -125,7 +120,7 @@ impl BucketGroup {
         let (journal, now) = (&member.journal, site.now.time);
         let has_no_locks = (member.service.as_ref()).is_some_and(|service| service.database.lock_count() == 0);
         // Members report their fitness with their answers to heartbeats.
-        let has_heard_all = !journal.has_just_resumed(2 * HEARTBEAT_MS, now) && !member.handover.is_in_doubt();
+        let has_heard_all = now >= journal.resumed_at.plus_ms(2 * HEARTBEAT_MS) && !member.handover.is_in_doubt();
         if !(has_no_locks && has_heard_all && journal.is_fit && self.may_quiesce(site)) {
             return false;
         }

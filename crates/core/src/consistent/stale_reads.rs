@@ -117,6 +117,10 @@ impl StaleReader {
         site: &mut Site,
     ) {
         self.note_awake(site.now.time);
+        if journal.raft.is_quiescent() {
+            // That is a stall of the whole group, whatever events this member has meanwhile.
+            self.awake_at = Time(0);
+        }
         if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= journal.stored()) {
             self.serves_until = until;
         }

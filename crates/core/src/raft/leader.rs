@@ -216,7 +216,7 @@ impl Raft {
         self.on_progress(now, out);
     }
 
-    fn heartbeat(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn heartbeat(&mut self, out: &mut Vec<Effect>) {
         if let Role::Leading(leadership) = &mut self.role {
             leadership.heartbeat += 1;
             leadership.peers.iter_mut().for_each(|peer| peer.is_owed = true);

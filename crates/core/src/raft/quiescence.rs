@@ -3,7 +3,7 @@
 
 use crate::base::time::Time;
 use crate::raft::leader::Peer;
-use crate::raft::{Effect, Raft, Role};
+use crate::raft::{Effect, HEARTBEAT_MS, Raft, Role};
 
 impl Raft {
     /// True if its whole log is durable and committed. A leader also needs all members to be voters, to have that log,
@@ -42,8 +42,11 @@ impl Raft {
         self.is_quiescent = false;
         if let Role::Leading(leadership) = &mut self.role {
             leadership.peers.iter_mut().for_each(|peer| peer.heard_at = Some(now));
-            self.deadline = now;
+            self.deadline = now.next_multiple_of_ms(HEARTBEAT_MS);
+            self.heartbeat(out);
         } else {
+            // A pre-vote may have woken it. The leader gets time to show that it is there.
+            self.loyal_until = now.plus_ms(2 * HEARTBEAT_MS);
             self.rest(now);
             self.acknowledge(out);
         }

@@ -101,7 +101,7 @@ pub(crate) struct Journal {
     /// The leader was told that there is no memory for entries.
     said_crowded: bool,
     /// When it last stopped being quiescent.
-    pub resumed_at: Option<Time>,
+    pub resumed_at: Time,
     /// Raft effects for the member to handle.
     pub news: Vec<Effect>,
     /// What the disk was asked to hold last. The records show no entry after `head.committed`.
@@ -174,7 +174,7 @@ impl Journal {
             share: Share::default(),
             unreadable: 0,
             said_crowded: false,
-            resumed_at: None,
+            resumed_at: Time(0),
             news: Vec::new(),
             head,
             applied: 0,

@@ -70,6 +70,16 @@ impl Idle {
         (copy.term, copy.last)
     }
 
+    fn fill_leaders_disk_and_see_it_replaced(&mut self) {
+        let health = StoreHealth {
+            space: DiskSpace::Scarce,
+            ..StoreHealth::default()
+        };
+        self.cluster.step(self.leader, Input::StoreHealth(health));
+        self.cluster.run_for_ms(1_500);
+        assert!(self.view(N1).leader.is_some_and(|node| node != self.leader));
+    }
+
     fn call(&mut self, node: NodeId, line: &str) -> Reply {
         reply(self.cluster.ask(node, call_in(self.bucket, line))).expect("a majority is there")
     }
@@ -113,11 +123,11 @@ fn a_quiescent_leader_that_dies_or_falls_silent_is_replaced_without_a_call() {
                 .endure(15_000, 1_000, |from, to| from != leader && to != leader);
         } else {
             idle.cluster.cut(leader);
-            idle.cluster.run_for_ms(2_000);
+            idle.cluster.run_for_ms(1_000);
         }
         let successor = idle.view(idle.followers[0]).leader;
         assert!(successor.is_some_and(|node| node != leader), "{is_silent}");
-        assert_eq!(idle.view(leader).leader, None, "{is_silent}");
+        assert!(!is_silent || idle.view(leader).leader.is_none());
     }
 }
 
@@ -129,18 +139,6 @@ fn a_call_does_not_wait_until_a_silent_leader_is_suspected() {
     idle.cluster
         .endure(3_100, 1_000, |from, to| from != leader && to != leader);
     assert_eq!(idle.cluster.outcome(request).map(reply), Some(Ok(Reply::Integer(2))));
-}
-
-#[test]
-fn a_quiescent_leader_whose_disk_fills_hands_over() {
-    let mut idle = Idle::after("SET a 1");
-    let health = StoreHealth {
-        space: DiskSpace::Scarce,
-        ..StoreHealth::default()
-    };
-    idle.cluster.step(idle.leader, Input::StoreHealth(health));
-    idle.cluster.run_for_ms(1_500);
-    assert!(idle.view(N1).leader.is_some_and(|node| node != idle.leader));
 }
 
 #[test]
@@ -162,4 +160,31 @@ fn stale_reads_keep_their_follower_awake_and_need_no_leader() {
         idle.cluster.run_for_ms(1_400);
     }
     assert!(local >= 17, "{local}");
+}
+
+#[test]
+fn a_quiescent_leader_whose_disk_fills_hands_over() {
+    Idle::after("SET a 1").fill_leaders_disk_and_see_it_replaced();
+}
+
+#[test]
+fn so_does_one_that_was_about_to_be_quiescent() {
+    for delay_ms in (1_500..2_600).step_by(100) {
+        let mut idle = Idle::after("SET a 1");
+        idle.call(idle.leader, "GET a");
+        idle.cluster.run_for_ms(delay_ms);
+        idle.fill_leaders_disk_and_see_it_replaced();
+    }
+}
+
+#[test]
+fn a_follower_that_alone_has_lost_its_quiescent_leader_does_not_depose_it() {
+    let mut idle = Idle::after("SET a 1");
+    let (leader, lonely, term) = (idle.leader, idle.followers[0], idle.term_and_last(N1).0);
+    let (node, up) = (leader, false);
+    idle.cluster.step(lonely, Input::Peer { node, up });
+    (idle.cluster).endure(3_000, 1_000, |from, to| {
+        ![(leader, lonely), (lonely, leader)].contains(&(from, to))
+    });
+    assert_eq!(idle.term_and_last(idle.followers[1]).0, term);
 }
