@@ -25,6 +25,7 @@
  * @typedef {object} Group
  * @property {string} bucket
  * @property {string} [slots]
+ * @property {number} [bytes]
  * @property {string} state
  * @property {string} message
  * @property {string | null} leader

@@ -1,6 +1,6 @@
 // Buckets and DynamoDB's tables: their settings, and the leaders and voters of the consistent ones.
 
-import { bucketList, cluster } from "../data/cluster.js";
+import { bucketList, cluster, currentStatus } from "../data/cluster.js";
 import { h } from "../dom.js";
 import { table } from "../parts/table.js";
 import {
@@ -47,7 +47,7 @@ export function buckets() {
     {},
     heading(
       "Buckets",
-      "An available bucket has quorums and no leader. A consistent one is a Raft group.",
+      "An available bucket has quorums and no leader. A consistent one has Raft groups.",
       field("Filter", filter, (text) => (filter = text), { type: "search", placeholder: "name or mode" }),
     ),
     loaded(bucketList(), (list) => [bucketTable(list), tableTable(list)]),
@@ -227,7 +227,7 @@ function leaders(bucket) {
 function groups(name) {
   return card(
     "Raft groups",
-    "torc bucket show has their sizes",
+    "",
     table(
       "Raft groups",
       groupsOf(name),
@@ -235,10 +235,22 @@ function groups(name) {
         ["Slots", (group) => h("span.data", {}, group.slots ?? "")],
         ["Leader", leadership],
         ["Voters", (group) => h("span.row", {}, group.voters.map(nodeLink))],
+        ["Size>", sizeOf],
       ],
       "This node knows no group of the bucket yet.",
     ),
   );
+}
+
+/**
+ * Only its leader knows.
+ * @param {Group} group
+ */
+function sizeOf({ bucket, slots, leader }) {
+  const member = cluster().data?.nodes.find(({ name }) => name === leader);
+  const groups = (member && currentStatus(member)?.groups) ?? [];
+  const bytes = groups.find((group) => group.bucket === bucket && group.slots === slots)?.bytes;
+  return bytes === undefined ? muted("unknown") : size(bytes);
 }
 
 /** @param {Group | undefined} group */

@@ -6,13 +6,14 @@ use crate::harness::browser::{ARROW_LEFT, ENTER};
 use crate::harness::{Browser, Cluster, Settings, done, torc};
 
 /// A name, its place, and something that it shows only once its data has come.
-const SCREENS: [(&str, &str, &str); 11] = [
+const SCREENS: [(&str, &str, &str); 12] = [
     ("overview", "overview", "Healthy"),
     ("ring", "ring", "at rest"),
     ("nodes", "nodes", env!("CARGO_PKG_VERSION")),
     ("node", "nodes?name=n2", "Hinted handoff"),
     ("buckets", "buckets", "ddb.Orders"),
     ("bucket", "buckets?name=strong", "Raft group"),
+    ("groups", "buckets?name=split", "KiB"),
     ("keys", "keys?bucket=redis", "The bucket is empty."),
     ("key", "keys?bucket=default&key=cart", "up to date"),
     ("items", "keys?bucket=ddb.Orders", "order-17"),
@@ -30,6 +31,9 @@ fn every_screen_opens_light_and_dark_on_a_laptop_and_a_phone() {
     put(&cluster[0], "default/cart?w=3", "text/plain", b"tea");
     put(&cluster[0], "strong/k", "text/plain", b"1");
     create_orders(&cluster[0], "total");
+    let creation = ["bucket", "create", "split", "--mode", "consistent", "--groups", "2"];
+    done(&torc(&cluster, &creation));
+    put(&cluster[0], "split/k", "text/plain", &[b'v'; 4_096]);
     done(&torc(&cluster, &["backup", "now"]));
     browser.open(&format!("http://{}/", cluster[0].http_address()));
     let mut backgrounds = Vec::new();
