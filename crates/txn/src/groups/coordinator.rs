@@ -2,8 +2,8 @@
 //! with a two-phase commit. It keeps nothing that others need. If it dies, locks lapse and prepared groups ask the
 //! home.
 //!
-//! It asks all groups at once and without waiting. After a refusal it releases all, and then waits for them one by one
-//! in the order of their slots, so nothing deadlocks.
+//! It asks all groups at once and without waiting. If one is busy, it keeps only the locks on lower slots and waits for
+//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy.
 
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ use crate::groups::granted::Granted;
 use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
 use crate::groups::map::{GroupNumber, Map, Needs};
 use crate::groups::recovery::tell_commit;
-use crate::groups::requests::{Reads, Reply, Request};
+use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::{Link, Report, Routine, TIMEOUT_MS};
 use crate::groups::scope::{Need, Scope};
 use crate::job::Job;
@@ -110,18 +110,18 @@ impl Coordinator {
         };
         let first_ms = *self.first_ms.get_or_insert(began_ms);
         self.renewed_ms = began_ms;
-        // Whoever holds up nobody, or holds nothing, may wait anywhere.
-        let may_wait_for_all = mode == Mode::Passing || parts.len() == 1;
-        let is_patient = self.refusals > 0 || may_wait_for_all;
-        let at_once = if is_patient && !may_wait_for_all {
-            1
-        } else {
+        let is_passing = mode == Mode::Passing;
+        let mut at_once = if self.refusals == 0 || is_passing {
             parts.len()
+        } else {
+            1
         };
         // A slow link must not fail for ever.
         let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
         let (mut refusal, home) = (None, parts[0].0);
-        for parts in parts.chunks(at_once) {
+        while let Some(asked) = parts[granted.grants.len()..].chunks(at_once).next() {
+            // Whoever holds up nobody may wait anywhere.
+            let is_patient = asked.len() == 1 || is_passing;
             let send = |(group, slots): &(GroupNumber, Slots)| {
                 let reads = reads.within(slots, *group == home);
                 let wanted = Wanted {
@@ -133,25 +133,33 @@ impl Coordinator {
                 let wait_ms = if is_patient { self.patience_ms } else { 0 };
                 link.send(*group, &Request::Lock(wanted, reads), wait_ms, timeout_ms)
             };
-            let replies = link.answers(parts.iter().map(send).collect()).await;
-            for ((group, slots), reply) in parts.iter().zip(replies) {
+            let replies = link.answers(asked.iter().map(send).collect()).await;
+            let mut has_gap = false;
+            for ((group, slots), reply) in asked.iter().zip(replies) {
                 match reply {
+                    // Not `End`: a late copy of that would abort what this attempt prepares there later.
+                    Some(Reply::Granted(grant)) if has_gap => {
+                        let ticket = grant.ticket;
+                        link.tell(*group, &Request::Confirm(Held { txn, ticket }));
+                    }
                     Some(Reply::Granted(grant)) if grant.is_sound() && grant.slots == *slots => {
                         granted.grants.push((*group, *grant));
                     }
+                    Some(Reply::Busy) if !is_patient => has_gap = true,
                     other => {
                         // It may have granted the lock, and then met a damaged record.
                         if let Some(Reply::Refused(_)) = other {
                             let is_committed = false;
                             link.tell(*group, &Request::End { txn, is_committed });
                         }
-                        refusal = Some((*group, other));
+                        (refusal, has_gap) = (Some((*group, other)), true);
                     }
                 }
             }
             if refusal.is_some() || link.is_cancelled() {
                 break;
             }
+            at_once = if has_gap { 1 } else { 2 * at_once };
             self.renew(&granted);
         }
         granted.slack_ms = link.now_ms() - began_ms + 1;
@@ -170,7 +178,6 @@ impl Coordinator {
         self.refusals += 1;
         match refusal {
             Some((group, Some(Reply::Moved(end)))) => link.on_moved(group, end).await,
-            Some((_, Some(Reply::Busy))) if !is_patient => {}
             Some((_, Some(Reply::Busy))) => {
                 self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
                 link.sleep(1 + link.random() % 20).await;

@@ -7,7 +7,7 @@ use crate::groups::effects::Effects;
 use crate::groups::fuzzing::{group, reply_to};
 use crate::groups::handover::Piece;
 use crate::groups::locks::{Mode, Wanted};
-use crate::groups::requests::{Held, Reads, Reply, Request};
+use crate::groups::requests::{Held, Reads, Reply, Request, decode};
 use crate::groups::{Map, Needs, Report, Routine};
 use crate::mutants::{ACTIVE, Mutant};
 use crate::slots::SlotRange;
@@ -168,6 +168,40 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
             if is_lock && locks == 2 {
                 group.change_leader();
             }
+        }
+    }
+    panic!("it has no answer");
+}
+
+/// One round trip for each group would pause a large bucket for long.
+#[test]
+fn a_busy_group_costs_few_rounds_and_no_higher_slot_is_held_while_it_is_awaited() {
+    const WIDTH: u16 = 256;
+    let firsts = Vec::from_iter((0..SlotRange::ALL.end).step_by(WIDTH.into()));
+    let mut groups = Vec::from_iter(firsts.iter().map(|&first| {
+        let end = first + WIDTH;
+        group(SlotRange { first, end })
+    }));
+    let map = Rc::new(Map::new(firsts.into_iter().zip(0..), false));
+    let (other, mut needs) = (lock(&mut groups[0], Mode::Exclusive), Needs::default());
+    needs.add(crate::groups::Need::Bucket);
+    let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), (0, 1_000));
+    let mut held = 0;
+    for now_ms in 0..12 {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let Report::Call(call) = report else { return };
+            let group = &mut groups[call.group as usize];
+            if call.wait_ms > 0 && call.group == 0 {
+                assert_eq!((held, ask(group, Request::Confirm(other))), (0, Reply::Done));
+            }
+            group.moment.may_wait = false;
+            let (Ending::Answered(replies), request) = (group.call(&call.job).ending, Request::of(&call.job)) else {
+                panic!("no call waits");
+            };
+            held += i32::from(matches!(decode(&replies.0), Some(Reply::Granted(_))));
+            held -= i32::from(matches!(request, Some(Request::Confirm(_))));
+            call.number.inspect(|number| routine.on_answer(*number, Some(&replies)));
         }
     }
     panic!("it has no answer");
