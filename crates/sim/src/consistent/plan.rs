@@ -108,6 +108,10 @@ impl Setup {
         if self.seed >= split_tables::SEEDS_FROM {
             // The pool begins whole.
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
+            if self.faults.is_empty() {
+                // Every call must be served. With a few entries' worth, writes wait for whole snapshot transfers.
+                plan.budget.backlog = Budget::default().backlog;
+            }
         }
     }
 
