@@ -26,7 +26,7 @@ impl Raft {
         is_level && self.commit == last && self.log.durable() == last && self.copying.is_none()
     }
 
-    /// True from [`Self::quiesce`] to [`Self::resume`].
+    /// True from `quiesce` to `resume`.
     #[must_use]
     pub fn is_quiescent(&self) -> bool {
         self.is_quiescent
