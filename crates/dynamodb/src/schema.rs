@@ -21,6 +21,9 @@ use crate::value::{Item, Scalar, Value};
 pub(crate) struct Table {
     pub name: String,
     pub number: Number,
+    /// The number that it was created with, if it was restored since. The names of its entries derive from that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_number: Option<Number>,
     /// Keys the hashes, so that no list of keys crowds one slot in every table. A later table of this name has the
     /// same, so a retry finds the record of its first attempt.
     pub salt: u64,
@@ -145,6 +148,8 @@ impl Table {
     /// The name of an item's entry; `None` if it has none in this index.
     pub(crate) fn entry_name(&self, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
         let mut name = index.keys.name_in(self.space(Some(index)), self.salt, item)?;
+        let first_name = (self.first_number).map(|number| [&number.0.to_be_bytes(), &item_name[2..]].concat());
+        let item_name = first_name.as_deref().unwrap_or(item_name);
         name.extend(fingerprint(&[&self.salt.to_be_bytes(), item_name]));
         Some(name.into())
     }

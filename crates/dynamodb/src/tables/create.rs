@@ -228,6 +228,7 @@ impl CreateTable {
             indexes: local.map(|(index, at)| index.in_scope(Scope::Local(at))).collect(),
             ttl: None,
             former_ttls: Vec::new(),
+            first_number: None,
             is_protected: self.options.is_protected == Some(true),
             stream: None,
         };

@@ -1,5 +1,6 @@
 //! Restores tables from a copy of another pool's records. Each table is *staged* under new numbers, where no request
-//! finds it, and its records are loaded as they are: its salt comes along. One job then installs all schemas.
+//! finds it, and its records are loaded as they are: its salt and its first number come along. One job then
+//! installs all schemas.
 //!
 //! ```text
 //! pool | 'R' | place 0                        the restore's number and stage, as JSON
@@ -167,6 +168,7 @@ async fn stage(pool: &Pool, schema: &[u8], name: &str, replaces: bool) -> Result
         return Err(messages::malformed());
     }
     replaced(pool, name, replaces).await?;
+    table.first_number.get_or_insert(former);
     (table.name, table.number) = (name.into(), numbers::take(pool, name).await?);
     let staged = |number, table, indexes| Staged {
         number,

@@ -204,6 +204,29 @@ fn undo_with_until(prepare: impl FnOnce(&Cluster)) {
     }
 }
 
+/// The name of an entry derives from its item's, and a restore gives items other names.
+#[test]
+fn the_index_of_a_restored_table_follows_its_older_items() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    let node = &cluster[0];
+    create_orders(node);
+    ["a", "b", "c"].into_iter().for_each(|id| put_order(node, id));
+    for (from, to, id, left) in [("Orders", "Once", "a", &["b", "c"][..]), ("Once", "Twice", "b", &["c"])] {
+        back_up(&cluster);
+        run(
+            &cluster,
+            &format!("restore latest --bucket ddb.{from} --as ddb.{to} --yes"),
+        );
+        dynamodb(
+            node,
+            "DeleteItem",
+            &json!({ "TableName": to, "Key": { "id": { "S": id } } }),
+        );
+        assert_eq!(orders(node, to), left);
+    }
+}
+
 /// Such a transaction once took no revision unless a stream did, and lay at the mark before it.
 #[test]
 fn a_later_backup_has_the_transactions_of_a_split_pool() {
