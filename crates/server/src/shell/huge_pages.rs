@@ -8,15 +8,10 @@ use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_
 use tokio::sync::watch;
 use torc_core::cluster::ring::Ring;
 
-/// With less `memory_max` a node takes small pages. A huge page is resident as a whole, also where buffers use little
-/// of it: that doubles the memory of clients, and a small node has no margin for it.
-const MEMORY_BYTES_MIN: u64 = 1 << 30;
-
-/// Turns them off for good if the node has little memory.
-pub fn avoid_if_small(memory_max: u64) {
-    if memory_max < MEMORY_BYTES_MIN
-        && let Err(error) = disable_transparent_huge_pages(true)
-    {
+/// Turns them off for good. A huge page is resident as a whole, also where buffers use little of it: that doubles the
+/// memory of clients.
+pub fn avoid() {
+    if let Err(error) = disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot turn huge pages off");
     }
 }

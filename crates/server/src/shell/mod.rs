@@ -3,6 +3,7 @@
 //! decodes all that has arrived and writes all of a turn's replies with one call. The core is stepped once per input.
 
 mod admin;
+mod allocator;
 mod budget;
 mod common;
 mod engine;
@@ -121,8 +122,7 @@ pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
     let mut stop = stop::Stop::listen(ends_with_parent)?;
     crate::shell::net::clients::raise_files_limit();
-    #[cfg(target_os = "linux")]
-    huge_pages::avoid_if_small(config.memory_max.0);
+    allocator::tune(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
     let security = Security::start(&config)?;
     // Bind first: a port that is in use must not cost an actor epoch.

@@ -156,9 +156,19 @@ fn a_slow_follower_falls_behind_within_its_memory_and_catches_up() {
 /// A read that found no other under way began without a memory budget, so each client got its long answers.
 #[test]
 fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
+    leave_long_answers_unread("memory_max = \"32MiB\"");
+}
+
+/// Answers did not count on their way to the clients' thread, and gigabytes piled up there.
+#[test]
+fn nor_do_they_on_another_thread_than_the_core() {
+    leave_long_answers_unread("memory_max = \"32MiB\"\nshards = 2");
+}
+
+fn leave_long_answers_unread(top: &'static str) {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
-        top: "memory_max = \"32MiB\"",
+        top,
         ..Settings::default()
     });
     let (node, long) = (&cluster[0], value(0).repeat(125));
@@ -177,5 +187,6 @@ fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
         shed.any(|line| line.rsplit(' ').next().and_then(|count| count.parse().ok()) > Some(1_000.0))
     });
     let peak = status_bytes(node.pid(), "VmHWM:");
+    println!("{} MiB at the peak", peak >> 20);
     assert!(peak <= PROMISED_BYTES, "the node took {} MiB", peak >> 20);
 }

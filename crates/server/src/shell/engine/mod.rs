@@ -188,6 +188,11 @@ impl Engine {
 
     /// Runs a command that arrived at `since` on another thread, which could not try the in-memory fast path itself.
     pub fn answer_or_request(&mut self, command: Command, waiter: Waiter, since: Time) {
+        // That path reserves no memory, and the other thread keeps whatever it is handed.
+        if self.common.clients.memory_budget.is_short() {
+            self.update_memory_budget();
+            return self.request_of(command, waiter, since);
+        }
         match self.answer_now(&command) {
             Some(outcome) => waiter.answer(outcome),
             None => self.request_of(command, waiter, since),

@@ -304,7 +304,7 @@ impl Client {
 }
 
 /// What was read for an outcome. A field that a command names many times was read once.
-fn read_bytes(outcome: &Outcome) -> usize {
+pub fn read_bytes(outcome: &Outcome) -> usize {
     let found = outcome.found_bytes();
     if found > OWN_BYTES
         && let Outcome::View(view, _) = outcome

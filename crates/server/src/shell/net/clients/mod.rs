@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use torc_core::base::id::NodeId;
 use torc_frontends::resp::{Channels, Shared};
 
-pub use client::{Client, Ending, State};
+pub use client::{Client, Ending, State, read_bytes};
 pub use files::{connections_max, raise_files_limit};
 pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share, Unverified};
 pub use stream::Watched;

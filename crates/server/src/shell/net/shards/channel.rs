@@ -19,6 +19,7 @@ use torc_frontends::http::{HttpReply, NodeRequest};
 use crate::shell::admin::status;
 use crate::shell::common::Common;
 use crate::shell::engine::waiters::{Slots, Waiter, may_block};
+use crate::shell::net::clients::{Clients, OWN_BYTES, Share, read_bytes};
 use crate::shell::queues::{Handover, Turn};
 use crate::shell::{Shell, TURN_INPUTS_MAX};
 
@@ -38,11 +39,20 @@ enum Ask {
     Document(NodeRequest, Method, Rights, oneshot::Sender<HttpReply>),
 }
 
+/// An outcome for a slot.
+#[derive(Debug)]
+struct Told {
+    slot: u32,
+    outcome: Outcome,
+    /// A long outcome counts as client memory on its way. Otherwise the core would go on reading for a busy shard.
+    share: Option<Share>,
+}
+
 /// What both ends share.
 #[derive(Debug, Default)]
 pub struct Channel {
     asked: Handover<Ask>,
-    told: Handover<(u32, Outcome)>,
+    told: Handover<Told>,
     /// Commands asked and not yet answered.
     in_flight: AtomicUsize,
 }
@@ -131,12 +141,14 @@ impl Near {
             self.channel.told.take(&mut told).await;
             self.begin_turn();
             let count = told.len();
-            for (slot, outcome) in told.drain(..) {
+            for Told { slot, outcome, share } in told.drain(..) {
                 let waiter = self.waiters.borrow_mut().take(slot);
                 match waiter {
                     Some(waiter) => waiter.answer(outcome),
                     None => tracing::error!(slot, "a request was answered for which nobody waits"),
                 }
+                // Its client accounts for it now.
+                drop(share);
             }
             self.channel.in_flight.fetch_sub(count, Ordering::AcqRel);
         }
@@ -144,14 +156,23 @@ impl Near {
 }
 
 /// Outcomes on their way from the node's thread to a shard.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Returns {
-    turn: Turn<(u32, Outcome)>,
+    clients: Arc<Clients>,
+    turn: Turn<Told>,
     /// The engine's number for each slot whose command blocks.
     blocked: RefCell<BTreeMap<u32, u32>>,
 }
 
 impl Returns {
+    pub fn new(clients: Arc<Clients>) -> Self {
+        Self {
+            clients,
+            turn: Turn::default(),
+            blocked: RefCell::default(),
+        }
+    }
+
     /// The command of a slot blocks, and has this number in the engine.
     pub fn blocks_as(&self, slot: u32, number: u32) {
         self.blocked.borrow_mut().insert(slot, number);
@@ -160,7 +181,12 @@ impl Returns {
     /// Leaves an outcome for a slot.
     pub fn put(&self, slot: u32, outcome: Outcome) {
         self.blocked.borrow_mut().remove(&slot);
-        self.turn.push((slot, outcome));
+        let bytes = read_bytes(&outcome);
+        let share = (bytes > OWN_BYTES).then(|| Share::new(Arc::clone(&self.clients)));
+        if let Some(share) = &share {
+            share.holds_more(bytes);
+        }
+        self.turn.push(Told { slot, outcome, share });
     }
 
     /// Hands over the outcomes of each turn, for ever.

@@ -68,7 +68,7 @@ impl Shards {
         let mut threads = Vec::new();
         let mut start = |number: u16| -> anyhow::Result<Away> {
             let channel = Arc::<Channel>::default();
-            let returns = Rc::<Returns>::default();
+            let returns = Rc::new(Returns::new(Arc::clone(&common.clients)));
             tokio::task::spawn_local(Rc::clone(&returns).hand_over(Arc::clone(&channel)));
             tokio::task::spawn_local(channel::serve(Rc::clone(shell), Arc::clone(&channel), returns));
             let (arrivals, arrived) = mpsc::unbounded_channel();
