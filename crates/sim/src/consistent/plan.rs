@@ -108,10 +108,13 @@ impl Setup {
         if self.seed >= split_tables::SEEDS_FROM {
             // The pool begins whole.
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
-            if self.faults.is_empty() {
-                // Every call must be served. With a few entries' worth, writes wait for whole snapshot transfers.
-                plan.budget.backlog = Budget::default().backlog;
-            }
+        }
+        if self.faults.is_empty() {
+            // Every call must be served in time, and transactions on one key take turns. With short pages each holds
+            // its locks for a hundred round trips, with a small backlog for a whole snapshot transfer, and over the
+            // slowest links for a second.
+            self.network.delay_us = self.network.delay_us.min((200, 20_000));
+            (plan.page_records_max, plan.budget.backlog) = (u32::MAX, Budget::default().backlog);
         }
     }
 

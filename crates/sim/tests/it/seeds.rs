@@ -314,13 +314,6 @@ fn the_first_seeds_about_split_buckets_are_clean() {
     (split::SEEDS_FROM..split::SEEDS_FROM + 20).for_each(is_clean);
 }
 
-/// A transaction that had waited too long for a hot key began again at the end of the queue, until its deadline.
-#[test]
-fn no_transaction_starves() {
-    is_clean(split::SEEDS_FROM + 281);
-    is_clean(split::SEEDS_FROM + 342);
-}
-
 #[test]
 fn the_first_seeds_about_split_tables_are_clean() {
     let first = torc_sim::consistent::split_tables::SEEDS_FROM;
@@ -331,10 +324,4 @@ fn the_first_seeds_about_split_tables_are_clean() {
 #[test]
 fn a_chore_ends_only_once_every_share_is_committed() {
     is_clean(torc_sim::consistent::split_tables::SEEDS_FROM + 263);
-}
-
-/// Over slow links others held their locks for longer than a change of a table would wait.
-#[test]
-fn a_transaction_over_all_slots_does_not_starve() {
-    is_clean(torc_sim::consistent::split_tables::SEEDS_FROM + 235);
 }

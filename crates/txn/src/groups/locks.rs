@@ -195,3 +195,38 @@ impl Locks {
 fn signal(slot: u16) -> Bytes {
     Bytes::copy_from_slice(&[0xfd, (slot >> 8) as u8, slot as u8])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wanted(txn: TxnId, age_ms: u64) -> Wanted {
+        Wanted {
+            txn,
+            mode: Mode::Exclusive,
+            slots: [7].into_iter().collect(),
+            age_ms,
+        }
+    }
+
+    #[test]
+    fn a_transaction_that_begins_again_goes_before_younger_ones() {
+        let mut locks = Locks::default();
+        let lock = Lock {
+            ticket: 0,
+            mode: Mode::Exclusive,
+            slots: wanted(1, 0).slots,
+            floor: 0,
+            heard_ms: 0,
+            prepared: None,
+            arrival: 0,
+        };
+        locks.grant(1, lock);
+        let (young, old) = (wanted(2, 0), wanted(3, 600));
+        assert_eq!(locks.request(&young, 1_000), Some(7));
+        assert_eq!(locks.request(&old, 1_100), Some(7));
+        locks.release(1, &mut Vec::new());
+        assert_eq!(locks.request(&young, 1_200), Some(7));
+        assert_eq!(locks.request(&old, 1_200), None);
+    }
+}

@@ -207,6 +207,30 @@ fn a_busy_group_costs_few_rounds_and_no_higher_slot_is_held_while_it_is_awaited(
     panic!("it has no answer");
 }
 
+/// Over slow links others hold their locks for long. With a fixed wait, a transaction over all slots would starve.
+#[test]
+fn a_transaction_waits_twice_as_long_after_each_refusal() {
+    let mut busy = group(SlotRange::ALL);
+    lock(&mut busy, Mode::Exclusive);
+    busy.moment.may_wait = false;
+    let (map, mut needs) = (Rc::new(Map::new([(0, 0)], false)), Needs::default());
+    needs.add(crate::groups::Need::Bucket);
+    let languages = Languages::default().with(OfBucket);
+    let mut routine = Routine::transaction(map.clone(), busy.moment, languages, (job(false), needs), (0, 1_000));
+    let mut waits_ms = Vec::new();
+    for now_ms in (0..3_000).step_by(100) {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let Report::Call(call) = report else { continue };
+            waits_ms.push(call.wait_ms);
+            if let (Ending::Answered(replies), Some(number)) = (busy.call(&call.job).ending, call.number) {
+                routine.on_answer(number, Some(&replies));
+            }
+        }
+    }
+    waits_ms.retain(|wait_ms| *wait_ms > 0);
+    assert_eq!(waits_ms[..4], [250, 500, 1_000, 1_000]);
+}
+
 #[test]
 fn each_planted_bug_fails_its_test() {
     let all: [(Mutant, fn()); 6] = [

@@ -67,7 +67,12 @@ impl Clients {
         let host = self.rng.index(world.hosts.len());
         let steps = self.draw(client, host, world.setup.load.keys as u8);
         self.clients[client].request = self.send(host, steps, world);
-        let patience_us = (self.clients[client].request).map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
+        let patience_us = match self.clients[client].request {
+            None => 10_000,
+            // Impatient clients may send more transactions than a hot key can serve.
+            Some(_) if world.setup.is_calm() => u64::from(TIMEOUT_MS) * 1_000,
+            Some(_) => self.rng.between(200_000, 2_000_000),
+        };
         self.wake(client, patience_us, world);
     }
 

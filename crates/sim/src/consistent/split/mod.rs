@@ -71,6 +71,10 @@ impl Workload for Clients {
 
     fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
+        // In short pages, a read of everything takes more round trips than a job has time for.
+        for host in &mut run.world.hosts {
+            host.disk.page_records_max = u32::MAX;
+        }
         let lists = 0..run.world.setup.load.keys as u8;
         for &host in hosts {
             run.ask(host, lists.clone().map(Step::Read).collect())?;
