@@ -276,13 +276,14 @@ impl GroupMember {
             && std::mem::take(&mut self.is_behind)
         {
             self.journal.restart_at(start, status.time_ms, site);
-            self.transfer = SnapshotTransfer::new(&mut self.journal);
+            self.transfer.begin_again(&mut self.journal);
         }
     }
 
     /// The records between two names of the store are damaged. The token names the write that notes it.
     pub(crate) fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
-        (self.transfer, self.service) = (SnapshotTransfer::new(&mut self.journal), None);
+        self.transfer.begin_again(&mut self.journal);
+        self.service = None;
         self.journal.begin_lack(range, site)
     }
 

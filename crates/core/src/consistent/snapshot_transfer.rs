@@ -66,13 +66,21 @@ pub(crate) struct SnapshotTransfer {
 }
 
 impl SnapshotTransfer {
-    /// Nothing is under way. That is the state after each change of what the journal lacks, too.
+    /// Nothing is under way.
     pub(crate) fn new(journal: &mut Journal) -> Self {
         journal.is_paused = false;
         Self {
             state: State::Resting { until: Time(0) },
             failures: 0,
             pulls: BTreeMap::new(),
+        }
+    }
+
+    /// What the journal lacks has changed. A page that is being written is still awaited, since reads may not show it.
+    pub(crate) fn begin_again(&mut self, journal: &mut Journal) {
+        let before = std::mem::replace(self, Self::new(journal));
+        if matches!(before.state, State::Writing(..)) {
+            self.state = before.state;
         }
     }
 

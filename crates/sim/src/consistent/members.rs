@@ -188,13 +188,30 @@ impl Members {
     pub(crate) fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
         let held = world.hosts[host].disk.applied().iter();
         let held = held.filter(|(key, _)| key.bucket() == self.bucket || !world.setup.is_split());
-        let sum = held.fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));
+        let sum = held
+            .clone()
+            .fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));
         if sum == self.log[..index as usize].last().map_or(0, |last| last.1) {
             return Ok(());
         }
+        let mut logged = BTreeMap::new();
+        for (entry, _) in &self.log[..index as usize] {
+            if let Content::Data(data) = &entry.content {
+                _ = records::read_entry(data, |name, value| {
+                    _ = logged.insert(records::key_of(self.bucket, name), value)
+                });
+            }
+        }
+        let own = BTreeMap::from_iter(held.map(|(key, record)| (key.clone(), records::value_of(record))));
+        let both = |key| (key, own.get(key), logged.get(key).and_then(Option::as_ref));
+        let differing = own
+            .keys()
+            .chain(logged.keys())
+            .map(both)
+            .find(|(_, own, logged)| own != logged);
         Violation::new(
             "records",
-            format!("host {host} is caught up at entry {index}, with other records than the log gives"),
+            format!("host {host} is caught up at entry {index}, with other records than the log gives: {differing:?}"),
         )
     }
 

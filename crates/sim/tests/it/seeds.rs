@@ -314,6 +314,12 @@ fn the_first_seeds_about_split_buckets_are_clean() {
     (split::SEEDS_FROM..split::SEEDS_FROM + 20).for_each(is_clean);
 }
 
+/// A late message began the snapshot transfer again, which forgot the write of its last page and ended.
+#[test]
+fn a_member_is_caught_up_only_once_its_last_page_is_stored() {
+    is_clean(split::SEEDS_FROM + 19_586);
+}
+
 #[test]
 fn the_first_seeds_about_split_tables_are_clean() {
     let first = torc_sim::consistent::split_tables::SEEDS_FROM;
