@@ -1,12 +1,13 @@
 //! Leader balancing: gives each group a preferred leader, so that all nodes lead about equally many. Every node derives
-//! the same assignment from the ring.
+//! the same assignment from the ring. Each split bucket is balanced by itself, since one may have all the load, and the
+//! whole buckets together.
 //!
 //! A node that leads more than its share transfers groups to their preferred leaders. Balancing never moves a group
 //! away from its preferred leader, so it converges whatever the nodes believe about one another.
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{GroupId, NodeId};
+use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
 use crate::consistent::group::BucketGroup;
@@ -16,26 +17,34 @@ use crate::site::Site;
 /// The most leadership transfers per heartbeat: each costs all members of its group a few syncs.
 const STEP_GROUPS_MAX: usize = 4;
 
+/// The groups that are balanced together: those of this split bucket, or else of all whole ones.
+type Class = Option<BucketId>;
+
 #[derive(Debug, Default)]
 pub(crate) struct Balance {
-    preferred: BTreeMap<GroupId, NodeId>,
-    /// How many groups this node may lead. Transferring its only group would even out nothing.
-    share: usize,
+    preferred: BTreeMap<GroupId, (Class, NodeId)>,
+    /// How many groups of each class this node may lead.
+    shares: BTreeMap<Class, usize>,
     next_at: Time,
 }
 
 impl Balance {
-    /// Each group in turn prefers the replica that has been assigned the fewest groups so far.
+    /// Each group in turn prefers the replica that has the fewest groups so far: of its class, then of all.
     pub(crate) fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
-        let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let mut counts: BTreeMap<(Class, NodeId), usize> = BTreeMap::new();
+        let mut totals: BTreeMap<NodeId, usize> = BTreeMap::new();
         let choose = |group| {
+            let class = cluster.slot_group(group).map(|group| group.bucket);
             let replicas = cluster.part(cluster.place_of_group(group)?)?.next_replicas();
-            let node = replicas.into_iter().min_by_key(|node| counts.get(node).copied())?;
-            *counts.entry(node).or_default() += 1;
-            Some((group, node))
+            let load = |node: &NodeId| (counts.get(&(class, *node)).copied(), totals.get(node).copied());
+            let node = replicas.into_iter().min_by_key(load)?;
+            *counts.entry((class, node)).or_default() += 1;
+            *totals.entry(node).or_default() += 1;
+            Some((group, (class, node)))
         };
         self.preferred = cluster.founded().filter_map(choose).collect();
-        self.share = counts.get(&own).copied().unwrap_or(1);
+        let shares = counts.into_iter().filter(|((_, node), _)| *node == own);
+        self.shares = shares.map(|((class, _), count)| (class, count)).collect();
     }
 
     /// The groups whose leadership is to be transferred now, and to whom.
@@ -47,11 +56,19 @@ impl Balance {
         self.next_at = now.plus_ms(HEARTBEAT_MS);
         let members = groups.values().filter_map(|group| group.member.as_ref());
         let leading = members.filter(|member| member.journal.is_leading());
-        let surplus = leading.clone().count().saturating_sub(self.share);
-        let steps = leading.filter_map(|member| {
-            let (&group, &node) = self.preferred.get_key_value(&member.journal.group)?;
-            member.may_pass_to(node, now).then_some((group, node))
+        let leading = leading.filter_map(|member| Some((member, *self.preferred.get(&member.journal.group)?)));
+        let mut counts: BTreeMap<Class, usize> = BTreeMap::new();
+        for (_, (class, _)) in leading.clone() {
+            *counts.entry(class).or_default() += 1;
+        }
+        // Transferring its only group would even out nothing.
+        let steps_max = counts.values().sum::<usize>().saturating_sub(1).min(STEP_GROUPS_MAX);
+        let steps = leading.filter_map(|(member, (class, node))| {
+            let count = counts.get_mut(&class)?;
+            let is_due = *count > self.shares.get(&class).copied().unwrap_or(0) && member.may_pass_to(node, now);
+            *count -= usize::from(is_due);
+            is_due.then_some((member.journal.group, node))
         });
-        steps.take(surplus.min(STEP_GROUPS_MAX)).collect()
+        steps.take(steps_max).collect()
     }
 }

@@ -35,6 +35,17 @@ impl Cluster {
         panic!("nothing came of {command:?}");
     }
 
+    /// All members get the features of this release.
+    pub fn upgrade_all(&mut self) {
+        for id in self.names.clone() {
+            let member = Member {
+                features: torc_core::base::features::ALL,
+                ..self.ring().cluster().member(id).expect("a member").clone()
+            };
+            self.decide(|expected| Command::Describe { expected, id, member });
+        }
+    }
+
     /// One more node joins.
     pub fn join(&mut self) -> NodeId {
         let member = Member::named(&format!("n{}", self.names.len() + 1));

@@ -1,6 +1,8 @@
 //! Leader election and leadership transfer: after a leader is lost, with a slow disk, and across many groups.
 
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::{self, ring::Wanted};
+use torc_core::model::bucket::Bucket;
 use torc_core::protocol::effect::Input;
 use torc_redis::Reply;
 
@@ -108,6 +110,41 @@ fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
         );
         cluster.run_in_steps(50, 30_000);
         assert_eq!((cluster.leading(), cluster.terms(names[0])), (leading, terms));
+    }
+}
+
+/// With only the sum balanced, a few nodes would lead all groups of the one bucket that has the load.
+#[test]
+fn each_split_bucket_spreads_its_own_leaders() {
+    let mut cluster = Cluster::new(3);
+    cluster.upgrade_all();
+    let names = ["first", "second", "third", "fourth"];
+    for name in names {
+        let bucket = Bucket {
+            groups: 6,
+            ..Bucket::consistent(BucketId(0), name)
+        };
+        cluster.decide(|expected| cluster::Command::Create {
+            expected,
+            wanted: Wanted::Copies(3),
+            bucket,
+            replicas: Vec::new(),
+        });
+    }
+    cluster.run_in_steps(50, 30_000);
+    for name in names {
+        let id = cluster.ring().cluster().bucket_named(name).expect("it is there").id;
+        let leading = cluster.names.iter().map(|node| {
+            let groups = cluster.nodes[node]
+                .groups()
+                .into_iter()
+                .filter(|group| group.bucket == id);
+            groups
+                .filter_map(|group| group.copy)
+                .filter(|copy| copy.is_leading)
+                .count()
+        });
+        assert_eq!(Vec::from_iter(leading), [2, 2, 2], "{name}");
     }
 }
 

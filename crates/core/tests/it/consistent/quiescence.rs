@@ -1,10 +1,8 @@
 //! Idle groups of split buckets: they fall silent, and resume for whatever needs them.
 
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{self, Member};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::Command;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
@@ -25,13 +23,7 @@ impl Idle {
     /// Three nodes with a split bucket of one group, which has run a command and is quiescent.
     fn after(line: &str) -> Self {
         let mut cluster = Cluster::new(3);
-        for id in cluster.names.clone() {
-            let member = Member {
-                features: features::ALL,
-                ..cluster.ring().cluster().member(id).expect("a member").clone()
-            };
-            cluster.decide(|expected| cluster::Command::Describe { expected, id, member });
-        }
+        cluster.upgrade_all();
         let bucket = Bucket {
             groups: 1,
             ..Bucket::consistent(BucketId(0), "split")
