@@ -75,10 +75,14 @@ pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command>
     }))
 }
 
-/// True if no leader has answered, so that a follower's records are the best there is.
+/// True if no leader has answered, so that a follower's records are the best there is. A read of several groups
+/// has none to turn to, and gets its whole time on the second try.
 #[must_use]
 pub fn is_leader_silent(failure: &Failure) -> bool {
-    matches!(failure.cause, Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. })
+    matches!(
+        failure.cause,
+        Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_)
+    )
 }
 
 /// `is_retry`: the SDK has sent this write before.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::*;
@@ -158,5 +159,28 @@ fn tables_split_by_their_size_with_their_indexes_and_streams() {
                 .clone()
         });
         sizes.filter_map(|group| group["bytes"].as_u64()).sum::<u64>() == 0
+    });
+}
+
+/// It was refused after the quarter of a second that a read within one group gives a silent leader.
+#[test]
+fn a_default_scan_of_several_groups_waits_for_a_leader_that_stalls() {
+    let cluster = Cluster::start(&Settings {
+        top: "partitions = 32",
+        ..Settings::default()
+    });
+    create(&cluster[0]);
+    put(&cluster[0], 0, 10);
+    run(&cluster, "bucket set ddb. --groups 4");
+    eventually("the pool is split", SOON, || {
+        run(&cluster, "bucket show ddb.").matches(" serving: ").count() == 4
+    });
+    let stalled = &cluster.nodes[1..];
+    stalled.iter().for_each(|node| node.signal(Signal::STOP));
+    std::thread::scope(|scope| {
+        let scan = scope.spawn(|| count(&cluster[0], "Orders", None));
+        std::thread::sleep(Duration::from_millis(700));
+        stalled.iter().for_each(|node| node.signal(Signal::CONT));
+        assert_eq!(scan.join().ok(), Some(25));
     });
 }
