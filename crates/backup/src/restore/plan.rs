@@ -245,6 +245,11 @@ impl Planned {
             (None, None) => None,
             (Some(former), None) => Some(vec![(former.clone(), former)]),
             (Some(former), Some(Some(name))) if torc_dynamodb::is_table_name(&name) => Some(vec![(former, name)]),
+            (Some(_), Some(Some(_))) => {
+                return Err(Error::Refused(
+                    "a table's name has 3 to 255 letters, digits, '-', '_' and '.'".into(),
+                ));
+            }
             _ => {
                 return Err(Error::Refused(
                     "one table at a time gets another name, as in --as ddb.Orders2".into(),

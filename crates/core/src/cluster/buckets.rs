@@ -68,10 +68,13 @@ pub enum Flaw {
     SplitsNotUpgraded,
     /// An available bucket or one with a size was to be split.
     #[error(
-        "only a consistent bucket without 'bytes_max' can have 'groups'; an available bucket is spread over all nodes \
-         anyway"
+        "only a consistent bucket with neither 'bytes_max' nor 'eviction' can have 'groups': a cache stays whole, and \
+         an available bucket is spread over all nodes anyway"
     )]
     OnlyWhole,
+    /// A bucket was to get or lose its `groups`.
+    #[error("a whole bucket can't become split, nor a split one whole; create another bucket and copy the records")]
+    WholeOrSplit,
     /// The pool was to be split while it is being copied.
     #[error("the tables can't get 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
     PoolInBackup,
@@ -163,15 +166,16 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
         ("mode", old.mode == new.mode),
         ("conflict", old.conflict == new.conflict),
         ("storage", old.storage == new.storage),
-        (
-            "groups",
-            (old.groups == 0) == (new.groups == 0) || (old.id == POOL_ID && old.groups == 0),
-        ),
         ("durability", old.durability == new.durability),
         ("name", (old.restore, old.is_hidden) == (new.restore, new.is_hidden)),
     ];
     let changed = settings.into_iter().find(|(_, is_same)| !is_same);
-    changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))
+    changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))?;
+    let may_change = old.id == POOL_ID && old.groups == 0;
+    if (old.groups == 0) != (new.groups == 0) && !may_change {
+        return Err(Flaw::WholeOrSplit);
+    }
+    Ok(())
 }
 
 impl Cluster {

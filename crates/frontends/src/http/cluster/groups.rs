@@ -86,8 +86,8 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
     let has_majority = missing.len() * 2 < group.electorate().len();
     let Some(leader) = group.leader.filter(|_| has_majority) else {
         let words = if away.is_empty() {
-            "it has no leader. Look for nodes that are slow or not ready. Only if most voters are removed, or have \
-             lost their disks: torc cluster rescue"
+            "it has no leader. If that lasts, look for nodes that are slow or not ready. Only if most voters are \
+             removed, or have lost their disks: torc cluster rescue"
                 .into()
         } else if has_majority {
             format!("it elects a leader; missing {away}. Start what is down, or replace it")

@@ -66,7 +66,7 @@ impl From<Refusal> for Problem {
                 "; add nodes first (`torc cluster status` shows their data centres)",
             ),
             Refusal::Unknown => (Code::NotFound, "; it was removed in the meantime"),
-            Refusal::Bucket(Flaw::Fixed(_) | Flaw::TooMany | Flaw::TooManyPlacements)
+            Refusal::Bucket(Flaw::Fixed(_) | Flaw::WholeOrSplit | Flaw::TooMany | Flaw::TooManyPlacements)
             | Refusal::NameTaken
             | Refusal::NotNext
             | Refusal::TooOld => (Code::ChangeRefused, ""),

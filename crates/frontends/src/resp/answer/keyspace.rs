@@ -82,6 +82,8 @@ struct Database {
 #[derive(Debug)]
 enum Question {
     Leader,
+    /// The leaders of a split bucket.
+    Groups,
     Page(KeysStart),
 }
 
@@ -98,6 +100,7 @@ impl Keyspace {
             let known = host.key_counts().and_then(|counts| counts.find(bucket.id, now));
             let (count, is_good) = known.unwrap_or_default();
             let next = match bucket.mode {
+                Mode::Consistent if bucket.groups > 0 => host.is_founded(bucket.id).then_some(Question::Groups),
                 Mode::Consistent => host.is_founded(bucket.id).then_some(Question::Leader),
                 Mode::Available => (is_named || !is_good).then_some(Question::Page(KeysStart::Beginning)),
             };
@@ -178,10 +181,12 @@ impl Database {
     fn command(&self, options: Options) -> Option<Command> {
         let bucket = self.bucket;
         Some(match self.next.as_ref()? {
-            Question::Leader => {
-                // A leader of release 0.2 knows only the first.
+            question @ (Question::Leader | Question::Groups) => {
                 let mut job = JobBuilder::pipeline();
-                job.push(["dbsize"]);
+                // A leader of release 0.2 knows only this. In a split bucket the call would end with it.
+                if matches!(question, Question::Leader) {
+                    job.push(["dbsize"]);
+                }
                 job.push(["torc.keyspace"]);
                 let (job, wait_ms) = (job.finish(), 0);
                 Command::Call(Call {
@@ -203,7 +208,7 @@ impl Database {
     /// These answer for how long the count is good.
     fn on_replies(&mut self, replies: &[Reply]) -> Option<u64> {
         let numbers = match replies {
-            [_, Reply::Array(numbers)] => numbers,
+            [.., Reply::Array(numbers)] => numbers,
             others => others,
         };
         let number = |at: usize| match numbers.get(at) {

@@ -50,9 +50,9 @@ fn only_a_new_consistent_bucket_without_a_size_is_split() {
         ("create a --groups 2", "only a consistent bucket"),
         (
             "create a --mode consistent --groups 2 --bytes-max 1GiB",
-            "without 'bytes_max'",
+            "neither 'bytes_max' nor 'eviction'",
         ),
-        ("set whole --groups auto", "'groups' can't change"),
+        ("set whole --groups auto", "a whole bucket can't become split"),
         ("set strong --groups 0", "write auto, or a number from 1 to 4096"),
     ] {
         let output = torc(&cluster, &Vec::from_iter(["bucket"].into_iter().chain(line.split(' '))));
@@ -70,4 +70,15 @@ fn only_a_new_consistent_bucket_without_a_size_is_split() {
             .text()
             .contains(r#"torc_raft_term{bucket="strong",first_slot="8192"}"#)
     );
+}
+
+#[test]
+fn info_counts_the_expiring_keys_of_all_groups() {
+    let cluster = start(1, 4, "");
+    let mut redis = cluster[0].database(1);
+    for command in ["MSET a 1 b 2", "SET c 3 EX 1000", "SET d 4 EX 1000"] {
+        assert_eq!(redis.call(command), Reply::ok());
+    }
+    let info = redis.call("INFO keyspace").text();
+    assert!(info.contains("db1:keys=4,expires=2,avg_ttl="), "{info}");
 }
