@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use torc_txn::kv::{Found, Listing, Value, Write, Written};
+use torc_txn::slots::tag_of;
 use torc_txn::{ChangeCursor, Job, Replies};
 
 use crate::job::JobBuilder;
@@ -35,8 +36,9 @@ pub enum Operation<'a> {
     Export(u32, Option<&'a [u8]>),
     /// A key and one of its pieces. False if the key exists and was left alone: `bool`.
     Import(&'a [u8], &'a [u8]),
-    /// The keys that have changed after a cursor: [`Changes`]. Its call may wait for some.
-    Changed(ChangeCursor),
+    /// The keys that have changed after a cursor, in the group that begins at this slot: [`Changes`]. Its call may wait
+    /// for some.
+    Changed(u16, ChangeCursor),
 }
 
 /// What [`Operation::Changed`] finds.
@@ -45,6 +47,8 @@ pub struct Changes {
     /// `None` if any key may have changed.
     pub keys: Option<Vec<Bytes>>,
     pub next: ChangeCursor,
+    /// The group has no slot from this one on.
+    pub end: u16,
 }
 
 /// Why the leader has refused an operation. Nothing was written.
@@ -119,7 +123,12 @@ impl Operation<'_> {
             Self::Renew { name, token, ttl_ms } => of(&[b"TORC.RENEW", name, &digits(token), &digits(ttl_ms)]),
             Self::Unlock { name, token } => of(&[b"TORC.UNLOCK", name, &digits(token)]),
             Self::Export(count, from) => page(b"TORC.EXPORT", count, from),
-            Self::Changed(cursor) => of(&[b"TORC.CHANGED", &digits(cursor.list), &digits(cursor.number)]),
+            Self::Changed(first, cursor) => of(&[
+                b"TORC.CHANGED",
+                &tag_of(first),
+                &digits(cursor.list),
+                &digits(cursor.number),
+            ]),
             Self::Import(key, piece) => of(&[b"TORC.IMPORT", key, piece]),
         }
     }
@@ -235,7 +244,7 @@ impl<T: Output> Output for Listing<T> {
 
 impl Output for Changes {
     fn of_reply(reply: Reply) -> Option<Self> {
-        let [list, number, keys] = parts(reply)?;
+        let [list, number, keys, end] = parts(reply)?;
         let keys = match keys {
             Reply::Array(keys) => Some(keys.into_iter().map(Bytes::of_reply).collect::<Option<_>>()?),
             _ => None,
@@ -244,6 +253,7 @@ impl Output for Changes {
         Some(Self {
             keys,
             next: ChangeCursor { list, number },
+            end: u64::of_reply(end)?.try_into().ok()?,
         })
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::limits::ITEM_BYTES;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
+use crate::slots::slot_of;
 use crate::tx::{State, Tx};
 
 /// Wakes the readers. No [`Kind`](crate::Kind) has this number.
@@ -99,7 +100,12 @@ impl State {
         }
         let (start, end) = names::heads_from(self.root.generation(), 0);
         let heads = writes.iter().filter(|(name, _)| (&start..&end).contains(&name));
-        for (_, key) in heads.filter_map(|(name, _)| names::split_head(name)) {
+        // The sweep deletes the keys that a split has moved away.
+        let is_own = |key: &Bytes| (self.scope.group()).is_none_or(|group| group.slots().contains(slot_of(key)));
+        for key in heads
+            .filter_map(|(name, _)| Some(names::split_head(name)?.1))
+            .filter(is_own)
+        {
             changed.bytes += ITEM_BYTES + key.len();
             changed.keys.push_back(key);
         }

@@ -44,3 +44,4 @@ pub use host::{Host, ServerFacts, Ticket};
 pub use scope::Scope;
 pub use shared::Shared;
 pub use statistics::Total;
+pub use tracking::Source;

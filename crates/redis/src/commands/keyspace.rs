@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use torc_txn::ChangeCursor;
+use torc_txn::slots::slot_of;
 
 use crate::error::Result;
 use crate::flags::{NO_SCRIPT, READ};
 use crate::reply::Reply;
-use crate::table::{NONE, Spec, spec};
+use crate::table::{NONE, ONE, Spec, spec};
 use crate::tx::Tx;
 use crate::word::Word;
 
@@ -14,7 +15,7 @@ use crate::word::Word;
 pub(crate) const SPECS: &[Spec] = &[
     spec!("torc.keyspace", 1, READ, NONE, "torc", keyspace,
         "Keys, how many of them expire, their mean ttl in milliseconds, and the size of a bucket with a limit"),
-    spec!("torc.changed", 3, READ | NO_SCRIPT, NONE, "torc", changed, "Serves CLIENT TRACKING"),
+    spec!("torc.changed", 4, READ | NO_SCRIPT, ONE, "torc", changed, "Serves CLIENT TRACKING"),
 ];
 
 async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
@@ -30,12 +31,14 @@ async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
 }
 
 /// `list number`: answers the next cursor, and the keys that have changed after this one, or nil for any key.
+/// Asks the group whose first slot is that of the key.
 async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    if tx.is_split() {
-        // The node then invalidates each key as it is read.
-        return Err(crate::error::Error::fixed("ERR a split bucket lists no changed keys"));
+    if tx.is_coordinated() || (tx.is_split() && tx.slots().first != slot_of(&words[1])) {
+        return Err(crate::error::Error::fixed(
+            "ERR no group here begins at the slot of this key",
+        ));
     }
-    let (list, number) = (words[1].integer()? as u64, words[2].integer()? as u64);
+    let (list, number) = (words[2].integer()? as u64, words[3].integer()? as u64);
     let (keys, next) = tx.changed_after(ChangeCursor { list, number });
     let keys = keys.map_or(Reply::Nil, |keys| {
         Reply::Array(keys.into_iter().map(Reply::Bulk).collect())
@@ -44,5 +47,6 @@ async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         Reply::unsigned(next.list),
         Reply::unsigned(next.number),
         keys,
+        Reply::unsigned(tx.slots().end.into()),
     ]))
 }

@@ -94,7 +94,7 @@ fn a_reader_of_changes_gets_each_key_or_is_told_that_it_has_lost_the_thread() {
     let (mut memory, mut cursor) = (Memory::new(None), ChangeCursor::default());
     let mut next = |memory: &mut Memory| {
         let (Ending::Answered(replies) | Ending::TimedOut(replies)) =
-            memory.call(&Operation::Changed(cursor).job()).ending
+            memory.call(&Operation::Changed(0, cursor).job()).ending
         else {
             panic!("no answer")
         };

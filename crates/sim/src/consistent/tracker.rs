@@ -58,7 +58,12 @@ impl Tracker {
             self.last.as_ref().map(|last| last.next).unwrap_or_default(),
         );
         self.keys.iter().for_each(|key| job.push([&b"TORC.REVISION"[..], key]));
-        job.push(["TORC.CHANGED", &cursor.list.to_string(), &cursor.number.to_string()]);
+        job.push([
+            "TORC.CHANGED",
+            "any",
+            &cursor.list.to_string(),
+            &cursor.number.to_string(),
+        ]);
         let options = Options {
             timeout_ms: Some(5_000),
             ..Options::default()

@@ -188,6 +188,11 @@ impl Tx {
         self.state().root.is_split
     }
 
+    /// True if the job runs at a coordinator, and not at a group's leader.
+    pub fn is_coordinated(&self) -> bool {
+        self.state().scope.granted().is_some()
+    }
+
     pub(crate) fn need_bucket(&self) -> Result<()> {
         self.state().check_bucket(Need::Bucket)
     }

@@ -1,7 +1,8 @@
 //! CLIENT TRACKING, with the tracker's calls made by hand.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 
 use torc_core::base::id::BucketId;
 use torc_core::cluster::{self, Cluster, Member};
@@ -11,11 +12,11 @@ use torc_core::model::outcome::{Cause, Failure, Outcome};
 use torc_redis::{Job, RedisJob};
 
 use super::node::Client;
-use crate::resp::{Channels, Connection, Host, Shared, Ticket};
+use crate::resp::{Channels, Connection, Host, Shared, Source, Ticket};
 
 const STRONG: BucketId = BucketId(3);
 
-struct Caching(Client, Arc<Shared>);
+struct Caching(Client, Arc<Shared>, OnceCell<Source>);
 
 impl Caching {
     fn new(options: &str) -> Self {
@@ -26,7 +27,17 @@ impl Caching {
         client.connection = Connection::among(Arc::clone(&shared), 1, String::new());
         client.ask("HELLO 3");
         client.script(&format!("SELECT 1 => +OK\nCLIENT TRACKING ON{options} => +OK"));
-        Self(client, shared)
+        Self(client, shared, OnceCell::new())
+    }
+
+    /// The bucket's one group, which the first read has led to.
+    fn source(&self) -> Source {
+        *self.2.get_or_init(
+            || match self.1.tracker.poll_begun(&Context::from_waker(Waker::noop())) {
+                Poll::Ready(source) => source,
+                Poll::Pending => panic!("no first call was answered"),
+            },
+        )
     }
 
     fn run(&mut self, command: Command) -> Outcome {
@@ -46,8 +57,12 @@ impl Caching {
             wait_ms: 0,
             options: Default::default(),
         }));
-        let outcome = self.run(self.1.tracker.next_call(STRONG).expect("it has a client"));
-        assert!(self.1.tracker.on_outcome(STRONG, &outcome, self.0.world.catalog()));
+        let outcome = self.run(self.1.tracker.next_call(self.source()).expect("it has a client"));
+        assert!(
+            self.1
+                .tracker
+                .on_outcome(self.source(), &outcome, self.0.world.catalog())
+        );
     }
 
     fn pushed(&mut self) -> String {
@@ -68,7 +83,7 @@ fn a_key_is_invalidated_once_after_each_read_that_was_opted_in() {
     caching.write(&[b"FLUSHDB"]);
     assert_eq!(caching.pushed(), "!_|");
     caching.0.ask("CLIENT TRACKING OFF");
-    assert!(caching.1.tracker.next_call(STRONG).is_none());
+    assert!(caching.1.tracker.next_call(caching.source()).is_none());
 }
 
 #[test]
@@ -91,7 +106,12 @@ fn nothing_stays_cached_while_changes_would_go_unnoticed() {
     caching.0.script("GET k => _\nSET k 1 => +OK");
     assert_eq!(caching.pushed(), "!*1|$1|k|", "its own write");
     let failed = Outcome::Failed(Failure::refused(Cause::NoMemory));
-    assert!(!caching.1.tracker.on_outcome(STRONG, &failed, caching.0.world.catalog()));
+    assert!(
+        !caching
+            .1
+            .tracker
+            .on_outcome(caching.source(), &failed, caching.0.world.catalog())
+    );
     assert_eq!(caching.pushed(), "!_|");
     caching.0.script("GET cut => _\nSELECT 0 => +OK\nGET available => _");
     assert_eq!(caching.pushed(), "!*1|$3|cut|!*1|$9|available|");

@@ -16,6 +16,7 @@ use torc_core::model::command::Command;
 
 use crate::resp::mailbox::Mailbox;
 use crate::resp::shared::Shared;
+pub use tracker::Source;
 pub(crate) use tracker::Tracker;
 
 /// The options of `CLIENT TRACKING ON`.

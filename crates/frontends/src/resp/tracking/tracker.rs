@@ -1,8 +1,9 @@
 //! The tracker: which of a node's clients cache which keys.
 //!
-//! While a bucket has such clients, the node keeps a blocking call at its leader, which answers the keys that have
-//! changed (`torc_txn::ChangeCursor`). Whenever that call fails or the leader has lost the thread, all keys are
-//! invalidated. So a lost message, a new leader or a partition can't leave a stale value in a cache.
+//! While a bucket has such clients, the node keeps a blocking call at the leader of each of its groups, which answers
+//! the keys that have changed (`torc_txn::ChangeCursor`) and where its slots end. Whenever a call fails, a leader has
+//! lost the thread or a group was split, all keys are invalidated. So a lost message, a new leader or a partition can't
+//! leave a stale value in a cache.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,6 +19,7 @@ use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::operations::{self, Changes, Operation};
 use torc_txn::ChangeCursor;
+use torc_txn::slots::SLOTS;
 
 use crate::resp::mailbox::{ClientOrder, Mailbox};
 use crate::resp::shared::lock;
@@ -40,20 +42,30 @@ pub struct Tracker {
     state: Mutex<State>,
 }
 
+/// A group that the driver calls again and again.
+#[derive(Clone, Copy, Debug)]
+pub struct Source {
+    bucket: BucketId,
+    /// Of its [`Followed`]. A bucket may be left and joined again while a call is under way.
+    id: u64,
+    first_slot: u16,
+}
+
 #[derive(Debug, Default)]
 struct State {
     buckets: BTreeMap<BucketId, Followed>,
-    /// Buckets for which the driver is to begin its calls.
-    begun: Vec<BucketId>,
+    /// Groups for which the driver is to begin its calls.
+    begun: Vec<Source>,
     waker: Option<Waker>,
 }
 
 #[derive(Debug, Default)]
 struct Followed {
-    /// The first call was answered, and the driver makes the others.
-    has_begun: bool,
-    /// `None` while changes go unnoticed.
-    cursor: Option<ChangeCursor>,
+    id: u64,
+    /// By the first slot of each group. Empty until the first call is answered; the driver makes the others.
+    cursors: BTreeMap<u16, Option<ChangeCursor>>,
+    /// Every group has a cursor, so no change goes unnoticed.
+    is_complete: bool,
     /// The clients' caches go by the numbers of databases.
     databases: Databases,
     /// Some command has gone by other numbers since, even if they have been changed back.
@@ -92,6 +104,7 @@ impl Tracker {
     ) -> Option<Command> {
         let mut state = lock(&self.state);
         let followed = state.buckets.entry(bucket).or_insert_with(|| Followed {
+            id: self.draw_id(),
             databases: catalog.databases().clone(),
             ..Followed::default()
         });
@@ -102,7 +115,7 @@ impl Tracker {
                 prefixes,
             },
         );
-        (!followed.has_begun).then(|| call(bucket, None))
+        followed.cursors.is_empty().then(|| call(bucket, 0, None))
     }
 
     pub(super) fn see(&self, catalog: &Catalog) {
@@ -115,7 +128,7 @@ impl Tracker {
         let mut state = lock(&self.state);
         if let Some(followed) = state.buckets.get_mut(&bucket) {
             followed.members.remove(&id);
-            if followed.members.is_empty() && !followed.has_begun {
+            if followed.members.is_empty() && followed.cursors.is_empty() {
                 state.buckets.remove(&bucket);
             }
         }
@@ -142,7 +155,7 @@ impl Tracker {
         let Some(member) = followed
             .members
             .get(&id)
-            .filter(|_| followed.cursor.is_some() && changed_at <= since)
+            .filter(|_| followed.is_complete && changed_at <= since)
         else {
             return false;
         };
@@ -178,58 +191,68 @@ impl Tracker {
     /// Takes the outcome of a first call. Of several, the one that comes first counts: each read starts after its own.
     pub(crate) fn begin(&self, bucket: BucketId, outcome: &Outcome) {
         let state = &mut *lock(&self.state);
-        if let Some(followed) = state.buckets.get_mut(&bucket).filter(|followed| !followed.has_begun) {
-            (followed.has_begun, followed.cursor) = (true, changes_in(outcome).map(|changes| changes.next));
-            state.begun.push(bucket);
-            state.waker.take().inspect(|waker| waker.wake_by_ref());
+        if let Some(followed) = state
+            .buckets
+            .get_mut(&bucket)
+            .filter(|followed| followed.cursors.is_empty())
+        {
+            let (id, next) = (followed.id, followed.advance(0, changes_in(outcome, 0).as_ref()));
+            for first_slot in [0].into_iter().chain(next) {
+                state.begin(Source { bucket, id, first_slot });
+            }
         }
     }
 
-    /// The next bucket for which the driver must make calls, until [`Self::next_call`] gives none. One task waits.
-    pub fn poll_begun(&self, context: &Context<'_>) -> Poll<BucketId> {
+    /// The next group for which the driver must make calls, until [`Self::next_call`] gives none. One task waits.
+    pub fn poll_begun(&self, context: &Context<'_>) -> Poll<Source> {
         let mut state = lock(&self.state);
         state.waker = Some(context.waker().clone());
         state.begun.pop().map_or(Poll::Pending, Poll::Ready)
     }
 
     /// `None` once the bucket has no tracking clients.
-    pub fn next_call(&self, bucket: BucketId) -> Option<Command> {
+    pub fn next_call(&self, source: Source) -> Option<Command> {
         let mut state = lock(&self.state);
-        let followed = state.buckets.get(&bucket)?;
+        let followed = state.of(source)?;
         if followed.members.is_empty() {
-            state.buckets.remove(&bucket);
+            state.buckets.remove(&source.bucket);
             return None;
         }
-        Some(call(bucket, followed.cursor))
+        let cursor = *followed.cursors.get(&source.first_slot)?;
+        Some(call(source.bucket, source.first_slot, cursor))
     }
 
     /// Takes its outcome. False if it has failed, and the next call should wait a little.
-    pub fn on_outcome(&self, bucket: BucketId, outcome: &Outcome, catalog: &Catalog) -> bool {
-        let changes = changes_in(outcome);
+    pub fn on_outcome(&self, source: Source, outcome: &Outcome, catalog: &Catalog) -> bool {
+        let changes = changes_in(outcome, source.first_slot);
         let mut state = lock(&self.state);
-        let Some(followed) = state.buckets.get_mut(&bucket) else {
+        let Some(followed) = state.of(source) else {
             return false;
         };
         let now = self.clock.fetch_add(1, SeqCst) + 1;
-        let before = std::mem::replace(&mut followed.cursor, changes.as_ref().map(|changes| changes.next));
+        let (was_complete, is_answered) = (followed.is_complete, changes.is_some());
+        let next = followed.advance(source.first_slot, changes.as_ref());
         let is_remapped = std::mem::take(&mut followed.is_remapped) || followed.databases != *catalog.databases();
-        if is_remapped || catalog.bucket(bucket).is_none() {
+        if is_remapped || catalog.bucket(source.bucket).is_none() {
             // A client that only listens would never turn to its database's new bucket.
             let listeners = followed.members.values().filter(|member| member.prefixes.is_some());
             listeners.for_each(|member| _ = member.mailbox.order(ClientOrder::Kill));
         }
         match changes.and_then(|changes| changes.keys) {
-            Some(keys) if !is_remapped => followed.invalidate(&keys, now),
+            Some(keys) if !is_remapped && next.is_none() => followed.invalidate(&keys, now),
             _ => {
                 (followed.readers, followed.bytes, followed.all_changed_at) = (BTreeMap::new(), 0, now);
                 followed.databases = catalog.databases().clone();
-                // Without a cursor, each read was invalidated at once.
-                for member in followed.members.values().filter(|_| before.is_some()) {
+                // While a cursor was missing, each read was invalidated at once.
+                for member in followed.members.values().filter(|_| was_complete) {
                     member.mailbox.invalidate(None);
                 }
             }
         }
-        followed.cursor.is_some()
+        if let Some(first_slot) = next {
+            state.begin(Source { first_slot, ..source });
+        }
+        is_answered
     }
 
     /// How many keys are registered.
@@ -242,7 +265,32 @@ impl Tracker {
     }
 }
 
+impl State {
+    fn of(&mut self, source: Source) -> Option<&mut Followed> {
+        (self.buckets.get_mut(&source.bucket)).filter(|followed| followed.id == source.id)
+    }
+
+    fn begin(&mut self, source: Source) {
+        self.begun.push(source);
+        self.waker.take().inspect(|waker| waker.wake_by_ref());
+    }
+}
+
 impl Followed {
+    /// Moves a group's cursor. Answers the first slot of the group after it, if that was not known yet.
+    fn advance(&mut self, first_slot: u16, changes: Option<&Changes>) -> Option<u16> {
+        self.cursors.insert(first_slot, changes.map(|changes| changes.next));
+        let known_end = self
+            .cursors
+            .range(first_slot + 1..)
+            .next()
+            .map_or(SLOTS, |(first, _)| *first);
+        let next = changes.map(|changes| changes.end).filter(|end| *end < known_end);
+        self.cursors.extend(next.map(|first| (first, None)));
+        self.is_complete = self.cursors.values().all(Option::is_some);
+        next
+    }
+
     fn invalidate(&mut self, keys: &[Bytes], now: u64) {
         self.changed_at.resize(CLASSES, 0);
         for key in keys {
@@ -291,10 +339,10 @@ fn class_of(key: &[u8]) -> usize {
     hasher.finish() as usize % CLASSES
 }
 
-fn call(bucket: BucketId, cursor: Option<ChangeCursor>) -> Command {
+fn call(bucket: BucketId, first_slot: u16, cursor: Option<ChangeCursor>) -> Command {
     Command::Call(Call {
         bucket,
-        job: Operation::Changed(cursor.unwrap_or_default()).job(),
+        job: Operation::Changed(first_slot, cursor.unwrap_or_default()).job(),
         wait_ms: cursor.map_or(0, |_| WAIT_MS),
         options: Options {
             timeout_ms: Some(TIMEOUT_MS),
@@ -303,9 +351,9 @@ fn call(bucket: BucketId, cursor: Option<ChangeCursor>) -> Command {
     })
 }
 
-fn changes_in(outcome: &Outcome) -> Option<Changes> {
+fn changes_in(outcome: &Outcome, first_slot: u16) -> Option<Changes> {
     let Outcome::Replies(replies, _) = outcome else {
         return None;
     };
-    operations::result(replies)?.ok()
+    (operations::result(replies)?.ok()).filter(|changes: &Changes| changes.end > first_slot)
 }

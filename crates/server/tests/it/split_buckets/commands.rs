@@ -162,3 +162,39 @@ fn http_lists_exports_and_imports_all_groups() {
     assert_eq!(replies, ["301", "30", "7"]);
     assert_eq!(redis.call("LINDEX long 29").text().len(), 100_000);
 }
+
+#[test]
+fn cached_keys_are_invalidated_by_writes_in_any_group_also_after_a_split() {
+    let cluster = start(1, 2, "");
+    let (mut listener, mut reader, mut writer) = (cluster[0].resp(), cluster[0].database(1), cluster[0].database(1));
+    let id = listener.call("CLIENT ID").text();
+    listener.call("SUBSCRIBE __redis__:invalidate");
+    assert_eq!(reader.call(&format!("CLIENT TRACKING ON REDIRECT {id}")), Reply::ok());
+    // Each is in another quarter of the slots.
+    let keys = ["b", "c", "d", "a"];
+    let cache_all = |reader: &mut Resp| {
+        eventually("all keys stay cached", SOON, || {
+            keys.iter().for_each(|key| drop(reader.call(&format!("GET {key}"))));
+            reader.call("INFO stats").text().contains("tracking_total_keys:4")
+        });
+    };
+    let mut hear_only = |reader: &mut Resp, writes: &[&str], expected: &[&str]| {
+        cache_all(reader);
+        // Reads before that were invalidated at once.
+        listener.send_raw(b"PING\r\n").expect("it is connected");
+        while !listener.reply().expect("a reply").text().starts_with("pong") {}
+        writes.iter().for_each(|line| drop(writer.call(line)));
+        let mut heard = Vec::from_iter(expected.iter().map(|_| listener.reply().expect("a message").text()));
+        heard.sort();
+        let expected = expected.iter().map(|key| format!("message __redis__:invalidate {key}"));
+        assert_eq!(heard, Vec::from_iter(expected));
+    };
+    hear_only(&mut reader, &["SET other 1", "SET a 1", "SET b 1"], &["a", "b"]);
+    hear_only(&mut reader, &["MSET c 2 d 2"], &["c", "d"]);
+    run(&cluster, "bucket set strong --groups 3");
+    eventually("a split invalidates all keys", SOON, || {
+        reader.call("INFO stats").text().contains("tracking_total_keys:0")
+    });
+    hear_only(&mut reader, &["MSET a 3 b 3 c 3 d 3"], &["a", "b", "c", "d"]);
+    hear_only(&mut reader, &["PEXPIRE c 1"], &["c"]);
+}
