@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use torc_redis::rdb::{self, Damage, Found};
 use torc_redis::{Piece, Reply};
+use torc_txn::slots::slot_of;
 
 use super::connection::{Command, command, error_in};
 use super::report::Report;
@@ -22,9 +23,8 @@ struct Loading<'a> {
     progress: Progress,
     /// Of the batch.
     database: u64,
-    batch: Vec<Command>,
-    /// For each of its commands, whether that completes a key.
-    are_last: Vec<bool>,
+    /// Each command, and whether it completes a key.
+    batch: Vec<(Command, bool)>,
     bytes: usize,
     /// A key of which a piece was refused. Its further pieces are not sent.
     refused: Option<(u64, Bytes)>,
@@ -53,14 +53,12 @@ pub fn load(
     progress: Progress,
     report: &mut Report,
 ) -> Result<u64, Failure> {
-    let (batch, are_last) = (Vec::new(), Vec::new());
     let mut loading = Loading {
         target,
         report,
         progress,
         database: 0,
-        batch,
-        are_last,
+        batch: Vec::new(),
         bytes: 0,
         refused: None,
     };
@@ -130,8 +128,8 @@ impl Loading<'_> {
         }
         let encoded = piece.encode();
         self.bytes += key.len() + encoded.len();
-        self.batch.push(vec!["TORC.IMPORT".into(), key, encoded]);
-        self.are_last.push(piece.is_last);
+        self.batch
+            .push((vec!["TORC.IMPORT".into(), key, encoded], piece.is_last));
         // A piece can be repeated only until the next one of its key has come.
         if !piece.is_last || self.batch.len() >= BATCH_PIECES || self.bytes >= BATCH_BYTES {
             self.flush()?;
@@ -143,7 +141,10 @@ impl Loading<'_> {
         if self.batch.is_empty() {
             return Ok(());
         }
-        let (batch, mut attempts) = (std::mem::take(&mut self.batch), 0);
+        // A split bucket takes a commit wherever a pipeline changes its group.
+        self.batch.sort_by_cached_key(|(command, _)| slot_of(&command[1]));
+        let (batch, are_last): (Vec<_>, Vec<_>) = self.batch.drain(..).unzip();
+        let mut attempts = 0;
         let replies = self.target.patiently(self.database, self.report, |connection| {
             attempts += 1;
             let replies = connection.ask_all(&batch)?;
@@ -153,7 +154,7 @@ impl Loading<'_> {
             }
         })?;
         self.bytes = 0;
-        for ((command, is_last), reply) in batch.iter().zip(std::mem::take(&mut self.are_last)).zip(replies) {
+        for ((command, is_last), reply) in batch.iter().zip(are_last).zip(replies) {
             self.count(&command[1], is_last, reply, attempts > 1)?;
         }
         Ok(())
@@ -166,7 +167,9 @@ impl Loading<'_> {
             }
             Some(error) => {
                 self.report.leave_out(key, &error);
-                self.refused = Some((self.database, key.clone()));
+                if !is_last {
+                    self.refused = Some((self.database, key.clone()));
+                }
             }
             None if !is_last => return Ok(()),
             None if reply == Reply::flag(true) || is_repeated => self.report.keys += 1,
