@@ -25,6 +25,8 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Happening, World};
 
+const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
+
 pub(crate) const VOTERS: Range<usize> = 0..5;
 /// Replicas that stay.
 pub(crate) const A: usize = 5;
@@ -109,7 +111,12 @@ impl Set {
 
     pub(crate) fn pass_ms(&mut self, ms: u64) {
         let until_us = self.world.now_us + ms * 1_000;
-        while self.world.advance(until_us).is_some() {}
+        let (mut at_us, mut events) = (self.world.now_us, 0);
+        while self.world.advance(until_us).is_some() {
+            events = if self.world.now_us == at_us { events + 1 } else { 0 };
+            assert!(events < EVENTS_AT_ONCE_MAX, "a node spins, and no time passes");
+            at_us = self.world.now_us;
+        }
         for happening in self.world.happenings.drain(..) {
             if let Happening::Replied(request, outcome) = happening {
                 self.outcomes.insert(request, outcome);
