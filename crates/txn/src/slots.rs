@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
@@ -23,9 +24,18 @@ pub fn slot_of(key: &[u8]) -> u16 {
 
 /// A hash tag, with its braces, that puts a key into this slot.
 pub fn tag_of(slot: u16) -> [u8; 4] {
-    let mut tags = (0..=u16::MAX).map(|number| [b'{', (number >> 8) as u8, number as u8, b'}']);
-    let fits = |tag: &[u8; 4]| slot_of(tag) == slot && !tag[1..3].contains(&b'}');
-    tags.find(fits).expect("four pairs of bytes lead to each slot")
+    /// Four pairs of bytes lead to each slot. The lowest stays.
+    static TAGS: LazyLock<Vec<[u8; 4]>> = LazyLock::new(|| {
+        let mut tags = vec![[0; 4]; SLOTS.into()];
+        let all = (0..=u16::MAX)
+            .rev()
+            .map(|number| [b'{', (number >> 8) as u8, number as u8, b'}']);
+        for tag in all.filter(|tag| !tag[1..3].contains(&b'}')) {
+            tags[usize::from(slot_of(&tag))] = tag;
+        }
+        tags
+    });
+    TAGS[usize::from(slot)]
 }
 
 /// The slots from `first` up to `end`.
@@ -169,7 +179,7 @@ mod tests {
             .filter(|pair| !pair.contains(&b'}'));
         pairs.for_each(|[a, b]| is_found[usize::from(slot_of(&[b'{', a, b, b'}']))] = true);
         assert!(!is_found.contains(&false));
-        assert_eq!(slot_of(&[b"key", &tag_of(4_711)[..]].concat()), 4_711);
+        assert!((0..SLOTS).all(|slot| slot_of(&[b"key", &tag_of(slot)[..]].concat()) == slot));
     }
 
     proptest! {

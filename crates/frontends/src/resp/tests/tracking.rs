@@ -101,6 +101,17 @@ fn an_invalidation_that_overtakes_the_reply_of_a_read_comes_after_it() {
 }
 
 #[test]
+fn a_listener_to_prefixes_drops_what_was_cached_while_changes_went_unnoticed() {
+    let mut caching = Caching::new(" BCAST");
+    caching.0.ask("GET k");
+    let failed = Outcome::Failed(Failure::refused(Cause::NoMemory));
+    assert!(!(caching.1.tracker).on_outcome(caching.source(), &failed, caching.0.world.catalog()));
+    assert_eq!(caching.pushed(), "!_|");
+    caching.write(&[b"SET", b"k", b"unnoticed"]);
+    assert_eq!(caching.pushed(), "!_|");
+}
+
+#[test]
 fn nothing_stays_cached_while_changes_would_go_unnoticed() {
     let mut caching = Caching::new("");
     caching.0.script("GET k => _\nSET k 1 => +OK");

@@ -243,8 +243,10 @@ impl Tracker {
             _ => {
                 (followed.readers, followed.bytes, followed.all_changed_at) = (BTreeMap::new(), 0, now);
                 followed.databases = catalog.databases().clone();
-                // While a cursor was missing, each read was invalidated at once.
-                for member in followed.members.values().filter(|_| was_complete) {
+                // While a cursor was missing, each read was invalidated at once. But a listener to prefixes serves the
+                // reads of other connections, so it is told again when no more changes are missed.
+                let is_owed = |member: &&Member| was_complete || (followed.is_complete && member.prefixes.is_some());
+                for member in followed.members.values().filter(is_owed) {
                     member.mailbox.invalidate(None);
                 }
             }
