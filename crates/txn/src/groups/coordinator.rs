@@ -3,7 +3,8 @@
 //! home.
 //!
 //! It asks all groups at once and without waiting. If one is busy, it keeps only the locks on lower slots and waits for
-//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy.
+//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy. It keeps the
+//! lower locks too if a group has been split: a pool may split faster than all its groups can be locked.
 
 use std::rc::Rc;
 
@@ -26,7 +27,7 @@ use crate::job::Job;
 use crate::language::Languages;
 use crate::mutants::{Mutant, active};
 use crate::root::{Feed, Root};
-use crate::slots::{SLOTS, Slots};
+use crate::slots::{SLOTS, SlotRange, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
 
 /// A job that waits for elements in several groups looks again after so long, in milliseconds.
@@ -98,7 +99,7 @@ impl Coordinator {
 
     /// `None` if it holds nothing, and may try again.
     pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
-        let (link, parts) = (self.link.clone(), self.link.map().share_out(slots));
+        let (link, mut parts) = (self.link.clone(), self.link.map().share_out(slots));
         let (txn, began_ms) = (link.random(), link.now_ms());
         let mut granted = Granted {
             txn,
@@ -118,8 +119,9 @@ impl Coordinator {
         };
         // A slow link must not fail for ever.
         let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
-        let (mut refusal, home) = (None, parts[0].0);
-        while let Some(asked) = parts[granted.grants.len()..].chunks(at_once).next() {
+        let mut refusal = None;
+        while let Some(asked) = parts.chunks(at_once).next() {
+            let home = granted.grants.first().map_or(asked[0].0, |(group, _)| *group);
             // Whoever holds up nobody may wait anywhere.
             let is_patient = asked.len() == 1 || is_passing;
             let send = |(group, slots): &(GroupNumber, Slots)| {
@@ -134,7 +136,7 @@ impl Coordinator {
                 link.send(*group, &Request::Lock(wanted, reads), wait_ms, timeout_ms)
             };
             let replies = link.answers(asked.iter().map(send).collect()).await;
-            let mut has_gap = false;
+            let (mut has_gap, mut moved) = (false, Vec::new());
             for ((group, slots), reply) in asked.iter().zip(replies) {
                 match reply {
                     // Not `End`: a late copy of that would abort what this attempt prepares there later.
@@ -146,6 +148,11 @@ impl Coordinator {
                         granted.grants.push((*group, *grant));
                     }
                     Some(Reply::Busy) if !is_patient => has_gap = true,
+                    Some(Reply::Moved(end)) => {
+                        link.report(Report::Narrowed(*group, end));
+                        moved.push((*group, slots.bounds().end - 1));
+                        has_gap = true;
+                    }
                     other => {
                         // It may have granted the lock, and then met a damaged record.
                         if let Some(Reply::Refused(_)) = other {
@@ -156,14 +163,21 @@ impl Coordinator {
                     }
                 }
             }
-            if refusal.is_some() || link.is_cancelled() {
+            if !moved.is_empty() {
+                link.await_map().await;
+            }
+            let map = link.map();
+            let is_map_behind = moved.iter().any(|(group, slot)| map.group_of(*slot) == *group);
+            if refusal.is_some() || is_map_behind || link.is_cancelled() {
                 break;
             }
+            let first = (granted.grants.last()).map_or(0, |(_, grant)| grant.slots.bounds().end);
+            parts = map.share_out(&slots.within(SlotRange { first, end: SLOTS }));
             at_once = if has_gap { 1 } else { 2 * at_once };
             self.renew(&granted);
         }
         granted.slack_ms = link.now_ms() - began_ms + 1;
-        if granted.grants.len() == parts.len() {
+        if parts.is_empty() {
             let moment = link.shared().moment;
             let dates = granted.grants.iter().map(|(_, grant)| grant.wall_ms);
             let latest = dates.max().filter(|_| !active(Mutant::OwnDateOnly)).unwrap_or(0);
@@ -177,7 +191,6 @@ impl Coordinator {
         self.release(&granted);
         self.refusals += 1;
         match refusal {
-            Some((group, Some(Reply::Moved(end)))) => link.on_moved(group, end).await,
             Some((_, Some(Reply::Busy))) => {
                 self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
                 link.sleep(1 + link.random() % 20).await;

@@ -70,7 +70,10 @@ impl Map {
 
     /// The groups that have some of these slots, in order.
     pub(super) fn share_out(&self, slots: &Slots) -> Vec<(GroupNumber, Slots)> {
-        let parts = self.ranges().map(|(group, range)| (group, slots.within(range)));
+        let bounds = slots.bounds();
+        let near = (self.ranges().skip_while(|(_, range)| range.end <= bounds.first))
+            .take_while(|(_, range)| range.first < bounds.end);
+        let parts = near.map(|(group, range)| (group, slots.within(range)));
         parts.filter(|(_, slots)| !slots.ranges().is_empty()).collect()
     }
 

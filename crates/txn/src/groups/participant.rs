@@ -76,7 +76,7 @@ fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Re
     let (now_ms, floor) = (state.moment.time_ms, state.root.revision);
     let group = state.scope.group_mut().expect("the job runs in a group");
     if let Some(lock) = group.locks.held.get(&txn) {
-        return Ok(lock.ticket);
+        return (lock.slots == *slots).then_some(lock.ticket).ok_or(Reply::Lost);
     }
     let own = group.slots();
     let obstacle = if own.is_empty() {

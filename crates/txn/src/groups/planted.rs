@@ -231,6 +231,49 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
     assert_eq!(waits_ms[..4], [250, 500, 1_000, 1_000]);
 }
 
+/// If it began again at each split, a transaction over all slots would starve while a pool grows.
+#[test]
+fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
+    let mut groups =
+        [(0, 100), (100, 200), (200, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
+    let (mut map, mut needs) = (Rc::new(Map::new([(0, 0), (100, 1)], false)), Needs::default());
+    needs.add(crate::groups::Need::Bucket);
+    let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), (0, 1_000));
+    let mut asked = Vec::new();
+    for now_ms in 0..100 {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let call = match report {
+                Report::Call(call) => call,
+                Report::Narrowed(1, 200) => {
+                    map = Rc::new(Map::new([(0, 0), (100, 1), (200, 2)], false));
+                    continue;
+                }
+                _ => return assert_eq!(asked, [0, 1, 1, 2]),
+            };
+            asked.extend(matches!(Request::of(&call.job), Some(Request::Lock(..))).then_some(call.group));
+            let ending = groups[call.group as usize].call(&call.job).ending;
+            if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
+                routine.on_answer(number, Some(&replies));
+            }
+        }
+    }
+    panic!("it has no answer");
+}
+
+/// A coordinator whose map has changed may ask a group twice.
+#[test]
+fn a_lock_is_not_taken_for_one_on_other_slots() {
+    let mut one = group(SlotRange::ALL);
+    let wanted = Wanted {
+        txn: lock(&mut one, Mode::Exclusive).txn,
+        mode: Mode::Exclusive,
+        slots: [8].into_iter().collect(),
+        age_ms: 0,
+    };
+    assert_eq!(ask(&mut one, Request::Lock(wanted, Reads::default())), Reply::Lost);
+}
+
 #[test]
 fn each_planted_bug_fails_its_test() {
     let all: [(Mutant, fn()); 6] = [

@@ -263,9 +263,14 @@ impl Link {
         .await;
     }
 
-    /// A group has said where its slots end. The map may take a moment to show who has the others.
+    /// A group has said where its slots end.
     pub(super) async fn on_moved(&self, group: GroupNumber, end: u16) {
         self.report(Report::Narrowed(group, end));
+        self.await_map().await;
+    }
+
+    /// After [`Report::Narrowed`] the map may take a moment to show who has the other slots.
+    pub(super) async fn await_map(&self) {
         self.sleep(2).await;
     }
 }
