@@ -13,9 +13,9 @@ use bytes::Bytes;
 use crate::answers::CallId;
 use crate::database::Database;
 use crate::error::Error;
-use crate::feed::Refusal;
 use crate::groups::directory::Plan;
 use crate::groups::effects::Effects;
+use crate::groups::fetcher::{Failure, Fetcher};
 use crate::groups::granted::Granted;
 use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
 use crate::groups::map::{GroupNumber, Map, Needs};
@@ -360,7 +360,8 @@ impl Transaction {
 
     /// Runs the job, and answers the root after it too. `None` if a lock is lost.
     async fn run(&mut self, granted: &mut Granted) -> Option<(Done, Root)> {
-        let (link, heads) = (self.coordinator.link.clone(), granted.take_heads());
+        let link = self.coordinator.link.clone();
+        let mut fetcher = Fetcher::new(link.clone(), granted);
         let mut moment = Moment {
             time_ms: granted.time_ms(),
             seed: link.random(),
@@ -379,51 +380,31 @@ impl Transaction {
         }
         database.begin(CallId::default(), &self.job, moment);
         database.tx.state().draft.is_new = true;
-        let heads_bytes: usize = heads.values().flatten().map(Bytes::len).sum();
         let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
         while !link.is_cancelled() {
             self.coordinator.renew(granted);
             link.shared().held_bytes = {
                 let draft = &database.tx.state().draft;
-                heads_bytes + draft.held_bytes + draft.written_bytes() + draft.replies.len()
+                fetcher.held_bytes() + draft.held_bytes + draft.written_bytes() + draft.replies.len()
             };
             if link.now_ms() >= stop_ms {
                 (given, stop_ms) = (Given::Nothing, u64::MAX);
                 let after_ms = self.job_ms_max;
                 database.abort(Error::Stopped { after_ms });
             }
-            let (place, request) = match database.go_on(std::mem::take(&mut given)) {
-                Step::Get(name) if let Some(record) = heads.get(&name) => {
-                    given = Given::Record(record.clone());
-                    continue;
-                }
-                Step::Get(name) => {
-                    let place = granted.source_of(&name);
-                    (place, Request::Get(granted.held(place).1, name))
-                }
-                Step::Scan(range) => {
-                    let place = granted.source_of(&range.start);
-                    (place, Request::Scan(granted.held(place).1, range))
-                }
+            let fetched = match database.go_on(std::mem::take(&mut given)) {
+                Step::Get(name) => fetcher.get(granted, name).await.map(Given::Record),
+                Step::Scan(range) => fetcher.scan(granted, range).await.map(Given::Page),
                 Step::Pause => {
                     link.sleep(0).await;
                     continue;
                 }
                 Step::Done(done) => return Some((done, database.tx.state().root)),
             };
-            let number = link.send(granted.held(place).0, &request, 0, LAPSE_MS / 2);
-            match (link.answer(number).await?, request) {
-                (Reply::Record(record), Request::Get(_, name)) => {
-                    given = Given::Record(record.map(|record| granted.translated(place, &name, record)));
-                }
-                (Reply::Page(mut page, _), Request::Scan(_, range)) if page.fits(&range) => {
-                    for (name, record) in &mut page.records {
-                        *record = granted.translated(place, name, std::mem::take(record));
-                    }
-                    given = Given::Page(page);
-                }
-                (Reply::Refused(Refusal::Unreadable), _) => database.abort(Error::Unreadable),
-                _ => return None,
+            match fetched {
+                Ok(fetched) => given = fetched,
+                Err(Failure::Unreadable) => database.abort(Error::Unreadable),
+                Err(Failure::Lost) => return None,
             }
         }
         None

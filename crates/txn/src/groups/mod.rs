@@ -9,6 +9,7 @@ mod backups;
 mod coordinator;
 mod directory;
 mod effects;
+mod fetcher;
 mod fuzzing;
 mod granted;
 mod group;

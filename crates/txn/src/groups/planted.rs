@@ -11,9 +11,11 @@ use crate::groups::requests::{Held, Reads, Reply, Request, decode};
 use crate::groups::{Map, Needs, Report, Routine};
 use crate::mutants::{ACTIVE, Mutant};
 use crate::slots::SlotRange;
-use crate::{CallId, Ending, Error, Job, JobWriter, Language, LanguageId, Languages, Memory, Name, Result, Tx, names};
+use crate::{
+    CallId, Ending, Error, Job, JobWriter, Language, LanguageId, Languages, Memory, Name, Result, Tx, Walk, names,
+};
 
-/// A job writes a record that all groups have, or else counts the keys.
+/// A job writes a record that all groups have, or else looks for keys.
 struct OfBucket;
 
 impl Language for OfBucket {
@@ -28,6 +30,8 @@ impl Language for OfBucket {
             tx.put(names::lasting(b's', b""), "script".into());
         } else {
             tx.need_bucket()?;
+            let (start, end) = tx.heads_from(0);
+            Walk::new(start, end, 10).next(&tx).await;
         }
         tx.reply(|out, _| {
             out.push(1);
@@ -157,25 +161,23 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
             let Report::Call(call) = report else {
                 return assert_eq!(locks, 4, "{report:?}");
             };
-            let (group, is_lock) = (
-                &mut groups[call.group as usize],
-                matches!(Request::of(&call.job), Some(Request::Lock(..))),
-            );
+            let group = &mut groups[call.group as usize];
+            match Request::of(&call.job) {
+                Some(Request::Lock(..)) => locks += 1,
+                Some(Request::Confirm(_)) if locks == 2 && call.group == 1 => group.change_leader(),
+                _ => {}
+            }
             if let (Ending::Answered(replies), Some(number)) = (group.call(&call.job).ending, call.number) {
                 routine.on_answer(number, Some(&replies));
-            }
-            locks += usize::from(is_lock);
-            if is_lock && locks == 2 {
-                group.change_leader();
             }
         }
     }
     panic!("it has no answer");
 }
 
-/// One round trip for each group would pause a large bucket for long.
+/// One round trip for each group, to lock or to read, would pause a large bucket for long.
 #[test]
-fn a_busy_group_costs_few_rounds_and_no_higher_slot_is_held_while_it_is_awaited() {
+fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
     const WIDTH: u16 = 256;
     let firsts = Vec::from_iter((0..SlotRange::ALL.end).step_by(WIDTH.into()));
     let mut groups = Vec::from_iter(firsts.iter().map(|&first| {
@@ -188,7 +190,7 @@ fn a_busy_group_costs_few_rounds_and_no_higher_slot_is_held_while_it_is_awaited(
     let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
     let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), (0, 1_000));
     let mut held = 0;
-    for now_ms in 0..12 {
+    for now_ms in 0..18 {
         for report in routine.go_on(now_ms, 0, &map) {
             let Report::Call(call) = report else { return };
             let group = &mut groups[call.group as usize];
