@@ -119,7 +119,7 @@ impl Coordinator {
         };
         // A slow link must not fail for ever.
         let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
-        let mut refusal = None;
+        let (mut refusal, mut round) = (None, 0);
         while let Some(asked) = parts.chunks(at_once).next() {
             let home = granted.grants.first().map_or(asked[0].0, |(group, _)| *group);
             // Whoever holds up nobody may wait anywhere.
@@ -131,6 +131,7 @@ impl Coordinator {
                     mode,
                     slots: slots.clone(),
                     age_ms: link.now_ms() - first_ms,
+                    round,
                 };
                 let wait_ms = if is_patient { self.patience_ms } else { 0 };
                 link.send(*group, &Request::Lock(wanted, reads), wait_ms, timeout_ms)
@@ -174,6 +175,7 @@ impl Coordinator {
             let first = (granted.grants.last()).map_or(0, |(_, grant)| grant.slots.bounds().end);
             parts = map.share_out(&slots.within(SlotRange { first, end: SLOTS }));
             at_once = if has_gap { 1 } else { 2 * at_once };
+            round += 1;
             self.renew(&granted);
         }
         granted.slack_ms = link.now_ms() - began_ms + 1;

@@ -48,6 +48,7 @@ fn samples(held: Held) -> Vec<Request> {
         }
         .into(),
         age_ms: 0,
+        round: 0,
     };
     let piece = Piece {
         writes: writes.clone(),

@@ -92,6 +92,7 @@ impl Ledger {
                         heard_ms: 0,
                         prepared: Some((home, index)),
                         arrival: 0,
+                        round: 0,
                     },
                 ),
                 Entry::Decided { txn, others } => {

@@ -40,11 +40,15 @@ pub(super) struct Wanted {
     pub slots: Slots,
     /// Since its coordinator first asked for locks.
     pub age_ms: u64,
+    /// Rises each time that the attempt asks. It may have given an earlier grant back.
+    pub round: u32,
 }
 
 pub(super) struct Lock {
     /// Drawn at random: a leader that mends damage loses its memory, but not its term.
     pub ticket: u64,
+    /// Of the request that got the ticket.
+    pub round: u32,
     pub mode: Mode,
     pub slots: Slots,
     /// The group's revision at the grant. The transaction's will be higher.
@@ -206,6 +210,7 @@ mod tests {
             mode: Mode::Exclusive,
             slots: [7].into_iter().collect(),
             age_ms,
+            round: 0,
         }
     }
 
@@ -214,6 +219,7 @@ mod tests {
         let mut locks = Locks::default();
         let lock = Lock {
             ticket: 0,
+            round: 0,
             mode: Mode::Exclusive,
             slots: wanted(1, 0).slots,
             floor: 0,

@@ -75,7 +75,11 @@ fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Re
     state.draft.is_provisional = true;
     let (now_ms, floor) = (state.moment.time_ms, state.root.revision);
     let group = state.scope.group_mut().expect("the job runs in a group");
-    if let Some(lock) = group.locks.held.get(&txn) {
+    if let Some(lock) = group.locks.held.get_mut(&txn) {
+        // The release of the earlier grant may still be on its way.
+        if wanted.round > lock.round && lock.prepared.is_none() {
+            (lock.ticket, lock.round) = (ticket, wanted.round);
+        }
         return (lock.slots == *slots).then_some(lock.ticket).ok_or(Reply::Lost);
     }
     let own = group.slots();
@@ -95,6 +99,7 @@ fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Re
         None => {
             let lock = Lock {
                 ticket,
+                round: wanted.round,
                 mode,
                 slots: slots.clone(),
                 floor,
@@ -181,6 +186,7 @@ pub(super) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects:
             mode: Mode::Exclusive,
             slots: state.group().slots().into(),
             age_ms: 0,
+            round: 0,
         };
         drop(take_lock(state, &wanted, held.ticket));
         state.draft.is_provisional = false;

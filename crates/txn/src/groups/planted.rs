@@ -55,26 +55,27 @@ fn ask(group: &mut Memory, request: Request) -> Reply {
     reply_to(&request.job(), group).expect("it is answered")
 }
 
+fn request(mode: Mode, slot: u16, round: u32) -> Request {
+    let wanted = Wanted {
+        txn: 1,
+        mode,
+        slots: [slot].into_iter().collect(),
+        age_ms: 0,
+        round,
+    };
+    Request::Lock(wanted, Reads::default())
+}
+
 fn lock(group: &mut Memory, mode: Mode) -> Held {
-    let (txn, slots, age_ms) = (1, [7].into_iter().collect(), 0);
-    match ask(
-        group,
-        Request::Lock(
-            Wanted {
-                txn,
-                mode,
-                slots,
-                age_ms,
-            },
-            Reads::default(),
-        ),
-    ) {
-        Reply::Granted(grant) => Held {
-            txn,
-            ticket: grant.ticket,
-        },
-        other => panic!("{other:?}"),
-    }
+    held_by(ask(group, request(mode, 7, 0)))
+}
+
+fn held_by(reply: Reply) -> Held {
+    let Reply::Granted(grant) = reply else {
+        panic!("{reply:?}")
+    };
+    let (txn, ticket) = (1, grant.ticket);
+    Held { txn, ticket }
 }
 
 fn prepare(group: &mut Memory, held: Held) -> Reply {
@@ -267,13 +268,24 @@ fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
 #[test]
 fn a_lock_is_not_taken_for_one_on_other_slots() {
     let mut one = group(SlotRange::ALL);
-    let wanted = Wanted {
-        txn: lock(&mut one, Mode::Exclusive).txn,
-        mode: Mode::Exclusive,
-        slots: [8].into_iter().collect(),
-        age_ms: 0,
-    };
-    assert_eq!(ask(&mut one, Request::Lock(wanted, Reads::default())), Reply::Lost);
+    lock(&mut one, Mode::Exclusive);
+    assert_eq!(ask(&mut one, request(Mode::Exclusive, 8, 1)), Reply::Lost);
+}
+
+/// The coordinator gives a lock back to wait for a lower one, and its next request overtakes that.
+#[test]
+fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
+    let mut one = group(SlotRange::ALL);
+    let given_back = lock(&mut one, Mode::Exclusive);
+    one.moment.seed += 1;
+    let held = held_by(ask(&mut one, request(Mode::Exclusive, 7, 1)));
+    ask(&mut one, Request::Confirm(given_back));
+    assert_eq!(
+        lock(&mut one, Mode::Exclusive),
+        held,
+        "a late copy of the first request"
+    );
+    assert_eq!(prepare(&mut one, held), Reply::Done);
 }
 
 #[test]
