@@ -79,10 +79,9 @@ impl Database {
         self.tx.state().draft.is_unchecked = true;
     }
 
-    /// In a split bucket: the transactions that their coordinators seem to have left unfinished.
+    /// In a split bucket: what the group's leader should see to.
     pub fn take_errands(&mut self) -> Vec<Errand> {
-        let mut state = self.tx.state();
-        (state.scope.group_mut()).map_or_else(Vec::new, |group| std::mem::take(&mut group.errands))
+        self.tx.state().take_errands()
     }
 
     /// In a whole bucket: see [`Tx::estimate_size`].
@@ -242,7 +241,7 @@ impl fmt::Debug for Database {
 async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
     tx.state().look_at_locks();
-    if tx.state().root.restored.is_loading() || tx.state().awaits_slots() {
+    if tx.state().root.restored.is_loading() || tx.state().awaits_slots() || tx.state().has_lost_split() {
         return Ok(None);
     }
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;

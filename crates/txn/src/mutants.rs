@@ -89,6 +89,12 @@ pub enum Mutant {
     DateNotRaised,
     /// A transaction that writes no key has the revision of the change before it.
     NoRevisionWithoutKeys,
+    /// A job that waits for an element stays in its group when its slot has left.
+    WaiterStays,
+    /// A page of a scan goes on past its group's last slot.
+    ScanPassesGroup,
+    /// A rescued group that has missed a split deletes the records that its child lacks.
+    RescueDropsSlots,
 }
 
 impl Mutant {
@@ -106,7 +112,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 26] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 29] = [
         Self::WritePassesLock,
         Self::ReadPassesLock,
         Self::SweepPassesLock,
@@ -133,6 +139,9 @@ impl Mutant {
         Self::OwnDateOnly,
         Self::DateNotRaised,
         Self::NoRevisionWithoutKeys,
+        Self::WaiterStays,
+        Self::ScanPassesGroup,
+        Self::RescueDropsSlots,
     ];
 }
 

@@ -3,8 +3,8 @@
 //! home.
 //!
 //! It asks all groups at once and without waiting. If one is busy, it keeps only the locks on lower slots and waits for
-//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy. It keeps the
-//! lower locks too if a group has been split: a pool may split faster than all its groups can be locked.
+//! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy. It keeps
+//! the lower locks too if a group has been split: a pool may split faster than all its groups can be locked.
 
 use std::rc::Rc;
 
@@ -69,6 +69,8 @@ impl Routine {
 /// Takes, keeps and ends the locks of one attempt after another.
 pub(super) struct Coordinator {
     pub link: Link,
+    /// Instead of the node's.
+    map: Option<Rc<Map>>,
     refusals: u32,
     patience_ms: u64,
     /// When it first asked for locks.
@@ -90,6 +92,7 @@ impl Coordinator {
     pub(super) fn new(link: Link) -> Self {
         Self {
             link,
+            map: None,
             refusals: 0,
             patience_ms: PATIENCE_MS,
             first_ms: None,
@@ -97,9 +100,21 @@ impl Coordinator {
         }
     }
 
+    /// It asks this group for all slots, whatever the node's map says.
+    pub(super) fn within(link: Link, group: GroupNumber) -> Self {
+        Self {
+            map: Some(Rc::new(Map::new([(0, group)], false))),
+            ..Self::new(link)
+        }
+    }
+
+    fn map(&self) -> Rc<Map> {
+        self.map.clone().unwrap_or_else(|| self.link.map())
+    }
+
     /// `None` if it holds nothing, and may try again.
     pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
-        let (link, mut parts) = (self.link.clone(), self.link.map().share_out(slots));
+        let (link, mut parts) = (self.link.clone(), self.map().share_out(slots));
         let (txn, began_ms) = (link.random(), link.now_ms());
         let mut granted = Granted {
             txn,
@@ -167,7 +182,7 @@ impl Coordinator {
             if !moved.is_empty() {
                 link.await_map().await;
             }
-            let map = link.map();
+            let map = self.map();
             let is_map_behind = moved.iter().any(|(group, slot)| map.group_of(*slot) == *group);
             if refusal.is_some() || is_map_behind || link.is_cancelled() {
                 break;

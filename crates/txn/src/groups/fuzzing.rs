@@ -19,6 +19,9 @@ use crate::step::{Ending, Split};
 pub(super) fn group(slots: SlotRange) -> Memory {
     let mut group = Memory::new(Languages::default());
     group.moment.split = Some(Split { salt: 1, slots });
+    if slots.first > 0 {
+        group.call(&Request::TakeMappedSlots.job());
+    }
     group
 }
 
@@ -76,6 +79,8 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Hand { held, attempt, pieces: 3, keys: 1 },
         Request::Clear { attempt, from: from.clone() },
         Request::Take { attempt, piece },
+        Request::Serves,
+        Request::TakeMappedSlots,
         Request::Tail { after: 7, revision_min: 9 },
         Request::Records { first: 0, from },
         Request::Load { stage: 1, writes },

@@ -54,6 +54,19 @@ pub(crate) struct Stored {
     pub aligned_min: u64,
 }
 
+impl Stored {
+    fn decode(record: &[u8]) -> Option<Self> {
+        record.strip_prefix(&[VERSION]).and_then(decode)
+    }
+}
+
+/// The slots that a replica has, if this is its group's record.
+pub fn slots_in(name: &[u8], record: &[u8]) -> Option<SlotRange> {
+    Stored::decode(record)
+        .filter(|_| name == names::GROUP)
+        .map(|stored| stored.slots)
+}
+
 impl Group {
     #[inline]
     pub(crate) fn slots(&self) -> SlotRange {
@@ -70,7 +83,7 @@ impl Group {
 /// Reads the group's records, once in a term and before any job. A bucket that turns out to be whole has none.
 pub(crate) async fn open(tx: &Tx) -> Result<()> {
     let stored = match tx.get(&names::GROUP).await {
-        Some(record) => record.strip_prefix(&[VERSION]).and_then(decode),
+        Some(record) => Stored::decode(&record),
         None if tx.moment().split.is_none() => return Ok(()),
         None => Some(Stored::default()),
     };
@@ -111,15 +124,37 @@ impl State {
         self.root.is_split = !matches!(self.scope, Scope::Whole);
         let Some(split) = self.moment.split else { return };
         self.root.salt = split.salt;
+        // A rescued group may have the only records of slots that have left. It keeps them until their groups serve.
+        let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
         let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
             return;
         };
-        // A follower may not have all that a new group was given. The first one begins with all slots.
-        if group.slots().is_empty() && (!self.moment.keeps_expired || split.slots.first == 0) {
-            group.stored.slots = split.slots;
-        } else if group.slots().end > split.slots.end {
+        if group.slots().is_empty() && split.slots.first == 0 {
+            group.stored.slots = SlotRange::ALL;
+        }
+        if group.slots().end > split.slots.end && !keeps_slots {
             group.narrow(split.slots.end);
         }
+    }
+
+    /// The slots that the cluster's map gives it; none while it is being split off.
+    pub(super) fn mapped_slots(&self) -> SlotRange {
+        self.moment.split.map(|split| split.slots).unwrap_or_default()
+    }
+
+    /// True if a rescue has lost a split of this group, or the one that made it.
+    pub(crate) fn has_lost_split(&self) -> bool {
+        let (mapped, own) = (self.mapped_slots(), self.scope.group().map(Group::slots));
+        !mapped.is_empty() && own.is_some_and(|own| own.is_empty() || own.end > mapped.end)
+    }
+
+    pub(crate) fn take_errands(&mut self) -> Vec<Errand> {
+        let mending = self.has_lost_split().then(|| match self.group().slots() {
+            own if own.is_empty() => Errand::Claim(self.mapped_slots().first),
+            own => Errand::Narrow(self.mapped_slots().end, own.end),
+        });
+        let errands = self.scope.group_mut().map(|group| std::mem::take(&mut group.errands));
+        errands.into_iter().flatten().chain(mending).collect()
     }
 
     #[inline]

@@ -50,7 +50,7 @@ pub(crate) struct Handover {
 
 pub(super) struct Copy {
     attempt: u64,
-    slots: SlotRange,
+    pub slots: SlotRange,
     flushes: u64,
     /// The records from this name on are yet to be read.
     next: Option<Name>,
@@ -114,7 +114,10 @@ pub(super) async fn measure(tx: &Tx, from: Name) -> Reply {
 
 pub(super) fn begin(state: &mut State, first: u16) -> Reply {
     let own = state.group().slots();
-    if first <= own.first || own.end <= first {
+    // The splits that a rescue has lost go before new ones.
+    if state.has_lost_split() && (own.is_empty() || first < state.mapped_slots().end) {
+        return Reply::Busy;
+    } else if first <= own.first || own.end <= first {
         let handover = state.group().stored.handover.clone();
         return handover
             .filter(|last| last.slots.first == first)
@@ -224,7 +227,7 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
         state.unlock(txn);
     }
     state.save_group();
-    state.draft.wakes_all = true;
+    state.draft.wakes_all = !active(Mutant::WaiterStays);
     Ok(Reply::Handed(handover))
 }
 
@@ -310,4 +313,18 @@ pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
     state.save_group();
     state.draft.wakes_all = true;
     Ok(Reply::Done)
+}
+
+pub(super) fn take_mapped_slots(state: &mut State) -> Reply {
+    if state.has_lost_split() {
+        let (mapped, group) = (state.mapped_slots(), state.group());
+        if group.slots().is_empty() {
+            group.stored.slots = mapped;
+        }
+        // It may have got records of slots that were to go further.
+        group.narrow(mapped.end);
+        state.save_group();
+        state.draft.wakes_all = true;
+    }
+    Reply::Done
 }

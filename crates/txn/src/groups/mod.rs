@@ -31,6 +31,7 @@ mod splitting;
 
 pub use directory::Plan;
 pub use fuzzing::take_untrusted;
+pub use group::slots_in;
 pub(crate) use group::{delete_leftovers, open};
 pub use history::Fork;
 pub use language::GROUP_LANGUAGE;

@@ -74,6 +74,7 @@ fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Re
     let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
     state.draft.is_provisional = true;
     let (now_ms, floor) = (state.moment.time_ms, state.root.revision);
+    let mapped_end = state.has_lost_split().then(|| state.mapped_slots().end);
     let group = state.scope.group_mut().expect("the job runs in a group");
     if let Some(lock) = group.locks.held.get_mut(&txn) {
         // The release of the earlier grant may still be on its way.
@@ -82,7 +83,11 @@ fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Re
         }
         return (lock.slots == *slots).then_some(lock.ticket).ok_or(Reply::Lost);
     }
-    let own = group.slots();
+    let mut own = group.slots();
+    // After a rescue it may have old records of others' slots. They are there only to be copied.
+    if group.copy.as_ref().is_none_or(|copy| slots.ranges() != [copy.slots]) {
+        own.end = own.end.min(mapped_end.unwrap_or(SLOTS));
+    }
     let obstacle = if own.is_empty() {
         Some(SLOTS)
     } else if own.covers(slots.bounds()) {

@@ -288,6 +288,15 @@ fn a_late_release_does_not_end_a_lock_that_was_asked_for_again() {
     assert_eq!(prepare(&mut one, held), Reply::Done);
 }
 
+/// It keeps the records of slots that have left, and a coordinator with an old map would read and write those.
+#[test]
+fn a_rescued_group_that_has_missed_a_split_grants_no_lock_on_the_slots_that_have_left() {
+    let mut parent = group(SlotRange { first: 0, end: 100 });
+    parent.moment.revision_min = 1 << 44;
+    assert_eq!(ask(&mut parent, request(Mode::Exclusive, 100, 0)), Reply::Moved(100));
+    assert!(matches!(ask(&mut parent, Request::Begin(100)), Reply::Begun { .. }));
+}
+
 #[test]
 fn each_planted_bug_fails_its_test() {
     let all: [(Mutant, fn()); 6] = [

@@ -1,4 +1,5 @@
-//! Finishes transactions whose coordinators have gone silent. A group's leader does that for its own ledger.
+//! What a group's leader finishes: the transactions in its ledger whose coordinators have gone silent, and the splits
+//! that a rescue has lost.
 
 use std::rc::Rc;
 
@@ -6,6 +7,7 @@ use crate::groups::locks::TxnId;
 use crate::groups::map::{GroupNumber, Map};
 use crate::groups::requests::{Reply, Request};
 use crate::groups::routine::{Link, Routine};
+use crate::groups::splitting::claim;
 use crate::mutants::{Mutant, active};
 use crate::step::Moment;
 
@@ -15,6 +17,10 @@ pub enum Errand {
     Ask { txn: TxnId, home: GroupNumber },
     /// The group has decided, and the others may not have heard.
     Tell { txn: TxnId, others: Vec<GroupNumber> },
+    /// The group should have the slots from this one on, and has none.
+    Claim(u16),
+    /// The group still has the slots between these two, which should be others'.
+    Narrow(u16, u16),
 }
 
 impl Routine {
@@ -28,6 +34,15 @@ impl Routine {
                     _ => return,
                 };
                 link.call(group, &Request::End { txn, is_committed }).await;
+            }
+            Errand::Claim(first) => drop(claim(&link, group, first).await),
+            Errand::Narrow(first, end) => {
+                let map = link.map();
+                let heirs = map.ranges().filter(|(_, slots)| (first..end).contains(&slots.first));
+                let replies = link.call_all(heirs.map(|(heir, _)| (heir, Request::Serves))).await;
+                if replies.iter().all(|reply| *reply == Some(Reply::Done)) {
+                    link.call(group, &Request::TakeMappedSlots).await;
+                }
             }
             Errand::Tell { txn, others } => {
                 // The errand comes from the leader's memory, where a decision stands before it is committed.

@@ -65,7 +65,7 @@ pub(super) enum Request {
 
     /// `Sizes` of a page of the group's records.
     Measure(Name),
-    /// Begins to copy the slots from this one on: `Begun`, or `Handed`.
+    /// Begins to copy the slots from this one on: `Begun` or `Handed`; `Lost` if it does not have them; or `Busy`.
     Begin(u16),
     /// The `Piece` of this number, or `Lost`.
     Piece { attempt: u64, number: u64 },
@@ -77,6 +77,10 @@ pub(super) enum Request {
     Take { attempt: u64, piece: Piece },
     /// For the new group: it serves from now on.
     Activate(Handover),
+    /// `Done` if the group has slots, else `Busy`.
+    Serves,
+    /// After a rescue: it takes the slots of the cluster's map, with the records that it has.
+    TakeMappedSlots,
 
     /// `Tail`: the feed after this revision, once the group's own is `revision_min` at least.
     Tail { after: u64, revision_min: u64 },
@@ -171,7 +175,7 @@ impl Request {
             Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),
             Self::Finish { flushes, revision, .. } => *flushes.max(revision) < NUMBER_MAX,
             Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
-            Self::Piece { .. } => true,
+            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots => true,
         }
     }
 }

@@ -172,6 +172,7 @@ impl State {
             return None;
         }
         let end = match &self.scope {
+            Scope::Group(group) if active(Mutant::ScanPassesGroup) => group.locks.first_barred(first, SLOTS),
             Scope::Group(group) => group.locks.first_barred(first, group.slots().end),
             Scope::Transaction(granted) => granted.grant_of(first)?.slots.around(first)?.end,
             Scope::Whole => SLOTS,

@@ -28,7 +28,9 @@ impl Routine {
     /// Makes one attempt to move the slots from `first` on, and reports [`Report::Split`] if they have moved.
     pub fn split(map: Rc<Map>, moment: Moment, parent: GroupNumber, child: GroupNumber, first: u16) -> Self {
         Self::new(map, moment, async move |link| {
-            if split(&link, parent, child, first).await.is_some() {
+            if let Some(begun) = link.call(parent, &Request::Begin(first)).await
+                && split(&link, parent, child, first, begun).await.is_some()
+            {
                 link.report(Report::Split);
             }
         })
@@ -65,8 +67,22 @@ fn median(sizes: &BTreeMap<u16, u64>) -> Option<u16> {
     (bytes > 0 && bytes >= total / HALF_SHARE_MIN).then_some(slot)
 }
 
-async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16) -> Option<()> {
-    let handover = match link.call(parent, &Request::Begin(first)).await? {
+/// Repeats a split that a rescue has lost, from the nearest group below that still has the slots. If none has, the
+/// child goes on with the records that it has. A group that lacks its own slots is busy, so the lowest goes first.
+pub(super) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
+    let below = Vec::from_iter(link.map().ranges().filter(|(_, slots)| slots.first < first));
+    for (parent, _) in below.into_iter().rev() {
+        match link.call(parent, &Request::Begin(first)).await? {
+            Reply::Lost => {}
+            begun => return split(link, parent, child, first, begun).await,
+        }
+    }
+    link.call(child, &Request::TakeMappedSlots).await.map(drop)
+}
+
+/// `begun` is the parent's reply to [`Request::Begin`].
+async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16, begun: Reply) -> Option<()> {
+    let handover = match begun {
         Reply::Handed(handover) => handover,
         Reply::Begun { attempt, slots } if slots.is_sound() => {
             let mut from = Name::new();
@@ -108,7 +124,7 @@ struct Copy<'a> {
 impl Copy<'_> {
     async fn run(mut self, slots: SlotRange) -> Option<Handover> {
         while self.next_piece().await?.is_none() {}
-        let mut coordinator = Coordinator::new(self.link.clone());
+        let mut coordinator = Coordinator::within(self.link.clone(), self.parent);
         for _ in 0..LOCK_ATTEMPTS_MAX {
             for _ in 0..ROUNDS_MAX {
                 if self.next_piece().await?? <= BACKLOG_MAX {
