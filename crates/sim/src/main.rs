@@ -73,6 +73,7 @@ fn ordinary_sweep_command(seeds: u64) -> ExitCode {
         ("access", access::SEEDS_FROM),
         ("tables", consistent::tables::SEEDS_FROM),
         ("split buckets", consistent::split::SEEDS_FROM),
+        ("rescues of split buckets", consistent::split::RESCUE_SEEDS_FROM),
         ("split tables", consistent::split_tables::SEEDS_FROM),
     ] {
         if code == ExitCode::SUCCESS {

@@ -91,6 +91,9 @@ impl Bug {
             Self::Command(commands::Mutant::NoRevisionWithoutKeys) => {
                 run(consistent::split_tables::SEEDS_FROM + seed, 0).violation
             }
+            Self::Command(commands::Mutant::RescueDropsSlots) => {
+                run(consistent::split::RESCUE_SEEDS_FROM + seed, 0).violation
+            }
             Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,
             Self::Command(mutant) if commands::Mutant::OF_SPLIT_BUCKETS.contains(&mutant) => {
                 run(consistent::split::SEEDS_FROM + seed, 0).violation

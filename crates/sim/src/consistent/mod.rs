@@ -58,21 +58,30 @@ struct Run<W> {
     operator: Operator,
     rng: Rng,
     ambushes: Vec<strikes::Moment>,
+    /// False once a majority is lost: a rescue begins another log.
+    checks_raft: bool,
 }
 
 pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
     if world.setup.has_tables() && world.setup.is_split() {
-        run_with::<split_tables::Clients>(plan, world, tells_trace)
+        run_with::<split_tables::Clients>(plan, world, tells_trace, Run::play)
     } else if world.setup.has_tables() {
-        run_with::<tables::Clients>(plan, world, tells_trace)
+        run_with::<tables::Clients>(plan, world, tells_trace, Run::play)
+    } else if world.setup.has_rescue() {
+        run_with(plan, world, tells_trace, Run::play_rescue)
     } else if world.setup.is_split() {
-        run_with::<split::Clients>(plan, world, tells_trace)
+        run_with::<split::Clients>(plan, world, tells_trace, Run::play)
     } else {
-        run_with::<clients::Clients>(plan, world, tells_trace)
+        run_with::<clients::Clients>(plan, world, tells_trace, Run::play)
     }
 }
 
-fn run_with<W: Workload>(plan: &GroupPlan, mut world: World, tells_trace: bool) -> Report {
+fn run_with<W: Workload>(
+    plan: &GroupPlan,
+    mut world: World,
+    tells_trace: bool,
+    play: fn(&mut Run<W>) -> Result<(), Violation>,
+) -> Report {
     let until_us = world.setup.hostile_us;
     world
         .hosts
@@ -85,10 +94,11 @@ fn run_with<W: Workload>(plan: &GroupPlan, mut world: World, tells_trace: bool) 
         operator: Operator::new(&mut world, until_us),
         rng: Rng::new(world.setup.seed, STREAM),
         ambushes: Vec::new(),
+        checks_raft: true,
         siblings: BTreeMap::new(),
         world,
     };
-    let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
+    let ended = catch_unwind(AssertUnwindSafe(|| play(&mut run)));
     let groups = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", views(host, &run.world)));
     let lines = run.clients.calls().iter().map(Call::to_string).chain(groups);
     let trace = tells_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
@@ -110,9 +120,7 @@ fn view(host: usize, group: GroupId, world: &World) -> Option<GroupView> {
 impl<W: Workload> Run<W> {
     fn play(&mut self) -> Result<(), Violation> {
         self.go_on_for(self.world.setup.hostile_us)?;
-        self.ambushes.clear();
-        self.faults.stop(&mut self.world);
-        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
+        self.stop_faults();
         let give_up_us = self.world.now_us + REST_US_MAX;
         loop {
             self.go_on_for(1_000_000)?;
@@ -121,6 +129,12 @@ impl<W: Workload> Run<W> {
                 verdict => return verdict,
             }
         }
+    }
+
+    fn stop_faults(&mut self) {
+        self.ambushes.clear();
+        self.faults.stop(&mut self.world);
+        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
     }
 
     fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
@@ -160,7 +174,7 @@ impl<W: Workload> Run<W> {
         self.operator.tend(&mut self.world);
         let world = &self.world;
         let mut lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
-        if lost.all(|host| world.is_removed(host)) {
+        if self.checks_raft && lost.all(|host| world.is_removed(host)) {
             self.members.tend(world);
             self.siblings.values_mut().for_each(|members| members.tend(world));
         }
@@ -169,6 +183,9 @@ impl<W: Workload> Run<W> {
     /// Checks the effects of the last event.
     fn look(&mut self) -> Result<(), Violation> {
         while let Some(host) = self.world.take_stepped() {
+            if !self.checks_raft {
+                continue;
+            }
             let mut views = BTreeMap::from_iter(views(host, &self.world).into_iter().map(|view| (view.id, view)));
             for &group in views.keys().filter(|group| **group != self.members.group()) {
                 self.siblings

@@ -89,7 +89,9 @@ impl Setup {
         if self.is_split() {
             self.make_split(&mut Rng::new(self.seed, SPLIT_STREAM));
         }
-        if has_losses && rng.percent(10) {
+        if self.has_rescue() {
+            self.prepare_rescue(rng);
+        } else if has_losses && rng.percent(10) {
             self.lose_disk_after_disk(rng);
         }
     }
@@ -118,6 +120,19 @@ impl Setup {
         }
     }
 
+    /// Each group has three voters until two nodes are lost, and so one survivor at least. Some survivors lag.
+    fn prepare_rescue(&mut self, rng: &mut Rng) {
+        let (plan, ring) = self
+            .group
+            .as_mut()
+            .zip(self.ring.as_mut())
+            .expect("they were just drawn");
+        (plan.has_losses, plan.first_call_us) = (false, 0);
+        (ring.actions, ring.spares) = (vec![Action::Reorder], 0);
+        (self.nodes, self.buckets[0].n, self.restored) = (rng.pick(&[3, 3, 4, 5]), 3, 0);
+        self.faults = draw_faults(false, rng);
+    }
+
     /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped
     /// ones.
     fn lose_disk_after_disk(&mut self, rng: &mut Rng) {
@@ -141,6 +156,12 @@ impl Setup {
     #[must_use]
     pub(crate) fn is_split(&self) -> bool {
         self.seed >= split::SEEDS_FROM
+    }
+
+    /// True if a split bucket loses the majority of some groups.
+    #[must_use]
+    pub(crate) fn has_rescue(&self) -> bool {
+        (split::RESCUE_SEEDS_FROM..split_tables::SEEDS_FROM).contains(&self.seed)
     }
 
     /// The consistent bucket that clients call.

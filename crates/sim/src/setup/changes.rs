@@ -208,7 +208,7 @@ impl Setup {
     /// True if the members or the replication factor change. Then the leader's planner makes plans.
     #[must_use]
     pub(crate) fn has_planner(&self) -> bool {
-        self.ring.as_ref().is_some_and(|plan| plan.spares > 0)
+        self.ring.as_ref().is_some_and(|plan| plan.spares > 0) || self.has_rescue()
     }
 
     /// How many machines there are, spare ones included.

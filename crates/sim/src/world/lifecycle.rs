@@ -64,7 +64,7 @@ impl World {
         } else if self.setup.has_tables() {
             languages = languages.with(crate::consistent::tables::Journaling);
         } else if self.setup.is_split() {
-            languages = torc_txn::Languages::default().with(crate::consistent::split::Lists);
+            languages = torc_txn::Languages::default().with(crate::consistent::split::Lists::default());
         }
         let mut node = Node::new(
             seed,

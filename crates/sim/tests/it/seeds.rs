@@ -314,6 +314,11 @@ fn the_first_seeds_about_split_buckets_are_clean() {
     (split::SEEDS_FROM..split::SEEDS_FROM + 20).for_each(is_clean);
 }
 
+#[test]
+fn the_first_seeds_about_rescues_of_split_buckets_are_clean() {
+    (split::RESCUE_SEEDS_FROM..split::RESCUE_SEEDS_FROM + 10).for_each(is_clean);
+}
+
 /// A late message began the snapshot transfer again, which forgot the write of its last page and ended.
 #[test]
 fn a_member_is_caught_up_only_once_its_last_page_is_stored() {

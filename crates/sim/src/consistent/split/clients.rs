@@ -7,7 +7,9 @@ use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
 use super::language::{Script, Step, answers_in};
+use super::queues::Queues;
 use super::readers::Readers;
+use super::scans::Scans;
 use crate::checkers::{Violation, bounds};
 use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate, Shape};
@@ -17,7 +19,7 @@ use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_045;
-const TIMEOUT_MS: u32 = 5_000;
+pub(super) const TIMEOUT_MS: u32 = 5_000;
 
 #[derive(Clone, Default)]
 struct Client {
@@ -38,6 +40,10 @@ pub(in crate::consistent) struct Clients {
     pub open: BTreeMap<RequestId, usize>,
     pub only_reads_at: Option<usize>,
     pub(super) readers: Readers,
+    pub(super) scans: Scans,
+    pub(super) queues: Queues,
+    /// The checker's own command, and its outcome once it has ended.
+    pub(super) asked: Option<(RequestId, Option<Outcome>)>,
     clients: Vec<Client>,
     rng: Rng,
     reads: u64,
@@ -53,6 +59,9 @@ impl Clients {
             open: BTreeMap::new(),
             only_reads_at: None,
             readers: Readers::new(plan.first_call_us, world),
+            scans: Scans::new(plan.first_call_us, world),
+            queues: Queues::new(!world.setup.has_rescue(), plan.first_call_us, world),
+            asked: None,
             clients: vec![Client::default(); count],
             rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
@@ -188,6 +197,10 @@ impl Client {
 
 /// True if a fault of this run may end a job with this error.
 fn is_explained(error: &str, world: &World) -> bool {
+    if world.setup.has_rescue() && error == "Damaged" {
+        // A survivor may lack records. If none does, the last calls find such an error.
+        return true;
+    }
     world.setup.faults.iter().any(|fault| match fault {
         FaultKind::FailingReads | FaultKind::FailingSync | FaultKind::BitFlip => error == "Unreadable",
         FaultKind::Pause | FaultKind::SlowPeer => error.starts_with("Stopped"),

@@ -10,19 +10,22 @@ use crate::consistent::call::{Call, Fate};
 /// By list: the calls that have appended to it, each with its revision.
 pub(super) type Versions = Vec<Vec<(usize, u64)>>;
 
-fn entries_in(answer: &[i64]) -> Vec<(usize, u64)> {
+pub(super) fn entries_in(answer: &[i64]) -> Vec<(usize, u64)> {
     let pairs = answer[2..].chunks(2);
     pairs.map(|pair| (pair[0] as usize, pair[1] as u64)).collect()
 }
 
-/// The call `last` has appended to every list.
-pub(super) fn check(calls: &[Call], jobs: &[Script], last: usize) -> Result<Versions, Violation> {
-    let Fate::Ran(_, answers) = &calls[last].fate else {
+/// For a call that has appended to every list.
+pub(super) fn versions_in(last: &Call) -> Versions {
+    let Fate::Ran(_, answers) = &last.fate else {
         unreachable!("it was answered");
     };
-    let versions: Versions = answers.iter().map(|answer| entries_in(answer)).collect();
+    answers.iter().map(|answer| entries_in(answer)).collect()
+}
+
+pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
     let (mut appended, mut edges) = (BTreeMap::<usize, Vec<u64>>::new(), BTreeSet::new());
-    for entries in &versions {
+    for entries in versions {
         (entries.iter()).for_each(|(call, revision)| appended.entry(*call).or_default().push(*revision));
         for pair in entries.windows(2) {
             if pair[0].1 >= pair[1].1 {
@@ -44,11 +47,11 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], last: usize) -> Result<Vers
         if let Some((property, what)) = problem {
             return Violation::new(property, format!("{what}: {call}"));
         }
-        add_reads(call, job, done.map(|revisions| revisions[0]), &versions, &mut edges)?;
+        add_reads(call, job, done.map(|revisions| revisions[0]), versions, &mut edges)?;
     }
     match find_cycle(calls, &edges) {
         Some(call) => Violation::new("real time", format!("no serial order has a place for {}", calls[call])),
-        None => Ok(versions),
+        None => Ok(()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The language of these runs. A job is one transaction of a few steps on lists and leases.
+//! The language of these runs. A transaction is a few steps on lists and leases. Any other job is Redis's.
 //!
 //! A list has the number and the revision of each call that has appended to it, so whoever reads it sees its whole
 //! history. Even lists lie in their heads, and odd ones in records under an id that changes now and then. Each append
@@ -7,6 +7,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use torc_redis::Redis;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Error, Head, Job, JobWriter, Kind, Language, LanguageId, Replies, Result, Tx, Walk, names};
 
@@ -34,7 +35,8 @@ pub(super) struct Script {
     pub steps: Vec<Step>,
 }
 
-pub(crate) struct Lists;
+#[derive(Default)]
+pub(crate) struct Lists(Rc<Redis>);
 
 pub(super) fn list_key(list: u8) -> String {
     format!("{{{list}}}")
@@ -126,18 +128,28 @@ fn steps_in(job: &Job) -> (u64, Vec<(Step, &[u8])>) {
 }
 
 impl Language for Lists {
-    const ID: LanguageId = LanguageId(0);
+    const ID: LanguageId = Redis::ID;
 
     fn check(&self, job: Job) -> Option<Job> {
-        Some(job)
+        if job.is_transaction() {
+            Some(job)
+        } else {
+            self.0.check(job)
+        }
     }
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        if !job.is_transaction() {
+            return self.0.declare(job, visit);
+        }
         visit(&Vec::from_iter(steps_in(job).1.into_iter().map(|(_, key)| key)));
         None
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
+        if !job.is_transaction() {
+            return self.0.clone().run(tx, job).await;
+        }
         let (number, steps) = steps_in(job);
         let answers = tx.operation(run(&tx, number, &steps)).await?;
         tx.reply(|out, _| {

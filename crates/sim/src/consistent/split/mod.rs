@@ -1,11 +1,15 @@
 //! Simulation of a split bucket, with the faults, ring changes and Raft checkers of a consistent one. Clients append to
-//! lists and take leases in transactions, while groups split, a watcher follows the feed and backups are made.
+//! lists and take leases in transactions, while groups split. Others scan, wait at queues, watch and back up.
 
 mod clients;
+mod commands;
 mod history;
 mod language;
 mod leases;
+mod queues;
 mod readers;
+mod rescue;
+mod scans;
 
 use std::collections::BTreeSet;
 
@@ -15,8 +19,12 @@ use torc_txn::names::{Home, home_of};
 use torc_txn::slots::SlotRange;
 
 pub(super) use self::clients::Clients;
+use self::history::Versions;
 pub(crate) use self::language::Lists;
 use self::language::{Step, token_of};
+use self::queues::{QUEUE_CLIENTS, QUEUES};
+pub use self::rescue::RESCUE_SEEDS_FROM;
+use self::scans::SCANNER;
 use crate::checkers::Violation;
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::members::Members;
@@ -42,7 +50,11 @@ impl Workload for Clients {
     }
 
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
-        if !self.readers.go_on(client, world) {
+        if client == SCANNER {
+            self.scans.go_on(world);
+        } else if QUEUE_CLIENTS.contains(&client) {
+            self.queues.go_on(client, world);
+        } else if !self.readers.go_on(client, world) {
             self.go_on(client, wait, world);
         }
     }
@@ -54,15 +66,18 @@ impl Workload for Clients {
         _: &mut Members,
         world: &mut World,
     ) -> Result<(), Violation> {
-        match self.readers.end(id, Some(outcome), world)? {
-            true => Ok(()),
-            false => self.end(id, outcome, world),
+        if let Some((_, ended)) = self.asked.as_mut().filter(|(request, _)| *request == id) {
+            *ended = Some(outcome.clone());
+        } else if !self.end_of_others(id, Some(outcome), world)? {
+            self.end(id, outcome, world)?;
         }
+        Ok(())
     }
 
     fn on_hung_up(&mut self, request: RequestId, _: &Members, world: &mut World) -> Result<(), Violation> {
         self.open.remove(&request);
-        self.readers.end(request, None, world).map(drop)
+        self.asked.take_if(|(asked, _)| *asked == request);
+        self.end_of_others(request, None, world).map(drop)
     }
 
     fn found(run: &mut Run<Self>, host: usize) -> Result<(), Violation> {
@@ -71,37 +86,83 @@ impl Workload for Clients {
 
     fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
-        // In short pages, a read of everything takes more round trips than a job has time for.
-        for host in &mut run.world.hosts {
-            host.disk.page_records_max = u32::MAX;
-        }
-        let lists = 0..run.world.setup.load.keys as u8;
-        for &host in hosts {
-            run.ask(host, lists.clone().map(Step::Read).collect())?;
-        }
-        let last = run.ask(hosts[0], lists.clone().map(Step::Append).collect())?;
-        let versions = history::check(&run.clients.calls, &run.clients.jobs, last)?;
-        leases::check(&run.clients.calls, &run.clients.jobs, run.world.setup.is_calm())?;
-        run.clients.readers.check(&versions, &run.clients.calls)?;
-        let keys = run.ask(hosts[0], vec![Step::Keys])?;
-        let Fate::Ran(_, answers) = &run.clients.calls[keys].fate else {
-            unreachable!("it was answered");
-        };
-        let (count, tokens) = (answers[0][0], BTreeSet::from_iter(answers[0][1..].iter().copied()));
-        let expected = BTreeSet::from_iter(lists.map(|list| token_of(list, versions[usize::from(list)].len())));
-        if tokens != expected {
-            return Violation::new("keys", format!("the tokens are {tokens:?}, and should be {expected:?}"));
-        } else if count != 2 * expected.len() as i64 {
-            return Violation::new(
-                "expiry",
-                format!("{count} keys are counted for {} lists", expected.len()),
-            );
-        }
-        Ok(())
+        let last = run.append_to_all(hosts)?;
+        let (calls, jobs) = (&run.clients.calls, &run.clients.jobs);
+        let versions = history::versions_in(&calls[last]);
+        history::check(calls, jobs, &versions)?;
+        leases::check(calls, jobs, run.world.setup.is_calm())?;
+        run.clients.readers.check(&versions, calls)?;
+        run.clients.scans.check(&versions, calls)?;
+        let left = QUEUES.map(|queue| run.command(hosts[0], &format!("LRANGE {queue} 0 -1")));
+        let left = left.into_iter().collect::<Result<Vec<_>, _>>()?;
+        run.clients.queues.check(&left.concat(), &run.world.setup)?;
+        run.check_keys(hosts[0], &versions, left.iter().filter(|left| !left.is_empty()).count())
+    }
+}
+
+impl Clients {
+    /// False if the request is about lists and leases. Without an outcome, its node has died.
+    fn end_of_others(
+        &mut self,
+        id: RequestId,
+        outcome: Option<&Outcome>,
+        world: &mut World,
+    ) -> Result<bool, Violation> {
+        Ok(self.readers.end(id, outcome, world)?
+            || self.scans.end(id, outcome, world)?
+            || self.queues.end(id, outcome, world)?)
     }
 }
 
 impl Run<Clients> {
+    /// Reads all lists at each host, and gives the number of a call that has then appended to all.
+    fn append_to_all(&mut self, hosts: &[usize]) -> Result<usize, Violation> {
+        // In short pages, a read of everything takes more round trips than a job has time for.
+        for host in &mut self.world.hosts {
+            host.disk.page_records_max = u32::MAX;
+        }
+        let lists = 0..self.world.setup.load.keys as u8;
+        for &host in hosts {
+            self.ask(host, lists.clone().map(Step::Read).collect())?;
+        }
+        self.ask(hosts[0], lists.map(Step::Append).collect())
+    }
+
+    /// The bucket has the lists, the token of each, and so many other keys.
+    fn check_keys(&mut self, host: usize, versions: &Versions, others: usize) -> Result<(), Violation> {
+        let keys = self.ask(host, vec![Step::Keys])?;
+        let Fate::Ran(_, answers) = &self.clients.calls[keys].fate else {
+            unreachable!("it was answered");
+        };
+        let (count, tokens) = (answers[0][0], BTreeSet::from_iter(answers[0][1..].iter().copied()));
+        let expected = BTreeSet::from_iter((0..).zip(versions).map(|(list, entries)| token_of(list, entries.len())));
+        if tokens != expected {
+            return Violation::new("keys", format!("the tokens are {tokens:?}, and should be {expected:?}"));
+        } else if count as usize != 2 * expected.len() + others {
+            return Violation::new(
+                "expiry",
+                format!(
+                    "{count} keys are counted for {} lists and {others} queues",
+                    expected.len()
+                ),
+            );
+        }
+        Ok(())
+    }
+
+    /// Runs one of Redis's commands, and gives the strings in its reply.
+    fn command(&mut self, host: usize, command: &str) -> Result<Vec<String>, Violation> {
+        self.clients.asked = commands::send(host, command, 0, &mut self.world).map(|request| (request, None));
+        while let Some((_, None)) = self.clients.asked {
+            self.go_on_for(10_000)?;
+        }
+        let outcome = self.clients.asked.take().and_then(|(_, outcome)| outcome);
+        match commands::reply_in(outcome.as_ref(), host, &self.world)? {
+            Some(reply) => Ok(commands::words_in(&reply)),
+            None => Violation::new("rest", format!("host {host} does not serve: {outcome:?}")),
+        }
+    }
+
     /// Makes a call, waits for its answer, and gives its number.
     fn ask(&mut self, host: usize, steps: Vec<Step>) -> Result<usize, Violation> {
         let number = self.clients.calls.len();
@@ -117,13 +178,19 @@ impl Run<Clients> {
 }
 
 impl<W: Workload> Run<W> {
-    /// At rest no split is under way and nothing is locked. A group has no ledger, and only the records of its slots.
-    pub(super) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
-        let cluster = self.world.ring.cluster();
+    /// At rest no split is under way and nothing is locked.
+    fn check_unlocked(&self, hosts: &[usize]) -> Result<(), Violation> {
         let mut all = hosts.iter().flat_map(|host| views(*host, &self.world));
-        if let Some(view) = all.find(|view| view.is_filling || view.locks > 0) {
-            return Violation::new("rest", format!("{view:?} is still being split, or has locks"));
+        match all.find(|view| view.is_filling || view.locks > 0) {
+            Some(view) => Violation::new("rest", format!("{view:?} is still being split, or has locks")),
+            None => Ok(()),
         }
+    }
+
+    /// Nor has a group a ledger, or records of other slots.
+    pub(super) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
+        self.check_unlocked(hosts)?;
+        let cluster = self.world.ring.cluster();
         for members in self.groups() {
             // The pool may have stayed whole.
             let slots = cluster

@@ -168,9 +168,10 @@ impl Readers {
         } else {
             self.follow(replies)
         };
+        let may_lapse = world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
-            Err(Refusal::TooOld { .. }) if world.setup.faults.contains(&FaultKind::DiskFull) => match reader {
+            Err(Refusal::TooOld { .. }) if may_lapse => match reader {
                 COPIER => self.copy = Copy::new(world.now_us),
                 _ => self.has_lapsed = true,
             },

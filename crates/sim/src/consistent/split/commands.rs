@@ -1,0 +1,49 @@
+//! Calls a split bucket with one of Redis's commands.
+
+use torc_core::base::id::RequestId;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_redis::{JobBuilder, RedisReplies, Reply};
+
+use super::clients::TIMEOUT_MS;
+use crate::checkers::Violation;
+use crate::consistent::BUCKET;
+use crate::world::World;
+
+/// `None` if nobody listens at that host.
+pub(super) fn send(host: usize, command: &str, wait_ms: u64, world: &mut World) -> Option<RequestId> {
+    let mut job = JobBuilder::pipeline();
+    job.push(Vec::from_iter(command.split(' ')));
+    let call = Call {
+        bucket: BUCKET,
+        job: job.finish(),
+        wait_ms,
+        options: Options {
+            timeout_ms: Some(TIMEOUT_MS),
+            ..Options::default()
+        },
+    };
+    world.request(host, Command::Call(call))
+}
+
+/// `None` if it has failed, and a fault may explain that. Without an outcome, its node has died.
+pub(super) fn reply_in(outcome: Option<&Outcome>, host: usize, world: &World) -> Result<Option<Reply>, Violation> {
+    let reply = match outcome {
+        Some(Outcome::Replies(replies, _)) => replies.decode().and_then(|mut replies| replies.pop()),
+        _ => None,
+    };
+    let reply = reply.filter(|reply| !matches!(reply, Reply::Error(_)));
+    if reply.is_none() && world.setup.is_calm() && !world.is_removed(host) {
+        return Violation::new("availability", format!("no fault explains {outcome:?} at host {host}"));
+    }
+    Ok(reply)
+}
+
+/// All strings in a reply, in order.
+pub(super) fn words_in(reply: &Reply) -> Vec<String> {
+    match reply {
+        Reply::Bulk(word) => vec![String::from_utf8_lossy(word).into()],
+        Reply::Array(replies) => replies.iter().flat_map(words_in).collect(),
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,159 @@
+//! A producer with `RPUSH`, and consumers that wait in `BLPOP` on one queue or two while their groups split. Each
+//! element is taken once, and no consumer sleeps while one of its queues has an element.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use torc_core::base::id::RequestId;
+use torc_core::model::outcome::Outcome;
+
+use super::clients::TIMEOUT_MS;
+use super::commands::{reply_in, send, words_in};
+use crate::checkers::Violation;
+use crate::rng::Rng;
+use crate::setup::Setup;
+use crate::world::{Alarm, Event, World};
+
+/// Their numbers in alarms. The first is the producer.
+pub(super) const QUEUE_CLIENTS: RangeInclusive<usize> = usize::MAX - 6..=usize::MAX - 4;
+pub(super) const QUEUES: [&str; 3] = ["queue0", "queue1", "queue2"];
+const STREAM: u64 = 4_048;
+/// A consumer waits until so many microseconds after the last fault.
+const WAIT_US: u64 = 20_000_000;
+/// The groups serve again so long after it.
+const RECOVERY_US: u64 = 10_000_000;
+
+pub(super) struct Queues {
+    rng: Rng,
+    /// Each with its client and host.
+    open: BTreeMap<RequestId, (usize, usize, Asked)>,
+    /// By element: its queue, and when it was acknowledged.
+    pushes: Vec<(&'static str, Option<u64>)>,
+    /// The answered ones, each with when that was, and its element.
+    pops: Vec<(Pop, u64, Option<usize>)>,
+    /// The pops that may have taken an element, and have not said which.
+    unknown: usize,
+}
+
+enum Asked {
+    Push(usize),
+    Pop(Pop),
+}
+
+#[derive(Debug)]
+struct Pop {
+    queues: Vec<&'static str>,
+    began_us: u64,
+    wait_ms: u64,
+}
+
+impl Queues {
+    /// They call in one run of three, if `may_call`.
+    pub(super) fn new(may_call: bool, first_call_us: u64, world: &mut World) -> Self {
+        let mut rng = Rng::new(world.setup.seed, STREAM);
+        if may_call && rng.percent(33) {
+            QUEUE_CLIENTS.for_each(|client| world.schedule(first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        }
+        Self {
+            rng,
+            open: BTreeMap::new(),
+            pushes: Vec::new(),
+            pops: Vec::new(),
+            unknown: 0,
+        }
+    }
+
+    pub(super) fn go_on(&mut self, client: usize, world: &mut World) {
+        if world.now_us >= world.setup.hostile_us {
+            return;
+        }
+        let (host, queue) = (self.rng.index(world.hosts.len()), self.rng.pick(&QUEUES));
+        let (command, wait_ms, asked) = if client == *QUEUE_CLIENTS.start() {
+            let element = self.pushes.len();
+            self.pushes.push((queue, None));
+            (format!("RPUSH {queue} {element}"), 0, Asked::Push(element))
+        } else {
+            let mut queues = vec![queue];
+            queues.extend(self.rng.percent(30).then(|| self.rng.pick(&QUEUES)));
+            let wait_ms = (world.setup.hostile_us + WAIT_US - world.now_us) / 1_000;
+            let command = format!("BLPOP {} {}", queues.join(" "), wait_ms as f64 / 1e3);
+            let began_us = world.now_us;
+            (
+                command,
+                wait_ms,
+                Asked::Pop(Pop {
+                    queues,
+                    began_us,
+                    wait_ms,
+                }),
+            )
+        };
+        match send(host, &command, wait_ms, world) {
+            Some(request) => drop(self.open.insert(request, (client, host, asked))),
+            None => self.rest(client, world),
+        }
+    }
+
+    fn rest(&mut self, client: usize, world: &mut World) {
+        let at_us = world.now_us + self.rng.log_between(10_000, 2_000_000);
+        world.schedule(at_us, Event::Outside(Alarm::Client(client, 0)));
+    }
+
+    /// False if the request is another client's.
+    pub(super) fn end(
+        &mut self,
+        id: RequestId,
+        outcome: Option<&Outcome>,
+        world: &mut World,
+    ) -> Result<bool, Violation> {
+        let Some((client, host, asked)) = self.open.remove(&id) else {
+            return Ok(false);
+        };
+        self.rest(client, world);
+        match (asked, reply_in(outcome, host, world)?) {
+            (Asked::Push(element), reply) => self.pushes[element].1 = reply.map(|_| world.now_us),
+            (Asked::Pop(..), None) => self.unknown += 1,
+            (Asked::Pop(pop), Some(reply)) => {
+                let element = words_in(&reply).pop().map(|word| element_in(&word));
+                if element.is_none() && world.now_us < pop.began_us + pop.wait_ms * 999 {
+                    return Violation::new("queues", format!("{pop:?} has given up early"));
+                }
+                self.pops.push((pop, world.now_us, element));
+            }
+        }
+        Ok(true)
+    }
+
+    /// `left` is what the queues have in the end.
+    pub(super) fn check(&self, left: &[String], setup: &Setup) -> Result<(), Violation> {
+        let (left, mut seen) = (
+            Vec::from_iter(left.iter().map(|word| element_in(word))),
+            BTreeSet::new(),
+        );
+        let taken = self.pops.iter().filter_map(|(.., element)| element.as_ref());
+        if let Some(element) = taken.chain(&left).find(|element| !seen.insert(**element)) {
+            return Violation::new("queues", format!("element {element} is there twice"));
+        }
+        let acknowledged = (0..).zip(&self.pushes).filter(|(_, push)| push.1.is_some());
+        let lost = Vec::from_iter(acknowledged.map(|(element, _)| element).filter(|it| !seen.contains(it)));
+        if lost.len() > self.unknown {
+            return Violation::new("queues", format!("{} failed pops have lost {lost:?}", self.unknown));
+        }
+        let calm_from_us = u64::from(!setup.is_calm()) * (setup.hostile_us + RECOVERY_US);
+        for (pop, ended_us, taken) in &self.pops {
+            let was_due = |element: &&usize| {
+                let (queue, pushed_us) = self.pushes[**element];
+                let due_us = pushed_us.map(|us| us.max(pop.began_us).max(calm_from_us) + u64::from(TIMEOUT_MS) * 1_000);
+                pop.queues.contains(&queue) && due_us.is_some_and(|due_us| due_us < *ended_us)
+            };
+            if let Some(element) = taken.iter().chain(&left).find(was_due) {
+                return Violation::new("queues", format!("element {element} has not woken {pop:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn element_in(word: &str) -> usize {
+    word.parse().expect("elements are numbers")
+}
