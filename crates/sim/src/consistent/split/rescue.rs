@@ -133,16 +133,14 @@ impl Run<Clients> {
         self.world.dial();
         self.world.step(host, Input::LookAtGroups);
         self.go_on_for(CENSUS_US)?;
-        for group in views(host, &self.world) {
+        // As the docs say, the lost nodes are removed first.
+        let are_removed = (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost));
+        for group in views(host, &self.world).into_iter().filter(|_| are_removed) {
             let node = self.world.hosts[host].node.as_ref();
             if let Some(Ok(rescue)) = node.map(|node| node.bucket_rescue(group.id)) {
                 remains.kept.entry(group.id).or_insert(rescue.last);
-                // A replica without any record is mended by another split.
-                let mut keys = self.world.hosts[self.world.index_of(rescue.survivor)]
-                    .disk
-                    .applied()
-                    .keys();
-                remains.lacks_records |= !rescue.is_caught_up && keys.any(|key| GroupId::of(key.bucket()) == group.id);
+                // An empty replica is mended by another split.
+                remains.lacks_records |= !rescue.is_caught_up && rescue.last > 0;
                 self.world.step(host, Input::Propose(Box::new(rescue.command)));
             }
         }
@@ -181,11 +179,12 @@ impl Run<Clients> {
             self.clients.scans.check(&versions, calls)?;
         }
         for (list, entries) in (0..).zip(&versions) {
-            let has_slot = |group| slot_of(list_key(list).as_bytes()) < ends[group];
-            let owners = remains
-                .lengths
-                .iter()
-                .filter(|(group, of, _)| *of == list && has_slot(group));
+            // A group that has given the slot up ends the search for its records.
+            let (slot, cluster) = (slot_of(list_key(list).as_bytes()), self.world.ring.cluster());
+            let first_of = |group: &GroupId| cluster.slot_group(*group).map(|group| group.slots.first);
+            let givers = ends.iter().filter(|(_, end)| **end <= slot);
+            let last_giver = givers.filter_map(|(group, _)| first_of(group)).max();
+            let owners = (remains.lengths.iter()).filter(|(group, of, _)| *of == list && first_of(group) > last_giver);
             if let Some(length) = owners
                 .map(|owner| owner.2)
                 .min()
