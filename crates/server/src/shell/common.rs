@@ -25,7 +25,7 @@ pub enum Stage {
     Serving,
     /// It is about to leave its cluster, and clients are sent away. It may serve again.
     Closed,
-    /// Nothing more is read from clients. Pending requests are answered, then their connections are closed.
+    /// Clients are sent away: pending requests are answered, then their connections are closed.
     Draining,
     /// Threads end.
     Over,

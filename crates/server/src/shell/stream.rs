@@ -36,6 +36,14 @@ impl Stream {
         }
     }
 
+    /// Holds the last bytes back, so that they arrive together with the end of the connection.
+    pub fn cork(&self) {
+        #[cfg(target_os = "linux")]
+        if let Some(Err(error)) = (self.socket()).map(|socket| socket2::SockRef::from(socket).set_tcp_cork(true)) {
+            tracing::debug!(%error, "cannot set TCP_CORK");
+        }
+    }
+
     /// The memory that is taken by what was written and still needs a flush. Without TLS there is no such thing.
     pub fn unsent_bytes(&self) -> usize {
         match self {

@@ -4,7 +4,9 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, Node, Reply, Resp, eventually};
+use rustix::process::Signal;
+
+use crate::harness::{Cluster, Node, Reply, Resp, Settings, eventually};
 
 const CLIENTS: usize = 4;
 
@@ -195,4 +197,33 @@ fn the_first_client_of_a_restarted_node_is_served() {
         reply == Reply::Nil
     });
     assert!(served.take(3).count() == 3);
+}
+
+/// A node closed idle connections at once. A command that crossed the close was lost, and redis-py does not resend one
+/// when it came through Sentinel.
+#[test]
+fn a_node_that_stops_answers_the_command_that_is_on_its_way_and_no_later_one() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    // A busy machine may hold the client up for too long.
+    let is_answered = (0..6).any(|_| {
+        let (address, mut client) = (cluster[0].resp_address(), cluster[0].resp());
+        assert_eq!(client.call("SET k 1"), Reply::ok());
+        cluster[0].signal(Signal::TERM);
+        eventually("the port closes", Duration::from_secs(20), || {
+            Resp::connect(&address).is_err()
+        });
+        std::thread::sleep(Duration::from_millis(50));
+        let last = client.try_call(&[b"SET", b"k", b"2"]).ok();
+        assert!(client.try_call(&[b"SET", b"k", b"3"]).is_err());
+        assert!(cluster[0].await_end().success());
+        cluster[0].start();
+        cluster[0].await_ready();
+        let stored = if last.is_some() { "2" } else { "1" };
+        assert_eq!(cluster[0].resp().call("GET k"), Reply::bulk(stored));
+        last == Some(Reply::ok())
+    });
+    assert!(is_answered);
 }

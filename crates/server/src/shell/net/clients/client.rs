@@ -88,6 +88,10 @@ pub struct Client {
     pub blocked: Cell<Option<u32>>,
     /// Its answer is a stream of events, so it is not idle between them.
     pub is_watching: Cell<bool>,
+    /// It came in at the Redis or the memcached port.
+    pub is_of_redis: Cell<bool>,
+    /// It ends with the reply to its next command.
+    pub has_last_command: Cell<bool>,
     wakes_next_round: Cell<bool>,
     share: Share,
 }
@@ -107,6 +111,8 @@ impl Client {
             ending: Cell::new(Ending::Never),
             blocked: Cell::new(None),
             is_watching: Cell::new(false),
+            is_of_redis: Cell::new(false),
+            has_last_command: Cell::new(false),
             wakes_next_round: Cell::new(false),
             share: Share::new(clients),
         }
@@ -238,6 +244,16 @@ impl Client {
     pub fn end(&self) {
         self.ending.set(Ending::Answered);
         self.wake();
+    }
+
+    /// As [`Self::end`], but a Redis client that is between two commands may send one more. That one could be on its
+    /// way, and some libraries resend nothing; they do look for the end of the connection before they send.
+    pub fn send_away(&self) {
+        if self.is_of_redis.get() && self.state() == State::Idle && !self.is_silent() {
+            self.has_last_command.set(true);
+        } else {
+            self.end();
+        }
     }
 
     /// Closes the connection at once: it runs no further command, and gets no further reply.

@@ -61,6 +61,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
         };
         return Box::pin(refuse(stream, error)).await;
     }
+    client.is_of_redis.set(true);
     clients.add_redis(id, address.to_string(), String::new());
     if let Some(Err(error)) = stream
         .socket()
@@ -296,6 +297,7 @@ impl Talk {
             match self.read(context, memory_budget)? {
                 // The client may have closed only its own direction, and still read.
                 Poll::Ready(0) => self.client.end(),
+                Poll::Ready(_) if self.client.has_last_command.get() => self.client.end(),
                 Poll::Ready(_) => {}
                 Poll::Pending if self.has_refused_all() => self.client.end(),
                 Poll::Pending => return Poll::Pending,
@@ -370,6 +372,9 @@ impl Talk {
     fn write(&mut self, context: &mut Context<'_>) -> std::io::Result<Poll<()>> {
         let length = self.connection.output().len();
         self.has_grown_to(length);
+        if length > 0 && self.client.ending() != Ending::Never && self.connection.in_flight() == 0 {
+            self.stream.cork();
+        }
         let Self { connection, stream, .. } = self;
         let output = connection.output();
         while !output.is_empty() {

@@ -3,9 +3,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
@@ -31,6 +32,9 @@ use crate::shell::net::http::watch::Hubs;
 use crate::shell::net::resp;
 use crate::shell::net::shards::channel::Near;
 use crate::shell::security::audit;
+
+/// How long a node that ceases to serve waits for a busy client's last command.
+const LAST_COMMAND_TIME: Duration = Duration::from_millis(500);
 
 /// How a shard reaches the core.
 pub enum Way {
@@ -268,7 +272,11 @@ impl Shard {
         let mut stages = self.common.stages();
         while stages.changed().await.is_ok() {
             if !self.common.is_serving() {
-                self.clients.borrow().values().for_each(|client| client.end());
+                let clients = Vec::from_iter(self.clients.borrow().values().map(Rc::downgrade));
+                let open = || clients.iter().filter_map(Weak::upgrade);
+                open().for_each(|client| client.send_away());
+                tokio::time::sleep(LAST_COMMAND_TIME).await;
+                open().for_each(|client| client.end());
             }
         }
     }
