@@ -72,8 +72,11 @@ impl Bug {
         commands::ACTIVE.set(in_commands);
         tables::ACTIVE.set(in_tables);
         match self {
-            // Only its scenario writes more than a disk takes.
-            Self::Available(mutant) | Self::Consistent(mutant @ Mutant::IgnoresBackpressure) => judge(mutant, seed),
+            // Only their scenarios write more than a disk takes.
+            Self::Available(mutant)
+            | Self::Consistent(mutant @ (Mutant::IgnoresBackpressure | Mutant::DroppedLogUncounted)) => {
+                judge(mutant, seed)
+            }
             // Only in those runs do the members have the feature.
             Self::Consistent(Mutant::DigestOfNameAlone) => run(consistent::split::SEEDS_FROM + seed, 0).violation,
             Self::Consistent(mutant) => {

@@ -279,6 +279,8 @@ pub enum Mutant {
     ServesWhileLacking,
     /// A member takes entries, and a leader runs writes, however much waits for its disk.
     IgnoresBackpressure,
+    /// A member whose log restarts forgets the entries that still wait for its disk.
+    DroppedLogUncounted,
     /// A job takes a record that can't be read for absent.
     UnreadIsNil,
     /// A former replica cleans up before the leader has dismissed it.
@@ -458,6 +460,7 @@ impl Mutant {
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,
+        Self::DroppedLogUncounted,
         Self::UnreadIsNil,
         Self::LeavesUndismissed,
         Self::ClearingForgotten,

@@ -67,6 +67,10 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::HintsUnbounded, slow_disks::the_fallback_is_slow),
     (Mutant::BusyReplicaLost, slow_disks::a_burst_meets_sound_disks),
     (Mutant::IgnoresBackpressure, slow_disks::a_follower_is_slow),
+    (
+        Mutant::DroppedLogUncounted,
+        slow_disks::a_slow_follower_loses_the_log_again_and_again,
+    ),
     (Mutant::DatabaseIdReused, redis_port::a_database_is_used_and_dropped),
     (Mutant::LostChangeSkipped, redis_port::presence_changes_on_a_bad_network),
     (

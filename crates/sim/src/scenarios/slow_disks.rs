@@ -118,6 +118,24 @@ pub(crate) fn a_burst_meets_sound_disks(seed: u64) {
 /// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs
 /// no snapshot transfer.
 pub(crate) fn a_follower_is_slow(seed: u64) {
+    flood_beside_a_slow_follower(seed, Budget::default(), 1);
+}
+
+/// Its leader keeps little, so the follower's log restarts many times during one sync.
+pub(crate) fn a_slow_follower_loses_the_log_again_and_again(seed: u64) {
+    let log = BACKLOG_BYTES as u64;
+    flood_beside_a_slow_follower(
+        seed,
+        Budget {
+            log,
+            ..Budget::default()
+        },
+        5,
+    );
+}
+
+/// Syncs and writes are `slowness` times slower than usual.
+fn flood_beside_a_slow_follower(seed: u64, of_leader: Budget, slowness: u64) {
     let mut set = Set::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
     let first = set.world.request(0, set.to_set(0, 1)).expect("the host runs");
     set.until(|set| set.outcomes.contains_key(&first));
@@ -126,12 +144,16 @@ pub(crate) fn a_follower_is_slow(seed: u64) {
     let leads = |host: &usize| copy(&set, *host).is_some_and(|copy| copy.is_leading);
     let leader = (0..3).find(leads).expect("the group has a leader");
     let slow = (leader + 1) % 3;
-    // The leader has much memory and a wide window: the follower has to protect itself.
-    let node = set.world.hosts[slow].node.as_mut().expect("it runs");
-    node.set_group_budget(Budget::of(4 * BACKLOG_BYTES as u64));
-    set.world.hosts[slow].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    // The leader has a wide window: the follower has to protect itself.
+    for (host, budget) in [(leader, of_leader), (slow, Budget::of(4 * BACKLOG_BYTES as u64))] {
+        let node = set.world.hosts[host].node.as_mut().expect("it runs");
+        node.set_group_budget(budget);
+    }
+    set.world.hosts[slow].disk.mode = SyncMode::Slow(slowness * SLOW_SYNC_US);
     set.watched = Some(slow);
-    for outcome in set.flood(5, |set, at| (leader, set.to_set(at % 20, FOLLOWER_SCALE * growing(at)))) {
+    for outcome in set.flood(slowness * 5, |set, at| {
+        (leader, set.to_set(at % 20, FOLLOWER_SCALE * growing(at)))
+    }) {
         let Outcome::Replies(replies, _) = &outcome else {
             panic!("a write failed although a majority was sound: {outcome:?}")
         };

@@ -13,12 +13,12 @@ impl Journal {
         let (raft, committed) = (&self.raft, self.raft.committed());
         let saved = raft.durable().max(committed);
         let undecided = raft.bytes_between(committed, saved);
+        let unstored = raft.bytes_between(self.stored, raft.last().index);
+        let discarded: u64 = self.discarded.iter().map(|(_, bytes)| bytes).sum();
         Held {
-            log: raft.bytes(),
+            log: raft.bytes() + discarded,
             unloaded: raft.unloaded_bytes(),
-            unstored: raft
-                .bytes_between(self.stored, raft.last().index)
-                .saturating_sub(undecided),
+            unstored: unstored.saturating_sub(undecided) + discarded,
             undecided: if self.is_leading() { undecided } else { 0 },
             ..Held::default()
         }

@@ -111,6 +111,9 @@ pub(crate) struct Journal {
     applied: u64,
     /// The store has applied all entries up to here.
     stored: u64,
+    /// The bytes of the entries that a restart of the log has dropped, by the number of its save. They may wait in the
+    /// store's queue until that is answered.
+    discarded: VecDeque<(u64, u64)>,
     /// Member id and era are durable. Until then the member sends nothing.
     is_member: bool,
     /// The group's time, and the moment at which it was that.
@@ -179,6 +182,7 @@ impl Journal {
             head,
             applied: 0,
             stored: 0,
+            discarded: VecDeque::new(),
             is_member: false,
             clock: (0, site.now.time),
             shared: 0,
@@ -345,9 +349,17 @@ impl Journal {
 
     /// The leader's log does not continue this one. Restarts this log, and marks all records as lacking.
     pub(crate) fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
-        let mut effects = Vec::new();
+        let (mut effects, unstored) = (Vec::new(), self.raft.bytes_between(self.stored, self.last));
         if !self.raft.copy(start, &mut effects) {
             return self.tell_lack(site);
+        }
+        for effect in &effects {
+            if let Effect::Save(save) = effect
+                && unstored > 0
+                && !active(Mutant::DroppedLogUncounted)
+            {
+                self.discarded.push_back((save.number, unstored));
+            }
         }
         self.clock = (time_ms.min(TIME_MS_MAX), site.now.time);
         self.widen_lack(records::bounds(self.bucket()), true);
@@ -565,7 +577,10 @@ impl Journal {
         }
         match awaited {
             Awaited::MemberId => self.is_member = true,
-            Awaited::Save(number) => self.act(site, |raft, now, out| raft.on_saved(now, number, out)),
+            Awaited::Save(number) => {
+                self.discarded.retain(|(save, _)| *save > number);
+                self.act(site, |raft, now, out| raft.on_saved(now, number, out));
+            }
             Awaited::Nothing => {}
         }
         true
