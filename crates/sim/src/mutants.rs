@@ -77,8 +77,10 @@ impl Bug {
             | Self::Consistent(mutant @ (Mutant::IgnoresBackpressure | Mutant::DroppedLogUncounted)) => {
                 judge(mutant, seed)
             }
-            // Only in those runs do the members have the feature.
-            Self::Consistent(Mutant::DigestOfNameAlone) => run(consistent::split::SEEDS_FROM + seed, 0).violation,
+            // Only in those runs do the members have these features.
+            Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted) => {
+                run(consistent::split::SEEDS_FROM + seed, 0).violation
+            }
             Self::Consistent(mutant) => {
                 let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
                 // Both must find the bug, and both must be clean without it.

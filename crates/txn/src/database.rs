@@ -258,6 +258,7 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
             match Answer::decode(&record) {
                 Some(answer) if answer.number < call.number => {}
+                Some(_) if active(Mutant::MovedBeforeAnswer) && names_foreign_key(&*language, &tx, &job) => {}
                 Some(answer) if answer.number == call.number => return Ok(Some(answer.ending())),
                 Some(_) if active(Mutant::ForgottenRunsAgain) => {}
                 Some(_) | None => return Ok(Some(Ending::Stale)),
@@ -282,6 +283,15 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         language.run(tx, &job).await?;
     }
     Ok(None)
+}
+
+fn names_foreign_key(language: &impl Language, tx: &Tx, job: &Job) -> bool {
+    let mut is_foreign = false;
+    language.declare(job, &mut |keys| {
+        is_foreign |= keys.iter().any(|key| !tx.slots().contains(crate::slots::slot_of(key)));
+        false
+    });
+    is_foreign
 }
 
 /// Reads the root, once in a term. An abort goes back to here at most.

@@ -27,6 +27,22 @@ pub enum Mutant {
     LateLoadApplies,
     /// A call that was sent on to another group can still run in the first.
     RedirectUnstored,
+    /// A group sends a repeated call on to its slot's new group, although it has its answer.
+    MovedBeforeAnswer,
+    /// A coordinator that waits for a slot keeps its locks on higher ones.
+    WaitsInAnyOrder,
+    /// A job that has lacked a slot keeps its locks while it asks for them again.
+    WaitsInHeldGroup,
+    /// A leader confirms a reader's lock without asking its followers.
+    ConfirmsAlone,
+    /// A home commits a transaction whose lock it has lost.
+    DecideWithoutLock,
+    /// A mark has a revision that all groups have passed, and not one above all.
+    MarkWithoutLocks,
+    /// A group hands its slots over before that is committed.
+    HandedBeforeCommit,
+    /// A group tells a coordinator that slots have left before that is committed.
+    MovedBeforeCommit,
     /// A job within one group writes a slot that a transaction has locked.
     WritePassesLock,
     /// The same for a read.
@@ -112,7 +128,11 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 29] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 33] = [
+        Self::MovedBeforeAnswer,
+        Self::DecideWithoutLock,
+        Self::MarkWithoutLocks,
+        Self::HandedBeforeCommit,
         Self::WritePassesLock,
         Self::ReadPassesLock,
         Self::SweepPassesLock,

@@ -273,6 +273,8 @@ pub enum Mutant {
     LatePageTaken,
     /// A member keeps its old record, since the digest does not cover the value.
     DigestOfNameAlone,
+    /// A call without an answer is routed anew when the map changes.
+    RepeatRerouted,
     /// A member serves pages of records that it lacks.
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
@@ -457,6 +459,7 @@ impl Mutant {
         Self::OldPageGiven,
         Self::LatePageTaken,
         Self::DigestOfNameAlone,
+        Self::RepeatRerouted,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,

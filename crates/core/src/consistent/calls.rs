@@ -7,7 +7,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use torc_txn::groups::{Needs, Redirect};
+use torc_txn::groups::{Need, Needs, Redirect};
+use torc_txn::slots::SlotRange;
 use torc_txn::{CallId, Job};
 
 use crate::base::id::{BucketId, NodeId, RequestId};
@@ -328,6 +329,17 @@ impl Calls {
             self.unsent.push(lane);
         }
         Some((self.sent_to?.2, CallId { caller, lane, number }))
+    }
+
+    /// For [`Mutant::RepeatRerouted`].
+    pub(crate) fn redirect_all(&mut self, SlotRange { first, end }: SlotRange) {
+        let is_of_client = |pending: &Pending| matches!(pending.request.origin, Origin::Client(_));
+        for lane in 0..self.lanes.len() as u32 {
+            if self.lanes[lane as usize].as_ref().is_some_and(is_of_client) {
+                let (request, need) = (self.take(lane), Need::Slot(first));
+                (self.redirected).extend(request.map(|request| (request, Redirect { need, end })));
+            }
+        }
     }
 
     /// The bucket was dropped.

@@ -119,6 +119,11 @@ impl BucketGroup {
             return self.clear_out(site);
         };
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
+        if active(Mutant::RepeatRerouted)
+            && let Some(group) = site.routing.ring().cluster().slot_group(self.id)
+        {
+            self.calls.redirect_all(group.slots);
+        }
         let descriptor = site.routing.ring().cluster().descriptor(self.id).cloned();
         if let Some(descriptor) = descriptor {
             let is_named = |member: &GroupMember| descriptor.voters.contains(&member.journal.member_id());

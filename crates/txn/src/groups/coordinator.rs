@@ -155,6 +155,7 @@ impl Coordinator {
             let (mut has_gap, mut moved) = (false, Vec::new());
             for ((group, slots), reply) in asked.iter().zip(replies) {
                 match reply {
+                    Some(Reply::Granted(_)) if has_gap && active(Mutant::WaitsInAnyOrder) => {}
                     // Not `End`: a late copy of that would abort what this attempt prepares there later.
                     Some(Reply::Granted(grant)) if has_gap => {
                         let ticket = grant.ticket;
@@ -313,7 +314,9 @@ impl Transaction {
                     if let Ending::Redirected(redirect) = other {
                         self.needs.add(redirect.need);
                     }
-                    self.coordinator.release(&granted);
+                    if !active(Mutant::WaitsInHeldGroup) {
+                        self.coordinator.release(&granted);
+                    }
                     return false;
                 }
             },

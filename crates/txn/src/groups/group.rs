@@ -62,9 +62,7 @@ impl Stored {
 
 /// The slots that a replica has, if this is its group's record.
 pub fn slots_in(name: &[u8], record: &[u8]) -> Option<SlotRange> {
-    Stored::decode(record)
-        .filter(|_| name == names::GROUP)
-        .map(|stored| stored.slots)
+    (name == names::GROUP).then(|| Some(Stored::decode(record)?.slots))?
 }
 
 impl Group {

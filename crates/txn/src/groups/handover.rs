@@ -228,6 +228,7 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
     }
     state.save_group();
     state.draft.wakes_all = !active(Mutant::WaiterStays);
+    state.draft.is_provisional |= active(Mutant::HandedBeforeCommit);
     Ok(Reply::Handed(handover))
 }
 

@@ -81,8 +81,11 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     if !coordinator.finish(&granted).await {
         return Ok(None);
     }
+    let lowest = granted.grants.iter().map(|(_, grant)| grant.revision).min();
     let mark = Mark {
-        revision: root.revision,
+        revision: lowest
+            .filter(|_| active(Mutant::MarkWithoutLocks))
+            .unwrap_or(root.revision),
         time_ms: granted.time_ms(),
         wall_ms,
         root: root.encode(),

@@ -95,7 +95,7 @@ fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Re
     } else {
         group.locks.release(txn, &mut state.draft.plain_signals);
         // The asker changes its map, so the handover must be committed.
-        state.draft.is_provisional = false;
+        state.draft.is_provisional = active(Mutant::MovedBeforeCommit);
         return Err(Reply::Moved(own.end));
     };
     match obstacle {
@@ -170,6 +170,7 @@ pub(super) fn confirm(state: &mut State, held: Held) -> Reply {
     if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
         return Reply::Lost;
     }
+    state.draft.is_provisional |= active(Mutant::ConfirmsAlone);
     state.unlock(held.txn);
     Reply::Done
 }
@@ -218,6 +219,7 @@ pub(super) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects:
 pub(super) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effects: Effects) -> Result<Reply> {
     let first_slot = match tx.state().lock_of(held) {
         Some(lock) if lock.mode == Mode::Exclusive && lock.prepared.is_none() => lock.slots.bounds().first,
+        None if active(Mutant::DecideWithoutLock) => 0,
         _ => return Ok(Reply::Lost),
     };
     effects.apply(tx, first_slot).await?;

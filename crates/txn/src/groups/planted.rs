@@ -126,6 +126,52 @@ fn a_home_says_aborted_only_once_a_majority_has_confirmed_it() {
     assert!(!group(SlotRange::ALL).call(&Request::Outcome(1).job()).is_provisional);
 }
 
+/// Its successor may have let others write.
+#[test]
+fn nor_does_a_leader_confirm_a_reader_alone() {
+    let mut one = group(SlotRange::ALL);
+    let held = lock(&mut one, Mode::Shared);
+    assert!(!one.call(&Request::Confirm(held).job()).is_provisional);
+}
+
+/// The asker would call a child that may never get them.
+#[test]
+fn nor_does_it_say_alone_that_slots_have_left() {
+    let done = group(SlotRange { first: 0, end: 5 }).call(&request(Mode::Shared, 7, 0).job());
+    assert!(matches!(&done.ending, Ending::Answered(replies) if decode(&replies.0) == Some(Reply::Moved(5))));
+    assert!(!done.is_provisional);
+}
+
+/// It would wait until its own lock lapses.
+#[test]
+fn a_job_that_needs_more_slots_gives_its_own_back_first() {
+    let (mut one, map) = (group(SlotRange::ALL), Rc::new(Map::new([(0, 0)], false)));
+    let languages = Languages::default().with(OfBucket);
+    let mut routine = Routine::transaction(
+        map.clone(),
+        one.moment,
+        languages,
+        (job(true), Needs::default()),
+        (0, 1_000),
+    );
+    let mut grants = 0;
+    for now_ms in 0..100 {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let call = match report {
+                Report::Call(call) => call,
+                Report::InDoubt(_) => continue,
+                _ => return assert_eq!(grants, 2),
+            };
+            let Ending::Answered(replies) = one.call(&call.job).ending else {
+                panic!("it waits for itself");
+            };
+            grants += usize::from(matches!(decode(&replies.0), Some(Reply::Granted(_))));
+            call.number.inspect(|number| routine.on_answer(*number, Some(&replies)));
+        }
+    }
+    panic!("it has no answer");
+}
+
 #[test]
 fn a_new_group_takes_no_piece_of_an_earlier_attempt() {
     let mut child = group(SlotRange::default());
@@ -299,7 +345,17 @@ fn a_rescued_group_that_has_missed_a_split_grants_no_lock_on_the_slots_that_have
 
 #[test]
 fn each_planted_bug_fails_its_test() {
-    let all: [(Mutant, fn()); 6] = [
+    let all: [(Mutant, fn()); 10] = [
+        (
+            Mutant::WaitsInAnyOrder,
+            a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one,
+        ),
+        (
+            Mutant::WaitsInHeldGroup,
+            a_job_that_needs_more_slots_gives_its_own_back_first,
+        ),
+        (Mutant::ConfirmsAlone, nor_does_a_leader_confirm_a_reader_alone),
+        (Mutant::MovedBeforeCommit, nor_does_it_say_alone_that_slots_have_left),
         (Mutant::RedirectUnstored, a_late_copy_of_a_redirected_call_does_not_run),
         (
             Mutant::PrepareWithoutLock,
