@@ -5,6 +5,7 @@
 pub mod access;
 mod checkers;
 pub mod consistent;
+pub mod coverage;
 pub mod gossip;
 mod history;
 pub mod measure;

@@ -1,8 +1,10 @@
 //! The simulator's program: `sweep`, `repro`, `mutants`, `hash` and `rate`. `cargo xtask` builds and calls it.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use torc_sim::coverage::Situation;
 use torc_sim::run::run;
 use torc_sim::sweep::sweep;
 use torc_sim::{access, consistent};
@@ -14,6 +16,8 @@ const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--
     N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
+/// A sweep of so many seeds prints its coverage, and fails if that has a gap.
+const COVERAGE_SEEDS_MIN: u64 = 2_000;
 /// A sweep that names no range runs one seed about access and one about tables for so many others.
 const SEEDS_PER_SPECIAL_SEED: u64 = 5;
 
@@ -88,7 +92,12 @@ fn sweep_command(first: u64, seeds: u64) -> ExitCode {
     let started = Instant::now();
     let (mut done, mut steps) = (0_u64, 0_u64);
     let mut failed = Vec::new();
+    let due = Situation::due_from(first)
+        .into_iter()
+        .filter(|_| seeds >= COVERAGE_SEEDS_MIN);
+    let mut met = BTreeMap::from_iter(due.map(|situation| (situation, 0_usize)));
     sweep(first, seeds, |report| {
+        (met.iter_mut()).for_each(|(situation, count)| *count += usize::from(report.met.contains(situation)));
         done += 1;
         steps += report.steps;
         if let Some(violation) = report.violation {
@@ -105,13 +114,17 @@ fn sweep_command(first: u64, seeds: u64) -> ExitCode {
         failed.len() < FAILURES_MAX
     });
     failed.sort_unstable();
+    (met.iter()).for_each(|(situation, count)| println!("{count:>7} seeds met {situation:?}"));
     let seconds = started.elapsed().as_secs_f64();
     println!("{done} seeds, {steps} steps in {seconds:.1} s; failed: {failed:?}");
-    if failed.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        println!("to see one again: cargo xtask repro {}", failed[0]);
+    if let Some(seed) = failed.first() {
+        println!("to see one again: cargo xtask repro {seed}");
         ExitCode::FAILURE
+    } else if let Some((situation, _)) = met.iter().find(|(_, count)| **count == 0) {
+        println!("no seed has met {situation:?}: aim the faults or the clients at it");
+        ExitCode::FAILURE
+    } else {
+        ExitCode::SUCCESS
     }
 }
 

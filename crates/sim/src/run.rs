@@ -1,6 +1,7 @@
 //! The run of one seed: clients and faults go on for a while, faults stop, the cluster comes to rest, every key is read
 //! at all replicas, and the checkers give their verdict.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use crate::checkers::{
     Violation, bounds, causality, clearing, convergence, damage, durability, expiry, hints, liveness, moving, outcomes,
     request_ids, resurrection, scrubbing, tombstone_gc,
 };
+use crate::coverage::Situation;
 use crate::history::shown::Shown;
 use crate::history::{Fate, History};
 use crate::rng::Rng;
@@ -63,6 +65,8 @@ pub struct Report {
     pub steps: u64,
     /// What was broken, if anything.
     pub violation: Option<Violation>,
+    /// Empty unless the run is about a split bucket.
+    pub met: BTreeSet<Situation>,
     /// The last steps of each node, if a text trace was kept.
     pub last_steps: Vec<Vec<String>>,
     /// All that happened to the nodes, if a text trace was kept.
@@ -99,6 +103,7 @@ impl Report {
             hash: trace.hash(),
             steps: trace.steps(),
             violation: ended.map_or_else(|panic| Some(Violation::of_panic(&*panic)), Result::err),
+            met: world.coverage.met.clone(),
             traces,
             last_steps: (0..world.hosts.len()).map(|host| trace.last_steps(host)).collect(),
             befell: trace.befell().to_vec(),

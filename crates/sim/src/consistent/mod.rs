@@ -10,6 +10,7 @@ mod order;
 pub(crate) mod plan;
 mod replay;
 mod shown;
+mod situations;
 pub mod split;
 pub mod split_tables;
 mod strikes;
@@ -34,7 +35,7 @@ use crate::run::Report;
 use crate::workloads::operator::Operator;
 use crate::world::faults::Faults;
 use crate::world::membership::Standing;
-use crate::world::{Alarm, Happening, World};
+use crate::world::{Alarm, Event, Happening, World};
 
 /// All seeds from this one up to those about access simulate a consistent bucket.
 pub const SEEDS_FROM: u64 = 3_000_000_000;
@@ -58,6 +59,8 @@ struct Run<W> {
     operator: Operator,
     rng: Rng,
     ambushes: Vec<strikes::Moment>,
+    /// See [`GroupPlan::idle_us`].
+    idle_until_us: u64,
     /// False once a majority is lost: a rescue begins another log.
     checks_raft: bool,
 }
@@ -94,6 +97,7 @@ fn run_with<W: Workload>(
         operator: Operator::new(&mut world, until_us),
         rng: Rng::new(world.setup.seed, STREAM),
         ambushes: Vec::new(),
+        idle_until_us: plan.idle_us,
         checks_raft: true,
         siblings: BTreeMap::new(),
         world,
@@ -119,7 +123,10 @@ fn view(host: usize, group: GroupId, world: &World) -> Option<GroupView> {
 
 impl<W: Workload> Run<W> {
     fn play(&mut self) -> Result<(), Violation> {
-        self.go_on_for(self.world.setup.hostile_us)?;
+        if self.idle_until_us > 0 {
+            self.age_first_group()?;
+        }
+        self.go_on_for(self.world.setup.hostile_us - self.world.now_us)?;
         self.stop_faults();
         let give_up_us = self.world.now_us + REST_US_MAX;
         loop {
@@ -129,6 +136,16 @@ impl<W: Workload> Run<W> {
                 verdict => return verdict,
             }
         }
+    }
+
+    /// Founds the bucket, and lets hours pass in its time. That of later groups begins at 0.
+    fn age_first_group(&mut self) -> Result<(), Violation> {
+        self.go_on_for(1_000_000)?;
+        // A lossy network may fail the call.
+        drop(W::found(self, 0));
+        let pause_us = self.idle_until_us - self.world.now_us;
+        (0..self.world.hosts.len()).for_each(|host| self.world.pause(host, pause_us));
+        Ok(())
     }
 
     fn stop_faults(&mut self) {
@@ -142,6 +159,9 @@ impl<W: Workload> Run<W> {
         self.look()?;
         while let Some(alarm) = self.world.advance(until_us) {
             match alarm {
+                Some(alarm @ (Alarm::Fault | Alarm::Ring | Alarm::Tend)) if self.world.now_us < self.idle_until_us => {
+                    self.world.schedule(self.idle_until_us, Event::Outside(alarm));
+                }
                 Some(Alarm::Client(client, wait)) => self.clients.on_alarm(client, wait, &mut self.world),
                 Some(Alarm::Fault) => self.on_fault(),
                 Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
@@ -167,11 +187,18 @@ impl<W: Workload> Run<W> {
 
     /// True if the loss of a disk could cost some group its majority.
     fn is_harmed(&self) -> bool {
-        self.groups().any(|members| members.harmed_at.is_some()) || self.world.ring.cluster().splits().next().is_some()
+        let mut children = self.world.ring.cluster().splits().map(|(_, child, _)| child);
+        self.groups().any(|members| members.harmed_at.is_some())
+            || children.any(|child| !self.siblings.contains_key(&child))
     }
 
     fn tend(&mut self) {
         self.operator.tend(&mut self.world);
+        self.note_recoveries();
+        self.look_at_splits();
+    }
+
+    fn note_recoveries(&mut self) {
         let world = &self.world;
         let mut lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
         if self.checks_raft && lost.all(|host| world.is_removed(host)) {

@@ -15,6 +15,7 @@ const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
 const STALE_STREAM: u64 = 4_041;
 const SPLIT_STREAM: u64 = 4_044;
+const HOUR_US: u64 = 3_600_000_000;
 
 /// What only these runs have.
 #[derive(Clone, Debug)]
@@ -38,6 +39,10 @@ pub struct GroupPlan {
     pub group_bytes_max: u64,
     /// Of a thousand entries, so many are followed by a cut between their leader and its group.
     pub group_cuts: u64,
+    /// Of a thousand entries in groups that are being split, so many are followed by a fault.
+    pub split_strikes: u64,
+    /// The bucket is founded so many microseconds before clients and faults begin.
+    pub idle_us: u64,
 }
 
 impl Setup {
@@ -85,6 +90,8 @@ impl Setup {
             stale_reads: Rng::new(self.seed, STALE_STREAM).pick(&[0, 0, 0, 70]),
             group_bytes_max: GROUP_BYTES_MAX,
             group_cuts: 0,
+            split_strikes: 0,
+            idle_us: 0,
         });
         if self.is_split() {
             self.make_split(&mut Rng::new(self.seed, SPLIT_STREAM));
@@ -117,6 +124,13 @@ impl Setup {
             // slowest links for a second.
             self.network.delay_us = self.network.delay_us.min((200, 20_000));
             (plan.page_records_max, plan.budget.backlog) = (u32::MAX, Budget::default().backlog);
+            return;
+        }
+        plan.split_strikes = rng.pick(&[0, 0, 20, 80]);
+        if self.seed < split::RESCUE_SEEDS_FROM && rng.percent(4) {
+            (plan.idle_us, self.buckets[0].groups) = (2 * HOUR_US, 1);
+            plan.first_call_us += plan.idle_us;
+            self.hostile_us += plan.idle_us;
         }
     }
 
@@ -143,7 +157,8 @@ impl Setup {
             FaultKind::Crash,
         ];
         self.network = draw_network(rng, true);
-        (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), 24_000_000);
+        let idle_us = self.group.as_ref().map_or(0, |plan| plan.idle_us);
+        (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), idle_us + 24_000_000);
     }
 
     /// True if clients call the pool. It begins with the replicas of the bucket that the setup names.

@@ -4,12 +4,13 @@
 //! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any
 //! state by then.
 
-use torc_core::base::id::GroupId;
+use torc_core::base::id::{CLUSTER_GROUP, GroupId};
 use torc_core::cluster::group_view::MemberView;
 
 use crate::consistent::members::Members;
 use crate::consistent::workload::Workload;
 use crate::consistent::{Run, view};
+use crate::coverage::{self, Harm};
 use crate::setup::FaultKind;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
@@ -52,6 +53,7 @@ impl<W: Workload> Run<W> {
     pub(super) fn on_change(&mut self, host: usize, group: GroupId, before: MemberView, after: MemberView) {
         if after.is_leading && after.last > before.last {
             self.cut_off_in(group, host);
+            self.strike_split(group, host);
         }
         if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
             self.ambushes.swap_remove(at);
@@ -67,8 +69,37 @@ impl<W: Workload> Run<W> {
         let per_mille = setup.group.as_ref().map_or(0, |plan| plan.group_cuts);
         if per_mille > 0 && now_us < setup.hostile_us && self.rng.below(1_000) < per_mille {
             let until_us = now_us + self.rng.between(500_000, 5_000_000);
+            self.note_harm(Harm::IsCutOff, self.stages_at(host, |members| members.group() == group));
             self.world.network.group_cuts.insert((host, group), until_us);
             (self.world.trace).event(now_us, host, || format!("is cut off in {group:?} until {until_us}"));
+        }
+    }
+
+    /// A split is over soon, so few other faults meet one. These hit a leader that has just logged a step of it, some
+    /// other host, or the cluster group.
+    fn strike_split(&mut self, group: GroupId, host: usize) {
+        let (setup, now_us) = (&self.world.setup, self.world.now_us);
+        let per_mille = setup.group.as_ref().map_or(0, |plan| plan.split_strikes);
+        let is_its_split = |(parent, child, _)| parent == group || child == group;
+        let is_aimed_at =
+            per_mille > 0 && now_us < setup.hostile_us && self.world.ring.cluster().splits().any(is_its_split);
+        if !is_aimed_at || self.rng.below(1_000) >= per_mille {
+            return;
+        }
+        self.note_recoveries();
+        let hosts = self.world.hosts.len();
+        match self.rng.below(8) {
+            0 => {
+                let until_us = now_us + self.rng.between(500_000, 5_000_000);
+                (self.world.network.group_cuts).extend((0..hosts).map(|host| ((host, CLUSTER_GROUP), until_us)));
+                (self.world.trace).event(now_us, host, || format!("the cluster group is down until {until_us}"));
+                self.world.split_meets(coverage::Event::ClusterGroupDown);
+            }
+            1 | 2 => {
+                let anybody = self.rng.index(hosts);
+                self.strike(anybody);
+            }
+            _ => self.strike(host),
         }
     }
 
@@ -122,10 +153,12 @@ impl<W: Workload> Run<W> {
             self.rng.pick(&self.world.setup.faults),
             self.rng.log_between(1_000, 6_000_000),
         );
+        let stages = self.stages_at(host, |_| self.world.setup.is_split());
         match kind {
             FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.is_harmed() => {}
             FaultKind::Wipe if self.world.hosts[host].node.is_some() && self.world.is_ring_known_beside(host) => {
                 self.world.kill(host, Death::Wipe, down_us);
+                self.world.split_meets(coverage::Event::LostDisk);
                 self.note_loss(host);
             }
             FaultKind::Restore => self.restore(down_us),
@@ -144,6 +177,14 @@ impl<W: Workload> Run<W> {
                 self.faults.inflict(kind, host, down_us, &mut self.world);
             }
         }
+        if kind == FaultKind::PowerLoss {
+            self.world.split_meets(coverage::Event::PowerLoss);
+        }
+        if self.world.hosts[host].node.is_none() {
+            self.note_harm(Harm::Dies, stages);
+        } else if kind == FaultKind::DiskFull {
+            self.note_harm(Harm::HasFullDisk, stages);
+        }
     }
 
     /// Only peers that remember a later boot can tell a node that its disk is old.
@@ -160,6 +201,9 @@ impl<W: Workload> Run<W> {
         let is_possible = world.hosts[host].node.is_some() && world.is_ring_known_beside(host);
         if is_possible && world.standing(Standing::Wanted).all(remembers) {
             world.restore(host, down_us);
+            if world.hosts[host].node.is_none() {
+                world.split_meets(coverage::Event::RestoredDisk);
+            }
             self.note_loss(host);
         }
     }
@@ -180,6 +224,11 @@ impl<W: Workload> Run<W> {
             self.world.trace.event(self.world.now_us, host, || {
                 format!("has damage from {first:?} to {last:?}")
             });
+            let damaged = GroupId::of(first.bucket())..=GroupId::of(last.unwrap_or(first).bucket());
+            self.note_harm(
+                Harm::HasDamage,
+                self.stages_at(host, |members| damaged.contains(&members.group())),
+            );
             self.groups_mut().for_each(Members::on_harm);
             if self.rng.percent(60) {
                 self.world.scrub(host);

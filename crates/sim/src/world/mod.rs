@@ -31,6 +31,7 @@ use torc_core::model::storage::{HintMemory, StoreError, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 
+use crate::coverage::{self, Coverage, Situation};
 use crate::rng::Rng;
 use crate::setup::Setup;
 use crate::world::clients::Told;
@@ -192,6 +193,7 @@ pub(crate) struct World {
     pub handshakes: Option<Handshakes>,
     /// What happened so far.
     pub trace: Trace,
+    pub coverage: Coverage,
     /// For the driver to look at after each event.
     pub happenings: Vec<Happening>,
     /// The buckets that stay, as they were founded.
@@ -243,6 +245,7 @@ impl World {
             network: Network::new(count, setup.network.clone(), setup.seed),
             handshakes: setup.access.map(|_| Handshakes::default()),
             trace: Trace::new(count, steps_kept),
+            coverage: Coverage::default(),
             setup,
             hosts,
             happenings: Vec::new(),
@@ -301,6 +304,13 @@ impl World {
         }
         self.on_event(event);
         Some(None)
+    }
+
+    /// Notes this for the coverage, if a split is under way.
+    pub(crate) fn split_meets(&mut self, event: coverage::Event) {
+        if self.ring.cluster().splits().next().is_some() {
+            self.coverage.met.insert(Situation::SplitMeets(event));
+        }
     }
 
     /// Hands a client's command to a node; `None` if nobody listens there.
@@ -483,6 +493,9 @@ impl World {
         };
         self.stepped |= 1 << host;
         self.trace.input(self.now_us, host, &input);
+        if self.setup.is_split() {
+            self.coverage.on_input(&input);
+        }
         let mut out = std::mem::take(&mut self.outbox);
         match input {
             // As a running node: with what its store has at hand.

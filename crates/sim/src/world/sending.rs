@@ -41,6 +41,7 @@ impl World {
             Message::Consistent(ConsistentMessage::Group(group, message)) => {
                 matches!(**message, GroupMessage::Raft(..)).then_some(*group)
             }
+            Message::Raft(group, _) => Some(*group),
             _ => None,
         };
         let parcel = self.pack(envelope);

@@ -6,9 +6,10 @@ use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
-use super::language::{Script, Step, answers_in};
+use super::language::{MOVING_LEASE, Script, Step, answers_in};
 use super::queues::Queues;
 use super::readers::Readers;
+use super::renames::Renames;
 use super::scans::Scans;
 use crate::checkers::{Violation, bounds};
 use crate::consistent::BUCKET;
@@ -41,6 +42,7 @@ pub(in crate::consistent) struct Clients {
     pub only_reads_at: Option<usize>,
     pub(super) readers: Readers,
     pub(super) scans: Scans,
+    pub(super) renames: Renames,
     pub(super) queues: Queues,
     /// The checker's own command, and its outcome once it has ended.
     pub(super) asked: Option<(RequestId, Option<Outcome>)>,
@@ -60,6 +62,7 @@ impl Clients {
             only_reads_at: None,
             readers: Readers::new(plan.first_call_us, world),
             scans: Scans::new(plan.first_call_us, world),
+            renames: Renames::new(plan, world),
             queues: Queues::new(!world.setup.has_rescue(), plan.first_call_us, world),
             asked: None,
             clients: vec![Client::default(); count],
@@ -157,7 +160,8 @@ impl Clients {
             let other = (list + 1) % count;
             return vec![Step::Unchanged(list, revision), Step::Read(list), Step::Append(other)];
         }
-        let (lease, ms) = (rng.below(2) as u8, rng.log_between(20, 2_000));
+        let leases = [0, if self.renames.is_calling { MOVING_LEASE } else { 1 }];
+        let (lease, ms) = (leases[rng.below(2) as usize], rng.log_between(20, 2_000));
         match rng.below(10) {
             0 | 1 => vec![Step::Chase(lists[0], count)],
             2 => vec![rng.pick(&[Step::Lease(lease, ms), Step::Extend(lease, ms)])],

@@ -11,6 +11,10 @@ use torc_redis::Redis;
 use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Error, Head, Job, JobWriter, Kind, Language, LanguageId, Replies, Result, Tx, Walk, names};
 
+/// This lease may be at either of two keys. Its steps name the first.
+pub(super) const MOVING_LEASE: u8 = 2;
+pub(super) const MOVING_LEASE_KEYS: [&str; 2] = ["lease2", "moved"];
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
     /// Answers the list's number, a revision to watch it from, and the calls and revisions in it.
@@ -268,10 +272,14 @@ impl List {
 }
 
 /// A lease has its token in a record under an id.
-async fn other(tx: &Tx, step: Step, key: &[u8]) -> Result<Vec<u64>> {
+async fn other(tx: &Tx, step: Step, mut key: &[u8]) -> Result<Vec<u64>> {
+    let [first, second] = MOVING_LEASE_KEYS.map(str::as_bytes);
+    if key == first && tx.head(second).await?.is_some() {
+        key = second;
+    }
     let token = match (step, tx.head(key).await?) {
         (Step::Lease(_, ms), None) => {
-            let (id, mut head) = (tx.new_id(key), tx.new_head(Kind::Hash, Bytes::new()));
+            let (id, mut head) = (tx.new_id(key), tx.new_head(Kind::Set, Bytes::new()));
             (head.id, head.expiry) = (Some(id), Some(tx.expiry_in(ms)));
             tx.put(tx.name(id, &[]), tx.revision().to_be_bytes().to_vec().into());
             tx.put_head(key, &head).await?;

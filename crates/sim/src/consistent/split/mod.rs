@@ -1,5 +1,5 @@
 //! Simulation of a split bucket, with the faults, ring changes and Raft checkers of a consistent one. Clients append to
-//! lists and take leases in transactions, while groups split. Others scan, wait at queues, watch and back up.
+//! lists and take leases in transactions, while groups split. Others scan, rename, wait at queues, watch and back up.
 
 mod clients;
 mod commands;
@@ -8,6 +8,7 @@ mod language;
 mod leases;
 mod queues;
 mod readers;
+mod renames;
 mod rescue;
 mod scans;
 
@@ -23,6 +24,7 @@ use self::history::Versions;
 pub(crate) use self::language::Lists;
 use self::language::{Step, token_of};
 use self::queues::{QUEUE_CLIENTS, QUEUES};
+use self::renames::RENAMER;
 pub use self::rescue::RESCUE_SEEDS_FROM;
 use self::scans::SCANNER;
 use crate::checkers::Violation;
@@ -52,6 +54,8 @@ impl Workload for Clients {
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
         if client == SCANNER {
             self.scans.go_on(world);
+        } else if client == RENAMER {
+            self.renames.go_on(world);
         } else if QUEUE_CLIENTS.contains(&client) {
             self.queues.go_on(client, world);
         } else if !self.readers.go_on(client, world) {
@@ -110,6 +114,7 @@ impl Clients {
     ) -> Result<bool, Violation> {
         Ok(self.readers.end(id, outcome, world)?
             || self.scans.end(id, outcome, world)?
+            || self.renames.end(id, outcome, world)?
             || self.queues.end(id, outcome, world)?)
     }
 }

@@ -10,6 +10,7 @@ use torc_core::model::outcome::Outcome;
 use super::clients::TIMEOUT_MS;
 use super::commands::{reply_in, send, words_in};
 use crate::checkers::Violation;
+use crate::coverage;
 use crate::rng::Rng;
 use crate::setup::Setup;
 use crate::world::{Alarm, Event, World};
@@ -66,6 +67,9 @@ impl Queues {
     pub(super) fn go_on(&mut self, client: usize, world: &mut World) {
         if world.now_us >= world.setup.hostile_us {
             return;
+        }
+        if self.open.values().any(|(_, _, asked)| matches!(asked, Asked::Pop(_))) {
+            world.split_meets(coverage::Event::Waiter);
         }
         let (host, queue) = (self.rng.index(world.hosts.len()), self.rng.pick(&QUEUES));
         let (command, wait_ms, asked) = if client == *QUEUE_CLIENTS.start() {

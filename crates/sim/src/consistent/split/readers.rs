@@ -16,6 +16,7 @@ use crate::checkers::Violation;
 use crate::consistent::BUCKET;
 use crate::consistent::call::Call;
 use crate::consistent::feed::{COPIER, WATCHER};
+use crate::coverage::{self, Situation};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
@@ -23,10 +24,13 @@ use crate::world::{Alarm, Event, World};
 const STREAM: u64 = 4_046;
 /// Longer than any run.
 const KEPT_MS: u64 = 3_600_000;
+/// So short that readers often come back just as their next record is deleted.
+const BRIEFLY_KEPT_MS: u64 = 600;
 
 pub(super) struct Readers {
     requests: BTreeMap<RequestId, usize>,
     rng: Rng,
+    kept_ms: u64,
     /// The last one goes on, unless it has lapsed.
     watches: Vec<Watch>,
     has_lapsed: bool,
@@ -57,9 +61,9 @@ struct Backup {
 }
 
 impl Copy {
-    fn new(began_us: u64) -> Self {
+    fn new(began_us: u64, kept_ms: u64) -> Self {
         Self {
-            copier: Copier::whole(KEPT_MS),
+            copier: Copier::whole(kept_ms),
             began_us,
             pages: Vec::new(),
             feed: Vec::new(),
@@ -109,12 +113,14 @@ impl Readers {
                 world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
             }
         }
+        let kept_ms = rng.pick(&[KEPT_MS, KEPT_MS, KEPT_MS, BRIEFLY_KEPT_MS]);
         Self {
             requests: BTreeMap::new(),
             rng,
+            kept_ms,
             watches: Vec::new(),
             has_lapsed: true,
-            copy: Copy::new(0),
+            copy: Copy::new(0, kept_ms),
             backups: Vec::new(),
         }
     }
@@ -125,7 +131,7 @@ impl Readers {
             (WATCHER | COPIER, _) if world.now_us >= world.setup.hostile_us => return true,
             (COPIER, _) => (self.copy.copier.job(), 0),
             (WATCHER, Some(watch)) if !self.has_lapsed => (watch.watcher.job(), self.rng.pick(&[0, 500])),
-            (WATCHER, _) => (feed::Call::Mark { kept_ms: KEPT_MS }.job(), 0),
+            (WATCHER, _) => (feed::Call::Mark { kept_ms: self.kept_ms }.job(), 0),
             _ => return false,
         };
         let call = command::Call {
@@ -166,14 +172,21 @@ impl Readers {
         let taken = if reader == COPIER {
             self.copy(replies, world.now_us)
         } else {
+            world.split_meets(coverage::Event::Watch);
             self.follow(replies)
         };
-        let may_lapse = world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
+        let is_brief = self.kept_ms == BRIEFLY_KEPT_MS;
+        let may_lapse = is_brief || world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
             Err(Refusal::TooOld { .. }) if may_lapse => match reader {
-                COPIER => self.copy = Copy::new(world.now_us),
-                _ => self.has_lapsed = true,
+                COPIER => self.copy = Copy::new(world.now_us, self.kept_ms),
+                _ => {
+                    self.has_lapsed = true;
+                    if is_brief && self.watches.last().is_some_and(|watch| !watch.seen.is_empty()) {
+                        world.coverage.met.insert(Situation::WatchLapses);
+                    }
+                }
             },
             Err(refusal) => return Violation::new("feed", format!("nothing explains {refusal:?}")),
         }
@@ -202,7 +215,8 @@ impl Readers {
             Copied::Page(records) => self.copy.pages.extend(records),
             Copied::Feed(records, mark) => {
                 self.copy.feed.extend(records);
-                let done = mark.map(|mark| std::mem::replace(&mut self.copy, Copy::new(now_us)).restored(mark));
+                let next = Copy::new(now_us, self.kept_ms);
+                let done = mark.map(|mark| std::mem::replace(&mut self.copy, next).restored(mark));
                 self.backups.extend(done);
             }
         }

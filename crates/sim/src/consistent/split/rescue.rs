@@ -23,6 +23,7 @@ use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::members::Members;
 use crate::consistent::{BUCKET, REST_US_MAX, Run, view, views};
+use crate::coverage::Event;
 use crate::world::World;
 use crate::world::membership::Standing;
 
@@ -98,6 +99,7 @@ impl Run<Clients> {
     fn lose(&mut self, lost: [usize; 2]) -> Remains {
         (self.world.setup.hostile_us, self.checks_raft) = (self.world.now_us, false);
         lost.into_iter().for_each(|host| self.world.destroy(host));
+        self.world.split_meets(Event::Rescue);
         let survivors = Vec::from_iter(self.world.standing(Standing::Wanted));
         let has_all = |members: &Members| {
             let mut copies = (survivors.iter()).filter_map(|host| view(*host, members.group(), &self.world)?.copy);

@@ -11,6 +11,7 @@ use super::history::Versions;
 use super::language::list_key;
 use crate::checkers::Violation;
 use crate::consistent::call::Call;
+use crate::coverage;
 use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
@@ -80,6 +81,7 @@ impl Scans {
         let Some(reply) = reply_in(outcome, host, world)? else {
             return Ok(true);
         };
+        world.split_meets(coverage::Event::Scan);
         let mut words = words_in(&reply).into_iter();
         self.cursor = words.next().expect("a page has a cursor");
         if let Some(key) = words.find(|key| !self.current.keys.insert(key.clone())) {

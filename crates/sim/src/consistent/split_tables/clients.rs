@@ -16,6 +16,7 @@ use super::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, 
 use crate::checkers::Violation;
 use crate::consistent::call::{Call, Shape};
 use crate::consistent::plan::GroupPlan;
+use crate::coverage;
 use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
@@ -176,6 +177,7 @@ impl Clients {
                     .is_some_and(|left| left.is_empty());
                 older.extend((*first..*first + FILLED).filter(|_| is_whole));
             }
+            Request::DropOther if is_done => world.split_meets(coverage::Event::DroppedTable),
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {
                 let found = BTreeSet::from_iter(answer["Items"].as_array().into_iter().flatten().map(key_of));
                 if let Some(key) = older.difference(&found).next() {

@@ -1,0 +1,160 @@
+//! Coverage of the runs about split buckets: which of the situations that endanger a transaction or a split a run has
+//! met. Clean seeds say nothing about a situation that none of them meets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::message::Message;
+use torc_txn::groups::GROUP_LANGUAGE;
+
+use crate::consistent::{split, split_tables};
+
+/// The first bytes of two requests between groups.
+const LOCK: u8 = 0;
+const PREPARE: u8 = 7;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Situation {
+    /// A fault strikes the leader of a group that is at this stage.
+    Leader(Harm, Stage),
+    /// A request arrives after its call has ended, and its node has used the lane again.
+    Late(Request),
+    /// This is so while a split is under way.
+    SplitMeets(Event),
+    /// `RENAME` moves a lease between groups whose times differ by hours.
+    RenameAcrossHours,
+    /// A watch that has seen changes falls behind the feed's retention.
+    WatchLapses,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Harm {
+    Dies,
+    /// It runs on, and its group goes on without it.
+    IsCutOff,
+    HasDamage,
+    HasFullDisk,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Stage {
+    Locked,
+    Prepared,
+    /// It is a home with a decision, and some group is still prepared.
+    Decided,
+    /// The same, and none is.
+    Applied,
+    /// It is the parent of a split, and still has the slots.
+    Giving,
+    /// It is the child of a split.
+    Taking,
+    /// It has given the slots up, and the map does not show that.
+    HandedOver,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Request {
+    Lock,
+    Prepare,
+    ClientJob,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Event {
+    /// In the parent, as is the move.
+    PreparedTransaction,
+    Waiter,
+    Move,
+    Scan,
+    Watch,
+    DroppedTable,
+    LostDisk,
+    RestoredDisk,
+    PowerLoss,
+    ClusterGroupDown,
+    Rescue,
+    /// Of the parent or the child.
+    SnapshotTransfer,
+    /// A running replica of the child has not heard of the split.
+    UnknownChild,
+    /// A running node's map lacks two splits that are over.
+    TwoMissedSplits,
+}
+
+impl Situation {
+    /// Those that a long sweep from this seed on must meet.
+    #[must_use]
+    pub fn due_from(seed: u64) -> Vec<Self> {
+        match seed {
+            split_tables::SEEDS_FROM.. => vec![Self::SplitMeets(Event::DroppedTable)],
+            split::RESCUE_SEEDS_FROM.. => vec![Self::SplitMeets(Event::Rescue)],
+            split::SEEDS_FROM.. => Self::of_split_buckets(),
+            _ => Vec::new(),
+        }
+    }
+
+    fn of_split_buckets() -> Vec<Self> {
+        use {Event as E, Stage as S};
+        let stages = [
+            S::Locked,
+            S::Prepared,
+            S::Decided,
+            S::Applied,
+            S::Giving,
+            S::Taking,
+            S::HandedOver,
+        ];
+        let harms = [Harm::Dies, Harm::IsCutOff, Harm::HasDamage, Harm::HasFullDisk];
+        let events = [
+            E::PreparedTransaction,
+            E::Waiter,
+            E::Move,
+            E::Scan,
+            E::Watch,
+            E::LostDisk,
+            E::RestoredDisk,
+            E::PowerLoss,
+            E::ClusterGroupDown,
+            E::SnapshotTransfer,
+            E::UnknownChild,
+            E::TwoMissedSplits,
+        ];
+        (harms
+            .into_iter()
+            .flat_map(|harm| stages.map(|stage| Self::Leader(harm, stage))))
+        .chain([Request::Lock, Request::Prepare, Request::ClientJob].map(Self::Late))
+        .chain(events.map(Self::SplitMeets))
+        .chain([Self::RenameAcrossHours, Self::WatchLapses])
+        .collect()
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Coverage {
+    pub met: BTreeSet<Situation>,
+    /// The last call that has arrived, by caller and lane.
+    lanes: BTreeMap<(u64, u32), u64>,
+}
+
+impl Coverage {
+    pub(crate) fn on_input(&mut self, input: &Input) {
+        let Input::Message { envelope, .. } = input else { return };
+        let Message::Consistent(ConsistentMessage::Group(_, message)) = &envelope.message else {
+            return;
+        };
+        let GroupMessage::Calls(asks) = &**message else { return };
+        for ask in asks {
+            let last = self.lanes.entry((ask.call.caller, ask.call.lane)).or_default();
+            *last = ask.call.number.max(*last);
+            let request = match (ask.job.language(), ask.job.body().byte()) {
+                _ if ask.call.number == *last => continue,
+                (GROUP_LANGUAGE, Some(LOCK)) => Request::Lock,
+                (GROUP_LANGUAGE, Some(PREPARE)) => Request::Prepare,
+                (GROUP_LANGUAGE, _) => continue,
+                _ => Request::ClientJob,
+            };
+            self.met.insert(Situation::Late(request));
+        }
+    }
+}
