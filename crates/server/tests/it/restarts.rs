@@ -200,9 +200,9 @@ fn the_first_client_of_a_restarted_node_is_served() {
 }
 
 /// A node closed idle connections at once. A command that crossed the close was lost, and redis-py does not resend one
-/// when it came through Sentinel.
+/// when it came through Sentinel. Ruby's client writes a pipeline in pieces, and does not resend the rest of one.
 #[test]
-fn a_node_that_stops_answers_the_command_that_is_on_its_way_and_no_later_one() {
+fn a_node_that_stops_answers_the_pipeline_that_is_on_its_way_and_no_later_one() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
         ..Settings::default()
@@ -216,7 +216,9 @@ fn a_node_that_stops_answers_the_command_that_is_on_its_way_and_no_later_one() {
             Resp::connect(&address).is_err()
         });
         std::thread::sleep(Duration::from_millis(50));
-        let last = client.try_call(&[b"SET", b"k", b"2"]).ok();
+        drop(client.send_raw(b"PING\r\n"));
+        std::thread::sleep(Duration::from_millis(10));
+        let last = client.try_call(&[b"SET", b"k", b"2"]).and_then(|_| client.reply()).ok();
         assert!(client.try_call(&[b"SET", b"k", b"3"]).is_err());
         assert!(cluster[0].await_end().success());
         cluster[0].start();

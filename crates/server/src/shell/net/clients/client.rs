@@ -90,7 +90,7 @@ pub struct Client {
     pub is_watching: Cell<bool>,
     /// It came in at the Redis or the memcached port.
     pub is_of_redis: Cell<bool>,
-    /// It ends with the reply to its next command.
+    /// It ends with the replies to its next command or pipeline.
     pub has_last_command: Cell<bool>,
     wakes_next_round: Cell<bool>,
     share: Share,
@@ -246,10 +246,12 @@ impl Client {
         self.wake();
     }
 
-    /// As [`Self::end`], but a Redis client that is between two commands may send one more. That one could be on its
-    /// way, and some libraries resend nothing; they do look for the end of the connection before they send.
+    /// As [`Self::end`], but a busy Redis client may send one more command or pipeline. That could be on its way, and
+    /// some libraries resend nothing; they do look for the end of the connection before they send.
     pub fn send_away(&self) {
-        if self.is_of_redis.get() && self.state() == State::Idle && !self.is_silent() {
+        // The first round may have ended just after its last reply.
+        let is_busy = self.state() == State::Waiting || (self.state() == State::Idle && self.rounds.get() <= 1);
+        if self.is_of_redis.get() && is_busy {
             self.has_last_command.set(true);
         } else {
             self.end();
@@ -389,6 +391,19 @@ mod tests {
         small.enter(State::Sending);
         small.holds(1_000);
         assert_eq!(rounds(&small, &clients, true), Some(20));
+    }
+
+    #[test]
+    fn a_redis_client_has_a_last_command_unless_it_was_idle_for_a_whole_round() {
+        let clients = clients();
+        let endings = [0, 1, 2].map(|rounds| {
+            let client = connected(&clients);
+            client.is_of_redis.set(true);
+            (0..rounds).for_each(|_| _ = client.pass_round(&clients, false));
+            client.send_away();
+            client.ending()
+        });
+        assert_eq!(endings, [Ending::Never, Ending::Never, Ending::Answered]);
     }
 
     /// HMGET can name one 1 MiB field 511 times. Counting each would let its client hold twice the whole budget.

@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
@@ -41,6 +41,9 @@ const ROUNDS_MAX: u32 = 8;
 const OUTCOMES_KEPT: usize = 16;
 /// The most time that a client may go on sending after its last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
+/// A client's last pipeline has so long to arrive. Some write it command by command, and resend none of it once they
+/// have a reply.
+const LAST_PIPELINE_TIME: Duration = Duration::from_millis(50);
 /// Clients that block or subscribe have no deadline. TCP keepalive probes begin after this much silence.
 pub const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
@@ -88,6 +91,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
         queued: Wait::default(),
         delivery: Wait::default(),
         granted: 0,
+        last_read_at: None,
         outcomes: Vec::new(),
         client: Rc::clone(client),
         shard: Rc::clone(shard),
@@ -156,6 +160,8 @@ struct Talk {
     delivery: Wait,
     /// For how many operations it waits there, or has waited before this turn.
     granted: usize,
+    /// When its last pipeline is read, once that has begun to arrive.
+    last_read_at: Option<Instant>,
     /// Empty between turns.
     outcomes: Vec<(Ticket, Outcome)>,
     client: Rc<Client>,
@@ -294,10 +300,13 @@ impl Talk {
                 continue;
             }
             self.looks = 0;
+            if self.client.has_last_command.get() {
+                ready!(self.poll_last_pipeline(context));
+            }
             match self.read(context, memory_budget)? {
                 // The client may have closed only its own direction, and still read.
                 Poll::Ready(0) => self.client.end(),
-                Poll::Ready(_) if self.client.has_last_command.get() => self.client.end(),
+                Poll::Ready(_) if self.client.has_last_command.get() && self.input.is_empty() => self.client.end(),
                 Poll::Ready(_) => {}
                 Poll::Pending if self.has_refused_all() => self.client.end(),
                 Poll::Pending => return Poll::Pending,
@@ -399,6 +408,24 @@ impl Talk {
             return Ok(pin!(self.stream.flush()).poll(context)?);
         }
         Ok(Poll::Ready(()))
+    }
+
+    /// Waits until the next read will take all of it.
+    fn poll_last_pipeline(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        // The read reports the end of the stream, or an error.
+        if !matches!(ready!(self.stream.poll_has_more(context)), Ok(true)) {
+            return Poll::Ready(());
+        }
+        let read_at = self.last_read_at.get_or_insert_with(|| {
+            self.client.wake_after(LAST_PIPELINE_TIME);
+            Instant::now() + LAST_PIPELINE_TIME
+        });
+        self.read_bytes = READ_BYTES_MAX;
+        if Instant::now() < *read_at {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
     }
 
     /// After a pipeline, waits for more input and then for its turn.
