@@ -217,6 +217,7 @@ impl Journal {
         self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
         self.raft.unload(unloaded, self.head.start.at.index);
         self.awaited.clear();
+        self.discarded.clear();
         (self.is_member, self.shared) = (false, 0);
         self.tell_lack(site);
         self.write(Awaited::MemberId, more, site);
