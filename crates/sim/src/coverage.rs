@@ -1,8 +1,11 @@
 //! Coverage of the runs about split buckets: which of the situations that endanger a transaction or a split a run has
 //! met. Clean seeds say nothing about a situation that none of them meets.
 
+use std::cmp::Ordering::{Equal, Less};
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
+use torc_core::cluster::Cluster;
 use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
@@ -24,7 +27,12 @@ pub enum Situation {
     SplitMeets(Event),
     /// `RENAME` moves a lease between groups whose times differ by hours.
     RenameAcrossHours,
-    /// A watch that has seen changes falls behind the feed's retention.
+    /// A transaction with a lease stays prepared for longer than any lease lasts.
+    LeaseEndsWhilePrepared,
+    /// A watch reads while a transaction is prepared.
+    WatchMeetsPrepared,
+    /// A watch gets changes after a pause of nearly the feed's retention, or more.
+    WatchResumesAtEdge,
     WatchLapses,
 }
 
@@ -66,6 +74,8 @@ pub enum Event {
     PreparedTransaction,
     Waiter,
     Move,
+    /// A client's call is sent again, as when its answer is lost.
+    RepeatedCall,
     Scan,
     Watch,
     DroppedTable,
@@ -110,6 +120,7 @@ impl Situation {
             E::PreparedTransaction,
             E::Waiter,
             E::Move,
+            E::RepeatedCall,
             E::Scan,
             E::Watch,
             E::LostDisk,
@@ -125,7 +136,13 @@ impl Situation {
             .flat_map(|harm| stages.map(|stage| Self::Leader(harm, stage))))
         .chain([Request::Lock, Request::Prepare, Request::ClientJob].map(Self::Late))
         .chain(events.map(Self::SplitMeets))
-        .chain([Self::RenameAcrossHours, Self::WatchLapses])
+        .chain([
+            Self::RenameAcrossHours,
+            Self::LeaseEndsWhilePrepared,
+            Self::WatchMeetsPrepared,
+            Self::WatchResumesAtEdge,
+            Self::WatchLapses,
+        ])
         .collect()
     }
 }
@@ -133,28 +150,38 @@ impl Situation {
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
     pub met: BTreeSet<Situation>,
+    /// A watch has a read under way.
+    pub is_watching: bool,
+    /// The last expiry that was committed at each key of the moving lease, in its group's time.
+    pub lease_ends_ms: [Option<u64>; 2],
+    /// Since when each prepared transaction with a lease has been seen, in microseconds.
+    pub prepared_leases: BTreeMap<Bytes, u64>,
     /// The last call that has arrived, by caller and lane.
     lanes: BTreeMap<(u64, u32), u64>,
 }
 
 impl Coverage {
-    pub(crate) fn on_input(&mut self, input: &Input) {
+    pub(crate) fn on_input(&mut self, input: &Input, cluster: &Cluster) {
         let Input::Message { envelope, .. } = input else { return };
-        let Message::Consistent(ConsistentMessage::Group(_, message)) = &envelope.message else {
+        let Message::Consistent(ConsistentMessage::Group(group, message)) = &envelope.message else {
             return;
         };
         let GroupMessage::Calls(asks) = &**message else { return };
         for ask in asks {
             let last = self.lanes.entry((ask.call.caller, ask.call.lane)).or_default();
+            let order = ask.call.number.cmp(last);
             *last = ask.call.number.max(*last);
-            let request = match (ask.job.language(), ask.job.body().byte()) {
-                _ if ask.call.number == *last => continue,
-                (GROUP_LANGUAGE, Some(LOCK)) => Request::Lock,
-                (GROUP_LANGUAGE, Some(PREPARE)) => Request::Prepare,
-                (GROUP_LANGUAGE, _) => continue,
-                _ => Request::ClientJob,
-            };
-            self.met.insert(Situation::Late(request));
+            self.met
+                .insert(match (order, ask.job.language(), ask.job.body().byte()) {
+                    (Less, GROUP_LANGUAGE, Some(LOCK)) => Situation::Late(Request::Lock),
+                    (Less, GROUP_LANGUAGE, Some(PREPARE)) => Situation::Late(Request::Prepare),
+                    (_, GROUP_LANGUAGE, _) => continue,
+                    (Less, ..) => Situation::Late(Request::ClientJob),
+                    (Equal, ..) if cluster.splits().any(|(parent, ..)| parent == *group) => {
+                        Situation::SplitMeets(Event::RepeatedCall)
+                    }
+                    _ => continue,
+                });
         }
     }
 }

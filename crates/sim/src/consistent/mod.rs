@@ -34,6 +34,7 @@ use crate::rng::Rng;
 use crate::run::Report;
 use crate::workloads::operator::Operator;
 use crate::world::faults::Faults;
+use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, World};
 
@@ -124,7 +125,7 @@ fn view(host: usize, group: GroupId, world: &World) -> Option<GroupView> {
 impl<W: Workload> Run<W> {
     fn play(&mut self) -> Result<(), Violation> {
         if self.idle_until_us > 0 {
-            self.age_first_group()?;
+            self.let_times_part()?;
         }
         self.go_on_for(self.world.setup.hostile_us - self.world.now_us)?;
         self.stop_faults();
@@ -138,13 +139,17 @@ impl<W: Workload> Run<W> {
         }
     }
 
-    /// Founds the bucket, and lets hours pass in its time. That of later groups begins at 0.
-    fn age_first_group(&mut self) -> Result<(), Violation> {
-        self.go_on_for(1_000_000)?;
-        // A lossy network may fail the call.
-        drop(W::found(self, 0));
-        let pause_us = self.idle_until_us - self.world.now_us;
-        (0..self.world.hosts.len()).for_each(|host| self.world.pause(host, pause_us));
+    /// Founds the groups, and lets hours pass in which every other host is down. A group's time stands still there, so
+    /// it goes on from one value or the other, as the next election turns out.
+    fn let_times_part(&mut self) -> Result<(), Violation> {
+        self.go_on_for(3_000_000)?;
+        let idle_us = self.idle_until_us - self.world.now_us;
+        for host in 0..self.world.hosts.len() {
+            match host % 2 {
+                0 => self.world.kill(host, Death::Process, idle_us),
+                _ => self.world.pause(host, idle_us),
+            }
+        }
         Ok(())
     }
 
@@ -195,7 +200,7 @@ impl<W: Workload> Run<W> {
     fn tend(&mut self) {
         self.operator.tend(&mut self.world);
         self.note_recoveries();
-        self.look_at_splits();
+        self.look_for_situations();
     }
 
     fn note_recoveries(&mut self) {

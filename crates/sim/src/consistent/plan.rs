@@ -15,7 +15,7 @@ const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
 const STALE_STREAM: u64 = 4_041;
 const SPLIT_STREAM: u64 = 4_044;
-const HOUR_US: u64 = 3_600_000_000;
+pub(super) const HOUR_US: u64 = 3_600_000_000;
 
 /// What only these runs have.
 #[derive(Clone, Debug)]
@@ -128,7 +128,7 @@ impl Setup {
         }
         plan.split_strikes = rng.pick(&[0, 0, 20, 80]);
         if self.seed < split::RESCUE_SEEDS_FROM && rng.percent(4) {
-            (plan.idle_us, self.buckets[0].groups) = (2 * HOUR_US, 1);
+            (plan.idle_us, self.buckets[0].groups) = (2 * HOUR_US, 4);
             plan.first_call_us += plan.idle_us;
             self.hostile_us += plan.idle_us;
         }

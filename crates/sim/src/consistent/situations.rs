@@ -2,14 +2,19 @@
 
 use bytes::Bytes;
 use torc_core::cluster::Cluster;
+use torc_txn::Head;
+use torc_txn::codec::take_number;
 use torc_txn::groups::slots_in;
 
 use crate::consistent::members::Members;
+use crate::consistent::plan::HOUR_US;
+use crate::consistent::split::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 use crate::consistent::workload::Workload;
 use crate::consistent::{Run, view};
 use crate::coverage::{Event, Harm, Situation, Stage};
 
-/// How the names of a group's own record and of its ledger begin.
+/// How the names of heads, of a group's own record and of its ledger begin.
+const HEADS: &[u8] = b"\0\x01H";
 const GROUP: &[u8] = b"\0\0C";
 const LEDGER: &[u8] = b"\0\0B";
 /// The first bytes of the two kinds of entries in a ledger.
@@ -21,31 +26,39 @@ fn records_under<'a>(members: &'a Members, prefix: &'static [u8]) -> impl Iterat
     records.take_while(move |(name, _)| name.starts_with(prefix))
 }
 
-fn ledger_count(members: &Members, kind: u8) -> usize {
-    records_under(members, LEDGER)
-        .filter(|(_, entry)| entry[0] == kind)
-        .count()
+fn ledger(members: &Members, kind: u8) -> impl Iterator<Item = &Bytes> {
+    let entries = records_under(members, LEDGER).map(|(_, entry)| entry);
+    entries.filter(move |entry| entry[0] == kind)
+}
+
+/// Both kinds of entries go on with the id of their transaction.
+fn id_in(entry: &Bytes) -> Option<u64> {
+    take_number(&mut &entry[1..])
 }
 
 impl<W: Workload> Run<W> {
+    fn prepared(&self) -> impl Iterator<Item = &Bytes> {
+        self.groups().flat_map(|members| ledger(members, PREPARED))
+    }
+
     /// The stages of the groups that a host leads.
     pub(super) fn stages_at(&self, host: usize, is_wanted: impl Fn(&Members) -> bool) -> Vec<Stage> {
-        let is_any_prepared = self.groups().any(|members| ledger_count(members, PREPARED) > 0);
+        let is_unapplied = |decision| self.prepared().any(|share| id_in(share) == id_in(decision));
         let mut stages = Vec::new();
         for members in self.groups().filter(|members| is_wanted(members)) {
             let view = view(host, members.group(), &self.world);
             let Some(view) = view.filter(|view| view.copy.is_some_and(|copy| copy.is_leading)) else {
                 continue;
             };
-            let (prepared, is_home) = (ledger_count(members, PREPARED), ledger_count(members, DECIDED) > 0);
+            let prepared = ledger(members, PREPARED).count();
             let slots = records_under(members, GROUP).find_map(|(name, record)| slots_in(name, record));
             let given = self.world.ring.cluster().splits().find(|split| split.0 == view.id);
             let has_left = given.map(|(_, _, first)| slots.is_some_and(|slots| slots.end <= first));
             let all = [
-                (Stage::Locked, view.locks > prepared),
+                (Stage::Locked, view.locks > prepared && given.is_none()),
                 (Stage::Prepared, prepared > 0),
-                (Stage::Decided, is_home && is_any_prepared),
-                (Stage::Applied, is_home && !is_any_prepared),
+                (Stage::Decided, ledger(members, DECIDED).any(is_unapplied)),
+                (Stage::Applied, !ledger(members, DECIDED).all(is_unapplied)),
                 (Stage::Giving, has_left == Some(false)),
                 (Stage::Taking, view.is_filling),
                 (Stage::HandedOver, has_left == Some(true)),
@@ -60,15 +73,52 @@ impl<W: Workload> Run<W> {
         self.world.coverage.met.extend(situations);
     }
 
-    /// Notes what the splits that are under way meet just now.
-    pub(super) fn look_at_splits(&mut self) {
+    /// Notes what is so just now.
+    pub(super) fn look_for_situations(&mut self) {
+        if self.world.setup.is_split() {
+            self.look_at_splits();
+            self.look_at_prepared();
+        }
+        if self.idle_until_us > 0 {
+            self.look_at_moving_lease();
+        }
+    }
+
+    fn look_at_prepared(&mut self) {
+        let (shares, now_us) = (Vec::from_iter(self.prepared().cloned()), self.world.now_us);
+        let coverage = &mut self.world.coverage;
+        for share in shares {
+            (coverage.met).extend(coverage.is_watching.then_some(Situation::WatchMeetsPrepared));
+            if share.windows(5).any(|word| word == b"lease") {
+                let since_us = *coverage.prepared_leases.entry(share).or_insert(now_us);
+                let has_ended = now_us > since_us + LEASE_MS_MAX * 1_000;
+                (coverage.met).extend(has_ended.then_some(Situation::LeaseEndsWhilePrepared));
+            }
+        }
+    }
+
+    /// Only `RENAME` makes its second key.
+    fn look_at_moving_lease(&mut self) {
+        let end_ms = |key: &str| {
+            let mut heads = self.groups().flat_map(|members| records_under(members, HEADS));
+            let (_, head) = heads.find(|(name, _)| name[8..] == *key.as_bytes())?;
+            Some(Head::decode(head)?.expiry?.at_ms)
+        };
+        let ([one, other], coverage) = (MOVING_LEASE_KEYS.map(end_ms), &mut self.world.coverage);
+        coverage.lease_ends_ms = [one.or(coverage.lease_ends_ms[0]), other.or(coverage.lease_ends_ms[1])];
+        if matches!(coverage.lease_ends_ms, [Some(one), Some(other)] if one.abs_diff(other) > HOUR_US / 1_000) {
+            coverage.met.insert(Situation::RenameAcrossHours);
+        }
+    }
+
+    fn look_at_splits(&mut self) {
         let (world, mut events) = (&self.world, Vec::new());
         let serving = |cluster: &Cluster| cluster.slot_groups().filter(|(_, group)| group.is_serving).count();
         let cluster = world.ring.cluster();
         for (parent, child, _) in cluster.splits() {
             let part = |group| cluster.part(cluster.place_of_group(group)?);
             let members = |group| self.groups().find(|members| members.group() == group);
-            let has_prepared = members(parent).is_some_and(|members| ledger_count(members, PREPARED) > 0);
+            let has_prepared = members(parent).is_some_and(|members| ledger(members, PREPARED).count() > 0);
             events.push((Event::PreparedTransaction, has_prepared));
             events.push((Event::Move, part(parent).is_some_and(|part| !part.is_at_rest())));
             for host in (0..world.hosts.len()).filter(|host| world.hosts[*host].node.is_some()) {
@@ -86,7 +136,10 @@ impl<W: Workload> Run<W> {
                         Event::UnknownChild,
                         is_replica && is_child_running && known.slot_group(child).is_none(),
                     ),
-                    (Event::TwoMissedSplits, serving(known) + 2 <= serving(cluster)),
+                    (
+                        Event::TwoMissedSplits,
+                        serving(known) > 0 && serving(known) + 2 <= serving(cluster),
+                    ),
                 ]);
             }
         }

@@ -6,7 +6,7 @@ use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
-use super::language::{MOVING_LEASE, Script, Step, answers_in};
+use super::language::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use super::queues::Queues;
 use super::readers::Readers;
 use super::renames::Renames;
@@ -60,7 +60,7 @@ impl Clients {
             jobs: Vec::new(),
             open: BTreeMap::new(),
             only_reads_at: None,
-            readers: Readers::new(plan.first_call_us, world),
+            readers: Readers::new(plan, world),
             scans: Scans::new(plan.first_call_us, world),
             renames: Renames::new(plan, world),
             queues: Queues::new(!world.setup.has_rescue(), plan.first_call_us, world),
@@ -161,7 +161,7 @@ impl Clients {
             return vec![Step::Unchanged(list, revision), Step::Read(list), Step::Append(other)];
         }
         let leases = [0, if self.renames.is_calling { MOVING_LEASE } else { 1 }];
-        let (lease, ms) = (leases[rng.below(2) as usize], rng.log_between(20, 2_000));
+        let (lease, ms) = (leases[rng.below(2) as usize], rng.log_between(20, LEASE_MS_MAX));
         match rng.below(10) {
             0 | 1 => vec![Step::Chase(lists[0], count)],
             2 => vec![rng.pick(&[Step::Lease(lease, ms), Step::Extend(lease, ms)])],

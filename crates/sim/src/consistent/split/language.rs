@@ -13,7 +13,8 @@ use torc_txn::{Error, Head, Job, JobWriter, Kind, Language, LanguageId, Replies,
 
 /// This lease may be at either of two keys. Its steps name the first.
 pub(super) const MOVING_LEASE: u8 = 2;
-pub(super) const MOVING_LEASE_KEYS: [&str; 2] = ["lease2", "moved"];
+pub(crate) const MOVING_LEASE_KEYS: [&str; 2] = ["lease2", "moved"];
+pub(crate) const LEASE_MS_MAX: u64 = 2_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {

@@ -22,6 +22,7 @@ use torc_txn::slots::SlotRange;
 pub(super) use self::clients::Clients;
 use self::history::Versions;
 pub(crate) use self::language::Lists;
+pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 use self::language::{Step, token_of};
 use self::queues::{QUEUE_CLIENTS, QUEUES};
 use self::renames::RENAMER;
@@ -114,7 +115,7 @@ impl Clients {
     ) -> Result<bool, Violation> {
         Ok(self.readers.end(id, outcome, world)?
             || self.scans.end(id, outcome, world)?
-            || self.renames.end(id, outcome, world)?
+            || self.renames.end(id, world)
             || self.queues.end(id, outcome, world)?)
     }
 }

@@ -16,6 +16,7 @@ use crate::checkers::Violation;
 use crate::consistent::BUCKET;
 use crate::consistent::call::Call;
 use crate::consistent::feed::{COPIER, WATCHER};
+use crate::consistent::plan::GroupPlan;
 use crate::coverage::{self, Situation};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
@@ -25,10 +26,11 @@ const STREAM: u64 = 4_046;
 /// Longer than any run.
 const KEPT_MS: u64 = 3_600_000;
 /// So short that readers often come back just as their next record is deleted.
-const BRIEFLY_KEPT_MS: u64 = 600;
+const BRIEFLY_KEPT_MS: u64 = 1_000;
 
 pub(super) struct Readers {
-    requests: BTreeMap<RequestId, usize>,
+    /// Each with the time at which it was sent.
+    requests: BTreeMap<RequestId, (Asked, u64)>,
     rng: Rng,
     kept_ms: u64,
     /// The last one goes on, unless it has lapsed.
@@ -38,9 +40,20 @@ pub(super) struct Readers {
     backups: Vec<Backup>,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Asked {
+    Copy,
+    /// It begins a watch, or keeps the feed on for one.
+    Mark,
+    Read,
+}
+
 struct Watch {
     watcher: Watcher,
     from: u64,
+    /// When its last answered mark was sent, and its last read that reached the end of the feed.
+    marked_us: u64,
+    current_us: u64,
     /// The revision of each commit with the key and the length of each list in it.
     seen: Vec<(u64, Bytes, usize)>,
 }
@@ -105,11 +118,11 @@ fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
 
 impl Readers {
     /// Each calls in one run of three.
-    pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
+    pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         for reader in [WATCHER, COPIER] {
             if rng.percent(33) {
-                let at_us = first_call_us + rng.below(1_000_000);
+                let at_us = plan.first_call_us + rng.below(1_000_000);
                 world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
             }
         }
@@ -120,18 +133,22 @@ impl Readers {
             kept_ms,
             watches: Vec::new(),
             has_lapsed: true,
-            copy: Copy::new(0, kept_ms),
+            copy: Copy::new(plan.first_call_us, kept_ms),
             backups: Vec::new(),
         }
     }
 
     /// False if the alarm is another client's.
     pub(super) fn go_on(&mut self, reader: usize, world: &mut World) -> bool {
-        let (job, wait_ms) = match (reader, self.watches.last()) {
+        let kept_ms = self.kept_ms;
+        let is_kept = |watch: &Watch| world.now_us < watch.marked_us + kept_ms * 1_000 / 3;
+        let (asked, job, wait_ms) = match (reader, self.watches.last()) {
             (WATCHER | COPIER, _) if world.now_us >= world.setup.hostile_us => return true,
-            (COPIER, _) => (self.copy.copier.job(), 0),
-            (WATCHER, Some(watch)) if !self.has_lapsed => (watch.watcher.job(), self.rng.pick(&[0, 500])),
-            (WATCHER, _) => (feed::Call::Mark { kept_ms: self.kept_ms }.job(), 0),
+            (COPIER, _) => (Asked::Copy, self.copy.copier.job(), 0),
+            (WATCHER, Some(watch)) if !self.has_lapsed && is_kept(watch) => {
+                (Asked::Read, watch.watcher.job(), self.rng.pick(&[0, 500]))
+            }
+            (WATCHER, _) => (Asked::Mark, feed::Call::Mark { kept_ms }.job(), 0),
             _ => return false,
         };
         let call = command::Call {
@@ -144,7 +161,10 @@ impl Readers {
             },
         };
         match world.request(self.rng.index(world.hosts.len()), Command::Call(call)) {
-            Some(request) => drop(self.requests.insert(request, reader)),
+            Some(request) => {
+                self.requests.insert(request, (asked, world.now_us));
+                world.coverage.is_watching |= asked == Asked::Read;
+            }
             None => self.rest(reader, world),
         }
         true
@@ -162,50 +182,66 @@ impl Readers {
         outcome: Option<&Outcome>,
         world: &mut World,
     ) -> Result<bool, Violation> {
-        let Some(reader) = self.requests.remove(&request) else {
+        let Some((asked, sent_us)) = self.requests.remove(&request) else {
             return Ok(false);
         };
-        self.rest(reader, world);
+        self.rest(if asked == Asked::Copy { COPIER } else { WATCHER }, world);
+        world.coverage.is_watching &= asked != Asked::Read;
         let Some(Outcome::Replies(replies, _)) = outcome else {
             return Ok(true);
         };
-        let taken = if reader == COPIER {
-            self.copy(replies, world.now_us)
-        } else {
-            world.split_meets(coverage::Event::Watch);
-            self.follow(replies)
+        let watched_us = (self.watches.last()).map_or(0, |watch| watch.marked_us.min(watch.current_us));
+        let (needed_from_us, taken) = match asked {
+            Asked::Copy => (self.copy.began_us, self.copy(replies, world.now_us)),
+            Asked::Mark => (sent_us, self.on_mark(replies, sent_us)),
+            Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
-        let is_brief = self.kept_ms == BRIEFLY_KEPT_MS;
-        let may_lapse = is_brief || world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
+        // The margin is for the drift of clocks.
+        let is_too_late = world.now_us - needed_from_us >= self.kept_ms * 990;
+        let may_lapse = is_too_late || world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
-            Err(Refusal::TooOld { .. }) if may_lapse => match reader {
-                COPIER => self.copy = Copy::new(world.now_us, self.kept_ms),
-                _ => {
-                    self.has_lapsed = true;
-                    if is_brief && self.watches.last().is_some_and(|watch| !watch.seen.is_empty()) {
-                        world.coverage.met.insert(Situation::WatchLapses);
-                    }
-                }
-            },
+            Err(Refusal::TooOld { .. }) if may_lapse && asked == Asked::Copy => {
+                self.copy = Copy::new(world.now_us, self.kept_ms);
+            }
+            Err(Refusal::TooOld { .. }) if may_lapse => {
+                self.has_lapsed = true;
+                (world.coverage.met).extend(is_too_late.then_some(Situation::WatchLapses));
+            }
             Err(refusal) => return Violation::new("feed", format!("nothing explains {refusal:?}")),
         }
         Ok(true)
     }
 
-    fn follow(&mut self, replies: &Replies) -> Result<(), Refusal> {
-        let Some(watch) = self.watches.last_mut().filter(|_| !self.has_lapsed) else {
-            let from = Mark::of(replies)?.revision;
-            let (watcher, seen) = (Watcher::after(from), Vec::new());
-            self.watches.push(Watch { watcher, from, seen });
-            self.has_lapsed = false;
-            return Ok(());
-        };
+    fn on_mark(&mut self, replies: &Replies, sent_us: u64) -> Result<(), Refusal> {
+        let from = Mark::of(replies)?.revision;
+        let has_lapsed = std::mem::take(&mut self.has_lapsed);
+        match self.watches.last_mut().filter(|_| !has_lapsed) {
+            Some(watch) => watch.marked_us = sent_us,
+            None => self.watches.push(Watch {
+                watcher: Watcher::after(from),
+                from,
+                marked_us: sent_us,
+                current_us: sent_us,
+                seen: Vec::new(),
+            }),
+        }
+        Ok(())
+    }
+
+    fn follow(&mut self, replies: &Replies, sent_us: u64, world: &mut World) -> Result<(), Refusal> {
+        let watch = self.watches.last_mut().expect("it has read");
+        world.split_meets(coverage::Event::Watch);
+        let is_at_edge = sent_us - watch.current_us >= self.kept_ms * 900;
         for commit in watch.watcher.on_replies(replies)? {
             let lists = commit.changes.iter().filter(|change| change.key.ends_with(b"}"));
             let length = |head: &Option<Head>| head.as_ref().map_or(0, length_in);
             let lists = BTreeSet::from_iter(lists.map(|list| (commit.revision, list.key.clone(), length(&list.head))));
             watch.seen.extend(lists);
+            (world.coverage.met).extend(is_at_edge.then_some(Situation::WatchResumesAtEdge));
+        }
+        if watch.watcher.is_current() {
+            watch.current_us = sent_us;
         }
         Ok(())
     }
@@ -233,7 +269,10 @@ impl Readers {
                     .map(|(length, (_, revision))| (*revision, key.clone(), length)),
             );
         }
-        for Watch { watcher, from, seen } in &self.watches {
+        for Watch {
+            watcher, from, seen, ..
+        } in &self.watches
+        {
             let due = Vec::from_iter(all.iter().filter(|it| (from + 1..=watcher.revision()).contains(&it.0)));
             if let Some(at) = (0..due.len().max(seen.len())).find(|at| due.get(*at).copied() != seen.get(*at)) {
                 return Violation::new(
