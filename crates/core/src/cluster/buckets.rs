@@ -68,8 +68,9 @@ pub enum Flaw {
     SplitsNotUpgraded,
     /// An available bucket or one with a size was to be split.
     #[error(
-        "only a consistent bucket with neither 'bytes_max' nor 'eviction' can have 'groups': a cache stays whole, and \
-         an available bucket is spread over all nodes anyway"
+        "only a consistent bucket with neither 'bytes_max' nor 'eviction' can have 'groups': set 'mode' to \
+         consistent, or leave 'groups' out. A cache stays whole, and an available bucket is spread over all nodes \
+         anyway"
     )]
     OnlyWhole,
     /// A bucket was to get or lose its `groups`.

@@ -23,6 +23,8 @@ use crate::site::local::Origin;
 
 /// A transaction that holds no more than this is never refused for lack of memory.
 const SMALL_BYTES_MAX: u64 = 16 << 10;
+const UNSERVED: &str = "nothing was applied: a group of the bucket has no leader, or its slots stayed locked. Try \
+    again; `torc cluster status` names the groups that have stopped";
 
 /// What a node does for a group that it leads. It does each once at a time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -130,7 +132,7 @@ impl Routines {
             .map(|bucket| (bucket.n / 2 + 1, 0, bucket.n))
         {
             Some((needed, answered, n)) if is_unknown => Cause::Deadline { needed, answered, n },
-            Some(_) => Cause::Unavailable("a group of the bucket has no leader, or its slots stayed locked".into()),
+            Some(_) => Cause::Unavailable(UNSERVED.into()),
             None => Cause::NoSuchBucket,
         };
         let certainty = if is_unknown {

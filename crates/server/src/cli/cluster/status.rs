@@ -1,6 +1,6 @@
 //! `torc cluster status`: the nodes as one of them sees them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -57,27 +57,15 @@ pub(super) fn group_line(group: &BucketGroupView) -> String {
     format!("Bucket {}{} is {}", group.bucket, group.part(), group.message)
 }
 
-/// A split bucket has one line for all its groups that serve.
+/// A split bucket has one line for all its groups that serve, and one for those that are degraded.
 fn group_lines(groups: &[BucketGroupView]) -> Vec<String> {
+    const SUMMED: [GroupState; 2] = [GroupState::Serving, GroupState::Degraded];
     let mut lines = Vec::new();
     for groups in groups.chunk_by(|a, b| a.bucket == b.bucket) {
-        let is_summed = |group: &&BucketGroupView| group.slots.is_some() && group.state == GroupState::Serving;
-        let mut led = BTreeMap::<&str, usize>::new();
-        for leader in groups
-            .iter()
-            .filter(is_summed)
-            .filter_map(|group| group.leader.as_deref())
-        {
-            *led.entry(leader).or_default() += 1;
-        }
-        if !led.is_empty() {
-            let (bucket, count) = (&groups[0].bucket, led.values().sum::<usize>());
-            let leaders = Vec::from_iter(led.iter().map(|(node, count)| format!("{node} leads {count}")));
-            lines.push(format!(
-                "Bucket {bucket} is serving in {count} of {} groups: {}",
-                groups.len(),
-                leaders.join(", ")
-            ));
+        let is_summed = |group: &&BucketGroupView| group.slots.is_some() && SUMMED.contains(&group.state);
+        for state in SUMMED {
+            let alike = Vec::from_iter(groups.iter().filter(is_summed).filter(|group| group.state == state));
+            lines.extend(summary(&alike, groups.len()));
         }
         let others = groups
             .iter()
@@ -85,6 +73,27 @@ fn group_lines(groups: &[BucketGroupView]) -> Vec<String> {
         lines.extend(others.map(group_line));
     }
     lines
+}
+
+/// For groups of one bucket and state.
+fn summary(alike: &[&BucketGroupView], total: usize) -> Option<String> {
+    let (BucketGroupView { bucket, state, .. }, count) = (alike.first()?, alike.len());
+    let mut led = BTreeMap::<&str, usize>::new();
+    for leader in alike.iter().filter_map(|group| group.leader.as_deref()) {
+        *led.entry(leader).or_default() += 1;
+    }
+    let leaders = Vec::from_iter(led.iter().map(|(node, count)| format!("{node} leads {count}"))).join(", ");
+    let line = format!("Bucket {bucket} is {state} in {count} of {total} groups: {leaders}");
+    let missing = BTreeSet::from_iter(alike.iter().flat_map(|group| &group.missing).map(String::as_str));
+    Some(match state {
+        GroupState::Degraded => {
+            format!(
+                "{line}; missing {}. Start what is down, or replace it",
+                Vec::from_iter(missing).join(", ")
+            )
+        }
+        _ => line,
+    })
 }
 
 /// The sizes of a split bucket's groups, by their slots. Only their leaders know them.

@@ -73,6 +73,17 @@ fn only_a_new_consistent_bucket_without_a_size_is_split() {
 }
 
 #[test]
+fn status_has_one_line_for_all_groups_that_miss_a_node() {
+    let mut cluster = start(3, 4, "");
+    cluster[2].kill();
+    eventually("the groups are summed up", SOON, || {
+        let status = run(&cluster, "cluster status");
+        let lines = Vec::from_iter(status.lines().filter(|line| line.starts_with("Bucket strong")));
+        matches!(lines[..], [line] if line.contains("is degraded in 4 of 4 groups") && line.contains("missing n3."))
+    });
+}
+
+#[test]
 fn info_counts_the_expiring_keys_of_all_groups() {
     let cluster = start(1, 4, "");
     let mut redis = cluster[0].database(1);
