@@ -1,5 +1,5 @@
-//! Clients in their default settings, all at once, while each node is killed in turn, the primary restarts, and the
-//! primary leaves.
+//! Clients as the connection guide sets them up, all at once, while each node is killed in turn, the primary restarts,
+//! and the primary leaves.
 //!
 //! Each client must go on, and nothing that it saw acknowledged may be lost. A restart and a leave must cost it no
 //! error. Its longest pauses are shown and not judged: they depend on the machine.
