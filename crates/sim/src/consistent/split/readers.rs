@@ -104,6 +104,11 @@ impl Copy {
     }
 }
 
+/// The margin is for the drift of clocks.
+fn is_beyond(kept_ms: u64, pause_us: u64) -> bool {
+    pause_us >= kept_ms * 990
+}
+
 fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
     let mut loader = Loader::new(Mark::default(), None);
     loader.push_feed(record).expect("the feed can be read");
@@ -193,11 +198,10 @@ impl Readers {
         let watched_us = (self.watches.last()).map_or(0, |watch| watch.marked_us.min(watch.current_us));
         let (needed_from_us, taken) = match asked {
             Asked::Copy => (self.copy.began_us, self.copy(replies, world.now_us)),
-            Asked::Mark => (sent_us, self.on_mark(replies, sent_us)),
+            Asked::Mark => (sent_us, self.on_mark(replies, sent_us, world.now_us)),
             Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
-        // The margin is for the drift of clocks.
-        let is_too_late = world.now_us - needed_from_us >= self.kept_ms * 990;
+        let is_too_late = is_beyond(self.kept_ms, world.now_us - needed_from_us);
         let may_lapse = is_too_late || world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
@@ -213,11 +217,17 @@ impl Readers {
         Ok(true)
     }
 
-    fn on_mark(&mut self, replies: &Replies, sent_us: u64) -> Result<(), Refusal> {
+    fn on_mark(&mut self, replies: &Replies, sent_us: u64, now_us: u64) -> Result<(), Refusal> {
         let from = Mark::of(replies)?.revision;
         let has_lapsed = std::mem::take(&mut self.has_lapsed);
         match self.watches.last_mut().filter(|_| !has_lapsed) {
-            Some(watch) => watch.marked_us = sent_us,
+            Some(watch) => {
+                // The feed may have been off in between.
+                if is_beyond(self.kept_ms, now_us - watch.marked_us) {
+                    watch.current_us = watch.current_us.min(watch.marked_us);
+                }
+                watch.marked_us = sent_us;
+            }
             None => self.watches.push(Watch {
                 watcher: Watcher::after(from),
                 from,
