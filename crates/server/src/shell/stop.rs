@@ -93,9 +93,9 @@ pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     tokio::time::sleep(MOVE_TIME.min(time_max / 10)).await;
 }
 
-/// Lets what is in flight finish, for clients and for the other nodes, and all connections end. At most one more pipeline
-/// is read from a client, or those that ask on and on would keep the node from ending. Each step has a part of the
-/// time: what the other nodes wait for leaves, however slow a client or one of them is.
+/// Lets what is in flight finish, for clients and for the other nodes, and all connections end. At most one more
+/// pipeline is read from a client, or those that ask on and on would keep the node from ending. Each step has a part of
+/// the time: what the other nodes wait for leaves, however slow a client or one of them is.
 pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     let clients = &shell.common.clients;
     shell.common.enter(Stage::Draining);
