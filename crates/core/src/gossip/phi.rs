@@ -13,6 +13,9 @@ const WEIGHT: f64 = 1.0 / 16.0;
 const OUTLIER_DEVIATIONS: f64 = 5.0;
 /// Deviations below this share of the mean are not believed.
 const DEVIATION_SHARE_MIN: f64 = 0.2;
+/// A quarter of gossip's period. After a pause the news that has waited comes at once, and a mean near 0 would take
+/// minutes to grow back, since every true interval would be an outlier.
+const MEAN_MS_MIN: f64 = 250.0;
 /// No interval counts as longer than this.
 const INTERVAL_MS_MAX: f64 = 15_000.0;
 /// No silence is waited for longer than that of a deviation of this many milliseconds.
@@ -46,7 +49,7 @@ impl Phi {
         let longest = self.mean_ms + OUTLIER_DEVIATIONS * self.deviation_ms;
         let interval = (interval_ms as f64).min(longest).min(INTERVAL_MS_MAX);
         let off = interval - self.mean_ms;
-        self.mean_ms += WEIGHT * off;
+        self.mean_ms = (self.mean_ms + WEIGHT * off).max(MEAN_MS_MIN);
         self.variance = (1.0 - WEIGHT) * (self.variance + WEIGHT * off * off);
         self.deviation_ms = bounded(self.variance, self.mean_ms);
     }
@@ -127,5 +130,13 @@ mod tests {
         }
         // The estimate wanders with its sixteen samples, so that more than the ideal 1,000 get there.
         assert!((500..10_000).contains(&reached), "{reached} of {SAMPLES}");
+    }
+
+    #[test]
+    fn a_burst_of_old_news_is_soon_forgotten() {
+        let mut phi = Phi::expecting(1_000.0, 300.0);
+        (0..7_200).for_each(|_| phi.observe(0));
+        (0..5).for_each(|_| phi.observe(1_000));
+        assert!(phi.after(1_000) < 3.0, "{phi:?}");
     }
 }

@@ -325,6 +325,12 @@ fn a_member_is_caught_up_only_once_its_last_page_is_stored() {
     is_clean(split::SEEDS_FROM + 19_586);
 }
 
+/// After a long pause a node got thousands of a peer's heartbeats at once, and then suspected it for minutes.
+#[test]
+fn a_burst_of_heartbeats_leaves_no_peer_suspect() {
+    is_clean(split::SEEDS_FROM + 19_039);
+}
+
 #[test]
 fn the_first_seeds_about_split_tables_are_clean() {
     let first = torc_sim::consistent::split_tables::SEEDS_FROM;
