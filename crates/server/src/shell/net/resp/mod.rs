@@ -306,7 +306,10 @@ impl Talk {
             match self.read(context, memory_budget)? {
                 // The client may have closed only its own direction, and still read.
                 Poll::Ready(0) => self.client.end(),
-                Poll::Ready(_) if self.client.has_last_command.get() && self.input.is_empty() => self.client.end(),
+                // Otherwise the rest of a command is still to come.
+                Poll::Ready(_) if self.client.has_last_command.get() && (self.input.is_empty() || self.is_stalled) => {
+                    self.client.end()
+                }
                 Poll::Ready(_) => {}
                 Poll::Pending if self.has_refused_all() => self.client.end(),
                 Poll::Pending => return Poll::Pending,
@@ -410,7 +413,7 @@ impl Talk {
         Ok(Poll::Ready(()))
     }
 
-    /// Waits until the next read will take all of it.
+    /// Waits until all of it should have arrived.
     fn poll_last_pipeline(&mut self, context: &mut Context<'_>) -> Poll<()> {
         // The read reports the end of the stream, or an error.
         if !matches!(ready!(self.stream.poll_has_more(context)), Ok(true)) {
@@ -420,7 +423,6 @@ impl Talk {
             self.client.wake_after(LAST_PIPELINE_TIME);
             Instant::now() + LAST_PIPELINE_TIME
         });
-        self.read_bytes = READ_BYTES_MAX;
         if Instant::now() < *read_at {
             Poll::Pending
         } else {
