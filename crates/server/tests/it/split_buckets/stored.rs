@@ -78,7 +78,10 @@ fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
                 tables::count(&cluster[0], table, index) == 50
             });
         }
-        assert_eq!(tables::streamed(&cluster[0]).concat().len(), 50);
+        // The shard with the first 25 items was closed by the split, and is listed only for a day by the calendar.
+        let shards = tables::streamed(&cluster[0]);
+        let (closed, open) = shards.split_last_chunk::<2>().expect("each group has a shard");
+        assert_eq!((closed.concat().len(), open.concat().len()), (25 * closed.len(), 25));
     }
 }
 
