@@ -70,27 +70,29 @@ pub const PLAN: &[Round] = &[
         is_long: false,
     },
     Round {
-        lanes: &[&[
-            step("frameworks", &[], frameworks),
-            step("prometheus", &[], prometheus),
-            step("s3", &[], s3),
-            step("redis-suite", &[], redis_suite),
-            step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
-            step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
-            step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
-            step("dynamodb-differential", &[], |root| {
-                dynamodb::step(root, "differential")
-            }),
-            step("dist", &[], crate::dist::step),
-            step("failing-calls", &[], failing_calls),
-            step("judge", &[], judge),
-            step("upgrade", &[], upgrade),
-            step("chaos", &[], |root| chaos(root, "")),
-            step("secured-chaos", &[], |root| chaos(root, "--secured ")),
-            step("hosts", &[], crate::hosts::step),
-            step("search", &[], search),
-            step("mutants", &[], mutants),
-        ]],
+        lanes: &[
+            &[
+                step("frameworks", &[], frameworks),
+                step("prometheus", &[], prometheus),
+                step("s3", &[], s3),
+                step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
+                step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
+                step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
+                step("dynamodb-differential", &[], |root| {
+                    dynamodb::step(root, "differential")
+                }),
+                step("dist", &[], crate::dist::step),
+                step("failing-calls", &[], failing_calls),
+                step("judge", &[], judge),
+                step("upgrade", &[], upgrade),
+                step("chaos", &[], |root| chaos(root, "")),
+                step("secured-chaos", &[], |root| chaos(root, "--secured ")),
+                step("hosts", &[], crate::hosts::step),
+                step("redis-suite", &[], redis_suite),
+            ],
+            // The other lane mostly waits.
+            &[step("search", &[], search), step("mutants", &[], mutants)],
+        ],
         is_long: true,
     },
 ];
