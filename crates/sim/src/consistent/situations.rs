@@ -8,15 +8,11 @@ use torc_txn::groups::slots_in;
 
 use crate::consistent::members::Members;
 use crate::consistent::plan::HOUR_US;
-use crate::consistent::split::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
+use crate::consistent::split::{GROUP, HEADS, LEASE_MS_MAX, LEDGER, MOVING_LEASE_KEYS};
 use crate::consistent::workload::Workload;
 use crate::consistent::{Run, view};
 use crate::coverage::{Event, Harm, Situation, Stage};
 
-/// How the names of heads, of a group's own record and of its ledger begin.
-const HEADS: &[u8] = b"\0\x01H";
-const GROUP: &[u8] = b"\0\0C";
-const LEDGER: &[u8] = b"\0\0B";
 /// The first bytes of the two kinds of entries in a ledger.
 const PREPARED: u8 = 0;
 const DECIDED: u8 = 1;

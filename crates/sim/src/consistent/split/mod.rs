@@ -36,6 +36,11 @@ use crate::consistent::workload::Workload;
 use crate::consistent::{Run, views};
 use crate::world::World;
 
+/// How the names of heads, of a group's own record and of its ledger begin.
+pub(super) const HEADS: &[u8] = b"\0\x01H";
+pub(super) const GROUP: &[u8] = b"\0\0C";
+pub(super) const LEDGER: &[u8] = b"\0\0B";
+
 /// All seeds from this one up to those about a split pool simulate a split bucket.
 pub const SEEDS_FROM: u64 = 6_000_000_000;
 
@@ -204,7 +209,7 @@ impl<W: Workload> Run<W> {
                 .map_or(SlotRange::ALL, |group| group.slots);
             let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
             let mut names = members.records.records.keys();
-            if let Some(name) = names.find(|name| name.starts_with(b"\0\0B") || is_foreign(name)) {
+            if let Some(name) = names.find(|name| name.starts_with(LEDGER) || is_foreign(name)) {
                 return Violation::new("rest", format!("the group of {slots} still has {name:?}"));
             }
         }

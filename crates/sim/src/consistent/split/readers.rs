@@ -10,6 +10,7 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Copied, Copier, Loader, Mark, Record, Refusal, Watcher, writes_in};
 use torc_txn::{Head, Name, Replies, names};
 
+use super::HEADS;
 use super::history::Versions;
 use super::language::{length_in, list_key, token_of};
 use crate::checkers::Violation;
@@ -90,7 +91,7 @@ impl Copy {
             .for_each(|(name, value)| loader.push(name, Some(value)));
         (self.feed.iter()).for_each(|record| loader.push_feed(record).expect("the feed can be read"));
         let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
-        let heads = writes.into_iter().filter(|(name, _)| name.starts_with(b"\0\x01H"));
+        let heads = writes.into_iter().filter(|(name, _)| name.starts_with(HEADS));
         let last = BTreeMap::from_iter(heads.filter_map(|(name, record)| Some((names::split_head(&name)?.1, record))));
         let heads = last
             .into_iter()
@@ -115,7 +116,7 @@ fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
     let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
     let lists = writes
         .into_iter()
-        .filter(|(name, _)| name.starts_with(b"\0\x01H") && name.ends_with(b"}"));
+        .filter(|(name, _)| name.starts_with(HEADS) && name.ends_with(b"}"));
     let dated =
         |(name, head): feed::Write| Some(((name.slice(8..), length_in(&Head::decode(&head?)?)), record.wall_ms));
     lists.filter_map(dated).collect()

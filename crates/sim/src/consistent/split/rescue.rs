@@ -18,7 +18,7 @@ use torc_txn::{Head, Name};
 use super::clients::Clients;
 use super::history::Versions;
 use super::language::{Script, Step, length_in, list_key};
-use super::{history, leases};
+use super::{HEADS, history, leases};
 use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::members::Members;
@@ -214,7 +214,7 @@ fn length_at(host: usize, group: GroupId, list: u8, world: &World) -> Option<usi
     // The first group has no record of its own until it is split.
     let slots = slots.or((group == GroupId::of(BUCKET) && !own.is_empty()).then_some(SlotRange::ALL))?;
     let key = list_key(list);
-    let is_list = |name: &Name| name.starts_with(b"\0\x01H") && name[8..] == *key.as_bytes();
+    let is_list = |name: &Name| name.starts_with(HEADS) && name[8..] == *key.as_bytes();
     let head = own
         .iter()
         .find(|(name, _)| is_list(name))
