@@ -51,7 +51,8 @@ impl<W: Workload> Run<W> {
 
     /// A member's view has changed. An ambush hits that member, or the leader on which it depends.
     pub(super) fn on_change(&mut self, host: usize, group: GroupId, before: MemberView, after: MemberView) {
-        if after.is_leading && after.last > before.last {
+        // A host that died before the idle hours would be back at once, and run through them.
+        if after.is_leading && after.last > before.last && self.world.now_us >= self.idle_until_us {
             self.cut_off_in(group, host);
             self.strike_split(group, host);
         }
