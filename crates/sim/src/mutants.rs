@@ -78,7 +78,7 @@ impl Bug {
                 judge(mutant, seed)
             }
             // Only in those runs do the members have these features.
-            Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted) => {
+            Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted | Mutant::ChildLacksVoter) => {
                 run(consistent::split::SEEDS_FROM + seed, 0).violation
             }
             Self::Consistent(mutant) => {

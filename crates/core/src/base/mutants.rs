@@ -275,6 +275,8 @@ pub enum Mutant {
     DigestOfNameAlone,
     /// A call without an answer is routed anew when the map changes.
     RepeatRerouted,
+    /// The new group of a split is founded without a replica that is down.
+    ChildLacksVoter,
     /// A member serves pages of records that it lacks.
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
@@ -460,6 +462,7 @@ impl Mutant {
         Self::LatePageTaken,
         Self::DigestOfNameAlone,
         Self::RepeatRerouted,
+        Self::ChildLacksVoter,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,

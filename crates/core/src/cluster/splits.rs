@@ -67,6 +67,20 @@ impl Cluster {
         children.filter_map(|(id, child)| Some((self.parent_of(child)?, id, child.slots.first)))
     }
 
+    /// False while the bucket has as many splits under way as it may. They can wait for long, if a node is down.
+    #[must_use]
+    pub(crate) fn has_room_for_split(&self, bucket: BucketId) -> bool {
+        self.groups_of(bucket).filter(|(_, group)| !group.is_serving).count() < SPLITS_MAX
+    }
+
+    /// True for the child of a split that is under way, unless the bucket is empty and awaits a restore.
+    #[must_use]
+    pub(crate) fn takes_over_keys(&self, group: GroupId) -> bool {
+        let child = self.slot_group(group).filter(|group| !group.is_serving);
+        let bucket = child.and_then(|child| self.buckets.get(&child.bucket));
+        bucket.is_some_and(|(bucket, _)| !bucket.is_hidden)
+    }
+
     /// Seeds the hash of a split bucket's keys.
     #[must_use]
     pub(crate) fn salt_of(&self, bucket: BucketId) -> u64 {
@@ -128,11 +142,11 @@ impl Cluster {
 
     fn add_child(&mut self, group: GroupId, first: u16) -> Result<(), Refusal> {
         let parent = *self.slot_group(group).ok_or(Refusal::Unknown)?;
-        let children = Vec::from_iter(self.groups_of(parent.bucket).filter(|(_, child)| !child.is_serving));
-        let is_busy = children.iter().any(|(_, child)| parent.slots.covers(child.slots));
+        let is_busy =
+            (self.groups_of(parent.bucket)).any(|(_, child)| !child.is_serving && parent.slots.covers(child.slots));
         if first <= parent.slots.first || parent.slots.end <= first || self.slot_groups.len() >= GROUPS_MAX.into() {
             return Err(Refusal::Unsound);
-        } else if is_busy || children.len() >= SPLITS_MAX {
+        } else if is_busy || !self.has_room_for_split(parent.bucket) {
             return Err(Refusal::Stale);
         }
         let child = SlotGroup {

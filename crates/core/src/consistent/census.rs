@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::id::{GroupId, NodeId};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::{self, Part, Replicas};
 use crate::consistent::calls::Leader;
@@ -100,6 +101,8 @@ impl Census {
     }
 
     /// The command that founds the group, once the replicas have member ids: all of them, or a majority if `is_late`.
+    ///
+    /// The child of a split waits for all. Its keys can bear the loss of a node now, and with two voters could not.
     pub(crate) fn founding(&self, group: GroupId, is_late: bool, site: &Site) -> Option<cluster::Command> {
         let mut replicas = part_of(group, site)?.replicas.clone();
         replicas.retain(|node| *node == site.id || site.peers.is_known(*node));
@@ -107,7 +110,8 @@ impl Census {
             .iter()
             .filter_map(|node| self.fresh(*node, site.now.time)?.member_id)
             .collect();
-        let needed = if is_late {
+        let takes_keys = site.routing.ring().cluster().takes_over_keys(group) && !active(Mutant::ChildLacksVoter);
+        let needed = if is_late && !takes_keys {
             replicas.len() / 2 + 1
         } else {
             replicas.len().max(1)

@@ -124,7 +124,9 @@ impl Groups {
         let nodes = cluster.members().filter(|(_, member)| member.may_hold()).count();
         let has_few = cluster.groups_of(bucket).count() < GROUPS_PER_NODE * nodes;
         let is_restored = site.catalog.bucket(bucket).is_some_and(|bucket| bucket.is_hidden);
-        if (bytes > bytes_max || has_few) && !is_restored && !self.routines.is_doing(&Chore::Measure(id)) {
+        // Measuring reads all its records, which is in vain if the cluster would refuse the split.
+        let may_split = !is_restored && cluster.has_room_for_split(bucket);
+        if (bytes > bytes_max || has_few) && may_split && !self.routines.is_doing(&Chore::Measure(id)) {
             self.splits.measured.insert(id, (now, bytes));
             self.begin_chore(Chore::Measure(id), bucket, site, |map, moment| {
                 Routine::measure(map, moment, id.0)

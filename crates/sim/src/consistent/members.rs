@@ -158,6 +158,21 @@ impl Members {
         }
         self.committed_us = world.now_us;
         self.commit(entry);
+        if index == 1 { self.check_founders(world) } else { Ok(()) }
+    }
+
+    /// A split gives keys only to a group that can bear a loss. A bucket's first group has none to lose.
+    fn check_founders(&self, world: &World) -> Result<(), Violation> {
+        let mapped = world.ring.cluster().slot_group(self.group());
+        let is_child = mapped.is_some_and(|group| group.slots.first > 0);
+        let has_enough_nodes =
+            world.setup.keeps_three_voters() && !(0..world.hosts.len()).any(|host| world.is_removed(host));
+        if is_child && has_enough_nodes && self.voters.1.len() < 3 {
+            return Violation::new(
+                "voters",
+                format!("{:?} of a split begins with {:?} alone", self.group(), self.voters.1),
+            );
+        }
         Ok(())
     }
 

@@ -66,7 +66,20 @@ impl BucketGroupView {
 
 fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (GroupState, String) {
     let names = |nodes: &[NodeId]| names_of(cluster, nodes).join(", ");
-    if group.is_filling && missing.is_empty() {
+    let away = names(&Vec::from_iter(
+        missing.iter().copied().filter(|node| !cluster.was_removed(*node)),
+    ));
+    if group.is_filling && !group.is_founded {
+        let words = if away.is_empty() {
+            format!(
+                "a split will copy these slots to {}, once all are in service",
+                names(&group.replicas)
+            )
+        } else {
+            format!("a split of these slots waits for {away}. Start what is down, or replace it")
+        };
+        return (GroupState::Changing, words);
+    } else if group.is_filling && missing.is_empty() {
         let state = if group.leader.is_some() {
             ""
         } else {
@@ -80,9 +93,6 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
             format!("its first request founds a group on {}", names(&group.replicas)),
         );
     }
-    let away = names(&Vec::from_iter(
-        missing.iter().copied().filter(|node| !cluster.was_removed(*node)),
-    ));
     let has_majority = missing.len() * 2 < group.electorate().len();
     let Some(leader) = group.leader.filter(|_| has_majority) else {
         let words = if away.is_empty() {

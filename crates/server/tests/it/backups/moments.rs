@@ -61,6 +61,20 @@ fn so_it_does_while_the_bucket_is_split() {
     assert_eq!(run(&cluster, "bucket show bank2")["groups"], 4);
 }
 
+#[test]
+fn a_split_bucket_is_restored_while_a_node_is_down() {
+    let target = Target::new();
+    let mut cluster = target.cluster(3, "");
+    cluster.split_strong(2);
+    cluster[0].database(1).insist(&[b"MSET", b"a", b"1", b"b", b"2"]);
+    run(&cluster, "backup now");
+    cluster[2].kill();
+    run(&cluster, "restore latest --bucket strong --as copy --yes");
+    let mut redis = cluster[0].database(1);
+    redis.call("TORC.USE copy");
+    assert_eq!(redis.call("EXISTS a b"), Reply::Integer(2));
+}
+
 /// Restores two backups, and a moment between them.
 fn move_money_and_restore(cluster: &Cluster) {
     let mut redis = cluster[1].database(1);

@@ -107,6 +107,59 @@ fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
     }
 }
 
+/// Without that node the new group would have two voters, and the loss of either would need a rescue.
+#[test]
+fn a_split_waits_for_a_replica_that_is_down() {
+    let mut cluster = start(3, 1, "");
+    let mut redis = cluster[0].database(1);
+    redis.insist(&Vec::from_iter(
+        format!("MSET{}", accounts(" 100")).split(' ').map(str::as_bytes),
+    ));
+    cluster.roles("strong");
+    cluster[2].kill();
+    eventually("the split is ordered", SOON, || {
+        torc(&cluster, &["bucket", "set", "strong", "--groups", "2"])
+            .status
+            .success()
+    });
+    let waited = torc(&cluster, &["cluster", "wait", "--timeout", "5"]);
+    let status = run(&cluster, "cluster status");
+    assert!(
+        status.contains("a split of these slots waits for n3"),
+        "{status}{waited:?}"
+    );
+    eventually("the old group serves", SOON, || {
+        total(&mut redis) == Some(100 * ACCOUNTS as i64)
+    });
+
+    cluster[2].start();
+    cluster.await_groups(|count| count == 2);
+    cluster[1].kill();
+    eventually("both groups serve", SOON, || {
+        total(&mut redis) == Some(100 * ACCOUNTS as i64)
+    });
+}
+
+/// A group that has read all its records asks for its split. The ring's epoch is an index in the log of such requests.
+#[test]
+fn no_group_is_measured_again_and_again_while_splits_wait() {
+    let mut cluster = start(3, 8, "group_bytes_max = \"1MiB\"");
+    cluster[2].kill();
+    let mut redis = cluster[0].database(1);
+    for key in 0..200 {
+        redis.insist(&[b"SET", format!("k{key}").as_bytes(), &vec![b'v'; 80_000]]);
+    }
+    eventually("four splits are ordered", SOON, || cluster[0].groups().len() == 12);
+    let epoch_after = |line| {
+        run(&cluster, line);
+        cluster[0].json("/v1/cluster")["ring_epoch"].as_u64().expect("a number")
+    };
+    let before = epoch_after("bucket create before");
+    std::thread::sleep(Duration::from_secs(5));
+    let entries = epoch_after("bucket create after") - before;
+    assert!(entries < 6, "{entries} entries");
+}
+
 #[test]
 fn every_lost_group_is_rescued_and_tokens_rise() {
     let mut cluster = start(3, 4, "");
