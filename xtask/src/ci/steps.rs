@@ -84,15 +84,21 @@ pub const PLAN: &[Round] = &[
                 step("dist", &[], crate::dist::step),
                 step("failing-calls", &[], failing_calls),
                 step("judge", &[], judge),
-                step("upgrade", &[], upgrade),
-                step("chaos", &[], |root| chaos(root, "")),
-                step("secured-chaos", &[], |root| chaos(root, "--secured ")),
-                step("hosts", &[], crate::hosts::step),
                 step("redis-suite", &[], redis_suite),
             ],
             // The other lane mostly waits.
             &[step("search", &[], search), step("mutants", &[], mutants)],
         ],
+        is_long: true,
+    },
+    // Each of these ends every process that is left after it, so nothing can run beside them.
+    Round {
+        lanes: &[&[
+            step("upgrade", &[], upgrade),
+            step("chaos", &[], |root| chaos(root, "")),
+            step("secured-chaos", &[], |root| chaos(root, "--secured ")),
+            step("hosts", &[], crate::hosts::step),
+        ]],
         is_long: true,
     },
 ];
