@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 
 use torc_core::base::id::GroupId;
-use torc_core::consistent::records;
+use torc_core::consistent::{Rescue, records};
 use torc_core::protocol::effect::Input;
-use torc_core::raft::Content;
+use torc_core::raft::{Content, Entry};
 use torc_txn::groups::slots_in;
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 use torc_txn::{Head, Name};
@@ -42,20 +42,16 @@ struct Remains {
     was_unfounded: bool,
     /// Each replica's group, a list in its slots, and the length of that.
     lengths: Vec<(GroupId, u8, usize)>,
-    /// The last entry that each rescued group has kept.
-    kept: BTreeMap<GroupId, u64>,
+    /// The log that each rescued group has kept.
+    kept: BTreeMap<GroupId, Vec<Entry>>,
 }
 
 impl Remains {
     /// Where a group's slots ended, by the entries that it has kept.
     fn end_of(&self, members: &Members) -> u16 {
-        let (kept, mut end) = (
-            self.kept
-                .get(&members.group())
-                .map_or(usize::MAX, |last| *last as usize),
-            SLOTS,
-        );
-        for (entry, _) in members.log.iter().take(kept) {
+        let committed = Vec::from_iter(members.log.iter().map(|(entry, _)| entry.clone()));
+        let mut end = SLOTS;
+        for entry in self.kept.get(&members.group()).unwrap_or(&committed) {
             let Content::Data(data) = &entry.content else { continue };
             _ = records::read_entry(data, |name, record| {
                 let slots = record.and_then(|record| slots_in(name, &record));
@@ -140,13 +136,25 @@ impl Run<Clients> {
         for group in views(host, &self.world).into_iter().filter(|_| are_removed) {
             let node = self.world.hosts[host].node.as_ref();
             if let Some(Ok(rescue)) = node.map(|node| node.bucket_rescue(group.id)) {
-                remains.kept.entry(group.id).or_insert(rescue.last);
+                remains
+                    .kept
+                    .entry(group.id)
+                    .or_insert_with(|| self.log_of(group.id, &rescue));
                 // An empty replica is mended by another split.
                 remains.lacks_records |= !rescue.is_caught_up && rescue.last > 0;
                 self.world.step(host, Input::Propose(Box::new(rescue.command)));
             }
         }
         self.go_on_for(CENSUS_US)
+    }
+
+    /// The survivor's log. Its last entries may never have been committed, and the rescue commits them.
+    fn log_of(&self, group: GroupId, rescue: &Rescue) -> Vec<Entry> {
+        let disk = &self.world.hosts[self.world.index_of(rescue.survivor)].disk;
+        let members = self.groups().find(|members| members.group() == group);
+        let committed = |index: u64| Some(members?.log.get(index as usize - 1)?.0.clone());
+        let own = |index| disk.asked_entry(group, index).and_then(Entry::from_bytes);
+        Vec::from_iter((1..=rescue.last).filter_map(|index| own(index).or_else(|| committed(index))))
     }
 
     fn judge_rescued(&mut self, remains: &Remains) -> Result<(), Violation> {
