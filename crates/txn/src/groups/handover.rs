@@ -243,16 +243,18 @@ pub(super) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     let state = &mut *tx.state();
     for (name, _) in page.records.into_iter().filter(|_| !active(Mutant::OldCopyKept)) {
         if names::home_of(&name) != Home::Group {
+            // After a rescue the child may serve whatever this page leaves, so the count must be right for that.
+            state.root.keys = state.root.keys.saturating_sub(names::is_head(&name).into());
             state.draft.write(name, None);
         }
     }
-    (state.root.keys, state.root.bytes) = (0, None);
+    state.root.bytes = None;
     state.group().stored.attempt = attempt;
     state.save_group();
     match page.next.or(after) {
         Some(next) => Reply::More(next),
         None => {
-            state.root.bytes = Some(0);
+            (state.root.keys, state.root.bytes) = (0, Some(0));
             Reply::Done
         }
     }
@@ -278,7 +280,7 @@ pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
     if !tx.state().awaits_slots() {
         return Ok(Reply::Done);
     }
-    // The child has the records of this attempt, unless a rescue has lost some. There are no others then.
+    // The child has the records of this attempt, unless a rescue has lost some. There are no better ones then.
     let parent = Root::decode(&handover.root).expect("it was checked");
     if let Some(floor) = handover.feed_floor {
         tx.open_topic(Topic::BUCKET, floor).await?;
@@ -328,4 +330,35 @@ pub(super) fn take_mapped_slots(state: &mut State) -> Reply {
         state.draft.wakes_all = true;
     }
     Reply::Done
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::groups::fuzzing::{group, reply_to};
+    use crate::groups::requests::Request;
+
+    /// A rescue can end the child's log after any page.
+    #[test]
+    fn a_child_that_is_half_cleared_counts_the_keys_that_are_left() {
+        let mut child = group(SlotRange::default());
+        let mut ask = |request: Request| reply_to(&request.job(), &mut child).expect("it is answered");
+        let take = |attempt, writes| {
+            let piece = Piece {
+                writes,
+                ..Piece::default()
+            };
+            Request::Take { attempt, piece }
+        };
+        let head = (Name::copy_from_slice(&names::head(1, 0, b"a")), Some("head".into()));
+        assert_eq!(ask(take(0, vec![head])), Reply::Keys(1));
+
+        let (attempt, mut from) = (1, Name::new());
+        // The heads are on the last page.
+        while let Reply::More(next) = ask(Request::Clear { attempt, from }) {
+            assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(1));
+            from = next;
+        }
+        assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(0));
+    }
 }
