@@ -12,6 +12,11 @@ fn accounts(after: &str) -> String {
     (0..ACCOUNTS).map(|number| format!(" a{number}{after}")).collect()
 }
 
+fn open_accounts(redis: &mut Resp) {
+    let opening = format!("MSET{}", accounts(" 100"));
+    redis.insist(&Vec::from_iter(opening.split(' ').map(str::as_bytes)));
+}
+
 /// `None` if the node has gone, or the read has failed.
 fn total(redis: &mut Resp) -> Option<i64> {
     let line = format!("MGET{}", accounts(""));
@@ -49,9 +54,7 @@ impl Drop for Ending<'_> {
 fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
     let cluster = start(3, 1, "group_bytes_max = \"4MiB\"");
     let [mut redis, mut scanner] = [0, 1].map(|at| cluster[at].database(1));
-    redis.insist(&Vec::from_iter(
-        format!("MSET{}", accounts(" 100")).split(' ').map(str::as_bytes),
-    ));
+    open_accounts(&mut redis);
     let (moved, is_over, value, mut filled) = (AtomicU64::new(0), AtomicBool::new(false), "v".repeat(10_000), 0);
     let mut fill = |count: usize| {
         for key in filled..filled + count {
@@ -82,8 +85,7 @@ fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
 #[test]
 fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
     let mut cluster = start(3, 4, "");
-    let opening = format!("MSET{}", accounts(" 100"));
-    (cluster[0].database(1)).insist(&Vec::from_iter(opening.split(' ').map(str::as_bytes)));
+    open_accounts(&mut cluster[0].database(1));
     for victim in 0..3 {
         let (moved, is_over) = (&AtomicU64::new(0), &AtomicBool::new(false));
         std::thread::scope(|scope| {
@@ -112,9 +114,7 @@ fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
 fn a_split_waits_for_a_replica_that_is_down() {
     let mut cluster = start(3, 1, "");
     let mut redis = cluster[0].database(1);
-    redis.insist(&Vec::from_iter(
-        format!("MSET{}", accounts(" 100")).split(' ').map(str::as_bytes),
-    ));
+    open_accounts(&mut redis);
     cluster.roles("strong");
     cluster[2].kill();
     eventually("the split is ordered", SOON, || {
@@ -164,9 +164,7 @@ fn no_group_is_measured_again_and_again_while_splits_wait() {
 fn every_lost_group_is_rescued_and_tokens_rise() {
     let mut cluster = start(3, 4, "");
     let mut redis = cluster[0].database(1);
-    redis.insist(&Vec::from_iter(
-        format!("MSET{}", accounts(" 100")).split(' ').map(str::as_bytes),
-    ));
+    open_accounts(&mut redis);
     let token = |redis: &mut Resp| {
         redis
             .call("TORC.REVISION a1")
