@@ -8,8 +8,8 @@ use anyhow::Context;
 use super::steps::STEP_TIME_MAX;
 use crate::children;
 
-/// Release 0.2.0.
-pub const COMMIT: &str = "2c5bbb2e5f820ddcb369244977655de72bc2e6c4";
+/// Release 0.3.0.
+pub const COMMIT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
 
 /// Builds it as the tests are built, once, and says where the program is.
 pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
