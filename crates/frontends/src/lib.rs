@@ -2,7 +2,9 @@
 
 #![warn(unreachable_pub)]
 pub mod dynamodb;
+pub mod findings;
 pub mod http;
+pub mod requests;
 pub mod resp;
 
 /// The error message for a long reply that exceeds the memory budget.

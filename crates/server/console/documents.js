@@ -64,6 +64,17 @@
  * @property {{skew_ms: number}} clock
  * @property {{bucket: string, key: string, requests: number}[]} hot_keys
  * @property {string[]} warnings
+ * @property {Finding[]} [findings]
+ */
+
+/**
+ * @typedef {object} Finding
+ * @property {string} name
+ * @property {string} severity
+ * @property {string} cause
+ * @property {string} remedy
+ * @property {string} manual
+ * @property {Record<string, string>} [subject]
  */
 
 /** @typedef {{at: number, requests: number, failed: number, unknown: number, latency: number[]}} Sample */

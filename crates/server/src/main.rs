@@ -1,6 +1,7 @@
 //! The `torc` program.
 
 mod archive;
+mod checkup;
 mod cli;
 mod config;
 mod console;
@@ -36,6 +37,7 @@ enum Task {
     Dev(dev::DevArgs),
     Serve(serve::ServeArgs),
     Setup(setup::SetupArgs),
+    Doctor(cli::doctor::DoctorArgs),
     #[cfg(target_os = "linux")]
     #[command(mut_arg("svg", as_path), mut_arg("fsync_dir", as_path))]
     Bench(torc_bench::BenchArgs),
@@ -98,6 +100,7 @@ fn main() -> ExitCode {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
         Task::Setup(args) => setup::run(&args, &matches, common.json),
+        Task::Doctor(args) => cli::doctor::run(&args, &common),
         #[cfg(target_os = "linux")]
         Task::Bench(args) => cli::bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::config::{Config, Layers, Problem, Problems, RedisMode, home, ignored_variables, list};
-use crate::{logging, shell};
+use crate::{archive, checkup, logging, shell};
 
 /// When the data directory is set aside, so that its replicas are rebuilt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -156,6 +156,7 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
             Ok(config) => {
                 warnings.extend(config.tilde_warning().into_iter().chain(config.directory_warning()));
                 warnings.extend(shell::Files::warnings(&config));
+                warnings.extend(archive::why_unusable(&config.backup).map(|why| checkup::backup_unusable(why).cause));
                 let files = shell::Files::read(&config, &shell::PeerTrust::default())
                     .errors
                     .into_iter();

@@ -96,6 +96,17 @@ pub fn is_about_one_node(target: &str) -> bool {
     operation.is_some_and(|operation| operation.parameters.contains(&Parameter::Node)) && !names_node(query)
 }
 
+/// True if a request reads or writes keys, locks or items.
+#[must_use]
+pub fn is_about_data(method: &Method, path: &str) -> bool {
+    let endpoint = find(path).and_then(|(resource, ..)| Some(resource.operation(method)?.endpoint));
+    endpoint.is_some_and(|endpoint| match endpoint {
+        Endpoint::Batch | Endpoint::DynamoDb | Endpoint::ImportRecord => true,
+        Endpoint::ShowBucket => false,
+        _ => matches!(need(endpoint, "", "", &Rights::Open), Need::Read(_) | Need::Write(_)),
+    })
+}
+
 fn names_node(query: &str) -> bool {
     query.split('&').any(|pair| pair.starts_with("node"))
 }
@@ -133,6 +144,8 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {
             Need::Admin
         }
+        // It writes to the target of backups.
+        E::Checkup => Need::Admin,
         E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,
         E::Rotate | E::PlanSecure | E::Secure => Need::Security,

@@ -34,7 +34,7 @@ pub mod watch;
 #[cfg(test)]
 mod tests;
 
-pub use access::{Admitted, Credentials, admit, credentials, is_about_one_node};
+pub use access::{Admitted, Credentials, admit, credentials, is_about_data, is_about_one_node};
 pub use api::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
     FaultSet, FsyncFault, GroupView, HintsForView, HintsView, HotKey, MovesView, PaceView, PeerQueue, PlanView,

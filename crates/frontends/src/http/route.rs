@@ -82,6 +82,8 @@ pub enum NodeRequest {
     Stats(usize),
     /// `SlowView`.
     Slow,
+    /// `CheckupView`.
+    Checkup,
     /// `HttpReply::healthy`.
     Healthz,
     /// `HttpReply::readiness`.
@@ -362,6 +364,7 @@ fn dispatch(
         Endpoint::Status => Route::Node(NodeRequest::Status),
         Endpoint::Stats => Route::Node(NodeRequest::Stats(query.samples.unwrap_or(SAMPLES_MAX))),
         Endpoint::Slow => Route::Node(NodeRequest::Slow),
+        Endpoint::Checkup => Route::Node(NodeRequest::Checkup),
         Endpoint::ShowPace(work) => Route::Node(NodeRequest::ShowPace(work)),
         Endpoint::SetPace(work) => Route::Node(NodeRequest::SetPace(work, parse_pace(&request.body)?)),
         Endpoint::ShowFaults => Route::Node(NodeRequest::ShowFaults),

@@ -29,15 +29,15 @@ use crate::resp::call::Plan;
 use crate::resp::channels::Channels;
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
-use crate::resp::memcached::{Framer, write_error};
+use crate::resp::memcached::Framer;
 use crate::resp::parser::Parser;
-use crate::resp::refused::Refused;
 use crate::resp::reply_size::ReplySize;
 use crate::resp::session::Session;
 use crate::resp::shared::Shared;
 use crate::resp::slots::{Order, ReplyLength, Slot, Slots, State};
 use crate::resp::writer::{Protocol, Writer};
 use backlog::{Backlog, Step};
+pub(crate) use counting::DoneRequests;
 use jobs::Gathered;
 use overflow::Overflow;
 
@@ -211,7 +211,7 @@ impl Connection {
             .mailbox
             .is_blocked
             .store(self.is_blocked() && self.unblocked.is_none(), Ordering::Relaxed);
-        self.session.tally.flush(&self.session.shared.statistics);
+        self.session.flush_counts();
     }
 
     /// Does what a handler decided.
@@ -451,14 +451,6 @@ impl Connection {
         let slot = self.slots.slot(index);
         if let State::Waiting(Some(command)) = std::mem::replace(&mut slot.state, State::Running) {
             host.submit(ticket, *command);
-        }
-    }
-
-    fn refuse(&mut self, refused: &Refused) {
-        self.session.shared.statistics.note_error(refused.0.as_bytes());
-        match self.framer {
-            Some(_) => self.answer(|writer| write_error(writer.out, &refused.0)),
-            None => self.answer(|writer| writer.error(&refused.0)),
         }
     }
 

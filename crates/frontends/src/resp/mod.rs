@@ -45,3 +45,6 @@ pub use scope::Scope;
 pub use shared::Shared;
 pub use statistics::Total;
 pub use tracking::Source;
+
+#[cfg(test)]
+pub(crate) use refused::of_failure;

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::resp::access;
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::channels::{Channels, Subscriber};
+use crate::resp::connection::DoneRequests;
 use crate::resp::host::Host;
 use crate::resp::mailbox::Mailbox;
 use crate::resp::refused::Refused;
@@ -58,6 +59,7 @@ pub(crate) struct Session {
     pub shared: Arc<Shared>,
     pub mailbox: Arc<Mailbox>,
     pub tally: Tally,
+    pub done: DoneRequests,
     /// CLIENT TRACKING.
     pub tracking: Option<Box<Tracking>>,
     /// Its subscriptions, if it has any.
@@ -232,6 +234,7 @@ impl Session {
             mailbox: shared.mailboxes.open(id),
             shared,
             tally: Tally::default(),
+            done: DoneRequests::default(),
             tracking: None,
             subscriber: None,
             steps: 0,
@@ -245,7 +248,7 @@ impl Session {
 
     /// As if just connected (RESET).
     pub(crate) fn reset(&mut self) {
-        self.tally.flush(&self.shared.statistics);
+        self.flush_counts();
         let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.shared));
         *self = Self {
             steps: self.steps,

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::requests::RequestCounts;
 use crate::resp::channels::Channels;
 use crate::resp::mailbox::Mailboxes;
 use crate::resp::statistics::Statistics;
@@ -12,6 +13,8 @@ pub struct Shared {
     pub channels: Arc<Channels>,
     pub mailboxes: Mailboxes,
     pub statistics: Statistics,
+    /// The other protocols count here too.
+    pub requests: RequestCounts,
     pub tracker: Tracker,
 }
 
@@ -22,6 +25,7 @@ impl Shared {
             channels,
             mailboxes: Mailboxes::default(),
             statistics: Statistics::default(),
+            requests: RequestCounts::default(),
             tracker: Tracker::default(),
         }
     }

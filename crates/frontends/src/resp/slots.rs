@@ -8,6 +8,7 @@ use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::model::command::Command;
 
+use crate::requests::Operation;
 use crate::resp::answer::Answer;
 use crate::resp::table::CommandSpec;
 use crate::resp::writer::Protocol;
@@ -40,6 +41,10 @@ pub(crate) struct Begun {
     /// Its first argument.
     pub key: Bytes,
     pub words: usize,
+    /// What it counts as among the node's requests, if it does.
+    pub operation: Option<Operation>,
+    /// How many later commands run together with it.
+    pub joined: usize,
 }
 
 /// How long a reply may be.

@@ -1,6 +1,9 @@
 // Backups: the last good one, the job that runs, and those at the target.
 
+import { cluster, membersOf } from "../data/cluster.js";
+import { findingsOf } from "../data/health.js";
 import { h } from "../dom.js";
+import { findingList } from "../parts/findings.js";
 import { table } from "../parts/table.js";
 import { badge, card, commands, facts, heading, loaded, meter, muted, nodeLink, notice } from "../parts/widgets.js";
 import { ONCE, poll, refresh } from "../poll.js";
@@ -19,12 +22,19 @@ export function backups() {
     "div.stack",
     {},
     heading("Backups", "The nodes write them in parallel, and verify each."),
+    troubles(),
     loaded(status, (data) =>
       data.target === null
         ? notice("warn", "This node has no target for backups. Set backup.to at every node.")
         : [summary(data), jobs(data.jobs), stored(data.jobs), howTo()],
     ),
   );
+}
+
+function troubles() {
+  const { data } = cluster();
+  const findings = (data ? findingsOf(membersOf(data)) : []).filter(({ name }) => name.startsWith("backup_"));
+  return findings.length > 0 && card("Findings", null, findingList(findings));
 }
 
 /** @param {BackupStatus} status */

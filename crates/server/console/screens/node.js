@@ -1,8 +1,10 @@
-// One member: its warnings, requests, storage, background work and peers.
+// One member: its findings, requests, storage, background work and peers.
 
 import { cluster, conditionOf, statusOf } from "../data/cluster.js";
+import { findingsIn } from "../data/health.js";
 import { statsOf } from "../data/history.js";
 import { h } from "../dom.js";
+import { findingList } from "../parts/findings.js";
 import { table } from "../parts/table.js";
 import { trafficPanel } from "../parts/traffic.js";
 import { badge, card, commands, empty, facts, heading, loaded, meter, nodeLink, notice } from "../parts/widgets.js";
@@ -18,15 +20,12 @@ export function node(name) {
     const back = h("a", { href: href("nodes") }, "All nodes");
     if (member === undefined) return [heading("Nodes", "", back), empty("No member has this name. It may have left.")];
     const [{ level, word }, status] = [conditionOf(member), statusOf(member)];
+    const findings = findingsIn(status?.data ?? null);
     return [
       heading([name, " ", badge(level, word)], about(member, data), back),
       status === null &&
         notice("warn", `${name} is ${word}, so it is not asked. The charts show what was fetched before.`),
-      h(
-        "div.stack",
-        {},
-        status?.data?.warnings.slice(0, 20).map((text) => notice("warn", text)),
-      ),
+      findings.length > 0 && card("Findings", null, findingList(findings)),
       trafficPanel([member]),
       status && loaded(status, (data) => [h("div.columns", {}, serving(data), background(data)), peers(data)]),
       card(

@@ -3,16 +3,16 @@
 import { bucketList, cluster, conditionOf, membersOf, partitionsOf, usualBucket } from "../data/cluster.js";
 import { health } from "../data/health.js";
 import { h } from "../dom.js";
-import { paged, table } from "../parts/table.js";
+import { findingList } from "../parts/findings.js";
+import { table } from "../parts/table.js";
 import { trafficPanel } from "../parts/traffic.js";
 import { wheel } from "../parts/wheel.js";
-import { card, command, heading, loaded } from "../parts/widgets.js";
+import { card, heading, loaded } from "../parts/widgets.js";
 import { href } from "../place.js";
 import { isOld } from "../poll.js";
 import { plural, size } from "../text.js";
 import { MEMBER_COLUMNS } from "./nodes.js";
 
-/** @import { Finding } from "../data/health.js" */
 /** @import { Cluster } from "../documents.js" */
 
 export function overview() {
@@ -35,7 +35,6 @@ function verdict(data) {
   const nodes = membersOf(data);
   const up = nodes.filter((member) => !conditionOf(member).isDown).length;
   const bytes = nodes.reduce((total, member) => total + (member.bytes ?? 0), 0);
-  const { shown, pager } = paged("findings", found.findings, 5);
   return h(
     `section.verdict.${level}`,
     {},
@@ -45,14 +44,8 @@ function verdict(data) {
       h("h2", { role: "status" }, verdict),
       h("p", {}, `${up} of ${plural(nodes.length, "node")} up · ${size(bytes)} stored · ring ${data.state}`),
     ),
-    shown.length > 0 && h("ul.findings", {}, shown.map(finding)),
-    pager,
+    findingList(found.findings),
   );
-}
-
-/** @param {Finding} found */
-function finding({ level, text, advice, command: line }) {
-  return h(`li.${level}`, {}, h("strong", {}, text), advice && h("p.muted", {}, advice), line && command(line));
 }
 
 /** @param {Cluster} data */

@@ -48,6 +48,16 @@ pub fn open(config: &BackupConfig, patience: Duration) -> Result<Archive> {
     Archive::open(&target, keys, patience)
 }
 
+/// Why the settings can't be used, as far as this machine's files tell. It may block.
+pub fn why_unusable(config: &BackupConfig) -> Option<String> {
+    let opened = (!config.to.is_empty()).then(|| open(config, REQUEST_PATIENCE))?;
+    opened.err().map(|error| error.to_string())
+}
+
+pub async fn probe(config: &BackupConfig) -> Result<()> {
+    open(config, REQUEST_PATIENCE)?.list().await.map(drop)
+}
+
 /// Equal at nodes that have the same target and key.
 ///
 /// # Errors

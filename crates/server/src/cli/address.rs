@@ -17,7 +17,7 @@ const SERVE: &str = "127.0.0.1:7002";
 /// The default HTTP address of the first node of `torc dev`.
 pub const DEV_ADDRESS: &str = "127.0.0.1:7012";
 /// Those of the node that `torc setup` makes.
-const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
+pub const INSTALLED_CONFIG: &str = "/etc/torc/torc.toml";
 const INSTALLED_SOCKET: &str = "/var/lib/torc/admin.sock";
 /// The timeout for probing whether a node is there.
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);

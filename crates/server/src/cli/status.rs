@@ -9,6 +9,7 @@ use torc_frontends::http::StatusView;
 
 use super::bucket::shown;
 use super::failure::Failure;
+use super::findings::Findings;
 use super::terminal::one_line;
 use super::{Session, print_line, typed};
 
@@ -45,15 +46,10 @@ pub fn run(args: &StatusArgs, session: &mut Session) -> Result<(), Failure> {
 }
 
 fn verdict(status: &StatusView) -> Vec<String> {
-    let mut lines = Vec::from_iter(status.warnings.iter().map(|warning| format!("  - {warning}")));
-    let verdict = if lines.is_empty() {
-        "is healthy."
-    } else {
-        "needs attention:"
-    };
-    lines.insert(0, format!("{} {verdict}", status.name));
-    lines.push(String::new());
-    lines
+    let mut findings = Findings::default();
+    findings.add_status(&status.name, Ok(status));
+    let heading = format!("{} {}", status.name, findings.verdict());
+    [vec![heading], findings.lines(false), vec![String::new()]].concat()
 }
 
 /// How the node stands, and the work that is under way.

@@ -57,6 +57,11 @@ impl Config {
 }
 
 impl BackupConfig {
+    /// The interval of the schedule; 0 if there is none.
+    pub fn every_ms(&self) -> u64 {
+        self.every_hours * 3_600_000
+    }
+
     /// The bucket and the prefix, if the target is in S3.
     pub fn s3(&self) -> Option<(&str, &str)> {
         let rest = self.to.strip_prefix("s3://")?;

@@ -20,6 +20,7 @@ const FILES: &[(&str, &[u8])] = files![
     "main.js" "api.js" "poll.js" "dom.js" "text.js" "place.js"
     "data/cluster.js" "data/history.js" "data/health.js" "data/record.js"
     "parts/widgets.js" "parts/table.js" "parts/chart.js" "parts/traffic.js" "parts/wheel.js" "parts/replicas.js"
+    "parts/findings.js"
     "screens/overview.js" "screens/ring.js" "screens/nodes.js" "screens/node.js" "screens/buckets.js"
     "screens/keys.js" "screens/key.js" "screens/items.js" "screens/activity.js" "screens/sign-in.js"
     "screens/backups.js"

@@ -10,6 +10,7 @@ use torc_core::base::id::NodeId;
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::Ring;
 use torc_core::model::seal::Seals;
+use torc_frontends::requests::RequestCounts;
 use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 
 use crate::config::Config;
@@ -124,6 +125,11 @@ impl Common {
             peers_wall_at_start: AtomicU64::new(0),
             stage: watch::Sender::new(Stage::Serving),
         }
+    }
+
+    /// The requests of all protocols, as their clients saw them end.
+    pub fn requests(&self) -> &RequestCounts {
+        &self.clients.shared.requests
     }
 
     /// The moment from which clients' times to live are counted: the node's clock, or its peers' if they are far from

@@ -7,6 +7,7 @@ mod allocator;
 mod budget;
 mod common;
 mod engine;
+mod health;
 #[cfg(target_os = "linux")]
 mod huge_pages;
 mod metrics;
@@ -59,7 +60,7 @@ use crate::serve::Rebuild;
 
 pub use crate::shell::net::http::respond;
 pub use crate::shell::peers::membership::Departure;
-pub use crate::shell::security::{Files, PeerTrust};
+pub use crate::shell::security::{Files, PeerTrust, exposures};
 
 /// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds'
 /// work.
@@ -76,6 +77,7 @@ struct Shell {
     common: Arc<Common>,
     engine: RefCell<Engine>,
     faults: RefCell<FaultSet>,
+    health: RefCell<health::Health>,
     history: RefCell<metrics::history::History>,
     scaling: RefCell<crate::shell::admin::scaling::Scaling>,
     /// If the node was alone at its start, and `join` names others.
@@ -198,6 +200,7 @@ fn assemble(
         common,
         engine: RefCell::new(engine),
         faults: RefCell::default(),
+        health: RefCell::default(),
         history: RefCell::default(),
         scaling: RefCell::default(),
         join_warning,
@@ -210,7 +213,7 @@ fn assemble(
 async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::Stop) -> anyhow::Result<ExitCode> {
     let Ports { peers, mut clients } = ports;
     let config = &shell.common.config;
-    let [dynamodb, memcached] = clients.open_later_ports(config, shell.common.ring().cluster());
+    let [dynamodb, memcached] = clients.open_later_ports(shell);
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
     tokio::task::spawn_local(crate::shell::net::presence::tell_peers(Rc::clone(shell)));
@@ -219,6 +222,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
     tokio::task::spawn_local(metrics::history::record(Rc::clone(shell)));
     crate::shell::admin::start(shell);
+    health::start(shell);
     let membership = Membership::start(shell, peers);
     let accepting = tokio::task::spawn_local(crate::shell::net::listeners::accept_clients(
         Rc::clone(shell),

@@ -10,11 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
-use torc_core::cluster::Cluster;
 
 use crate::config::{Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
-use crate::shell::neighbours;
 use crate::shell::stream::Stream;
+use crate::shell::{Shell, neighbours};
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 4_096;
@@ -93,7 +92,10 @@ impl Listeners {
 
     /// Opens the ports of DynamoDB and memcached too, and gives their addresses. Their being taken must not keep an
     /// upgraded node from serving. They come last, since only the cluster's state says which ports other members need.
-    pub fn open_later_ports(&mut self, config: &Config, cluster: &Cluster) -> [Option<String>; 2] {
+    pub(super) fn open_later_ports(&mut self, shell: &Shell) -> [Option<String>; 2] {
+        let (config, ring) = (&shell.common.config, shell.common.ring());
+        let closed_ports = &mut shell.health.borrow_mut().closed_ports;
+        closed_ports.clear();
         let dynamodb = "DynamoDB is not served; `dynamodb.enabled = false` ends this warning";
         let memcached = "memcached is not served; an empty `memcached.bucket` ends this warning";
         let ports = [
@@ -107,13 +109,16 @@ impl Listeners {
         ];
         ports.map(|(is_wanted, offset, protocol, warning)| {
             let address = is_wanted.then(|| config.address(offset))?;
-            let opened = match neighbours::owner_of(config.base_port + offset, config, cluster) {
+            let opened = match neighbours::owner_of(config.base_port + offset, config, ring.cluster()) {
                 Some(other) => Err(anyhow::anyhow!(
                     "{address} belongs to the node {other}; choose base ports that are 10 apart"
                 )),
                 None => bind(config, offset),
             };
-            let warn = |error: &anyhow::Error| tracing::warn!(why = format!("{error:#}"), "{warning}");
+            let warn = |error: &anyhow::Error| {
+                tracing::warn!(why = format!("{error:#}"), "{warning}");
+                closed_ports.push(format!("{warning} ({error:#})"));
+            };
             self.ports.push((opened.inspect_err(warn).ok()?, protocol));
             Some(address)
         })

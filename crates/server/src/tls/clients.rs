@@ -12,6 +12,8 @@ use torc_core::access::{Authority, Secret};
 use crate::tls::{authority_params, certified, date, leaf_params, provider};
 
 pub const DAY_SECONDS: u64 = 86_400;
+/// 2025-01-01, in seconds since 1970: no right clock shows an earlier day.
+const A_PAST_DAY: u64 = 1_735_689_600;
 const AUTHORITY_DAYS: u64 = 20 * 365 + 5;
 /// A node issues a new certificate every day.
 const CERTIFICATE_DAYS: u64 = 30;
@@ -23,9 +25,9 @@ const CERTIFICATE_DAYS: u64 = 30;
 pub fn new_authority(now: u64) -> anyhow::Result<Authority> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut params = authority_params("client", &key);
-    // From yesterday, for clients whose clocks are behind.
-    params.not_before = date(now.saturating_sub(DAY_SECONDS))?;
-    params.not_after = date(now + AUTHORITY_DAYS * DAY_SECONDS)?;
+    // An authority outlives the clock that dates it, which may be wrong in either direction.
+    params.not_before = date(A_PAST_DAY)?;
+    params.not_after = date(now.max(A_PAST_DAY) + AUTHORITY_DAYS * DAY_SECONDS)?;
     Ok(Authority {
         certificate: params.self_signed(&key)?.der().to_vec().into(),
         key: Secret::new(key.serialize_der()),
@@ -66,6 +68,15 @@ pub fn config(certificate: CertifiedKey) -> anyhow::Result<Arc<ServerConfig>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_authority_that_a_wrong_clock_has_dated_is_valid_today() {
+        let today = 1_800_000_000;
+        for then in [0, today + 400 * DAY_SECONDS] {
+            let authority = new_authority(then).expect("made");
+            assert_eq!(crate::tls::flaw(&authority.certificate[..].into(), today), None);
+        }
+    }
 
     #[test]
     fn a_certificate_lasts_thirty_days() {

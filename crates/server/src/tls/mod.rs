@@ -2,19 +2,17 @@
 
 pub mod clients;
 mod errors;
+mod inspection;
 pub mod peers;
 pub mod pem;
 pub mod token;
 
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, RootCertStore};
 
 pub use errors::{tls_error, why_client_failed, why_link_failed};
+pub use inspection::{Flaw, expiry, flaw, is_valid_for};
 
 /// The end of the year 9999, in seconds since 1970: the last moment that a certificate can name.
 const END_OF_TIME: u64 = 253_402_300_799;
@@ -30,24 +28,6 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// whose lowest byte may be 0x16; but its third byte is zero, since a hello is short.
 pub fn begins_handshake(first: [u8; 3]) -> bool {
     matches!(first, [0x16, 3, 1..=4])
-}
-
-/// When a certificate expires, in seconds since 1970; `None` if it can't be read.
-pub fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
-    // rustls shows a certificate's dates only in the error about them, which it raises before it looks for an issuer.
-    let verdict = rustls::client::verify_server_cert_signed_by_trust_anchor(
-        &ParsedCertificate::try_from(certificate).ok()?,
-        &RootCertStore::empty(),
-        &[],
-        UnixTime::since_unix_epoch(Duration::from_secs(END_OF_TIME + 1)),
-        provider().signature_verification_algorithms.all,
-    );
-    match verdict {
-        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-            Some(not_after.as_secs())
-        }
-        Ok(()) | Err(_) => None,
-    }
 }
 
 fn date(seconds: u64) -> anyhow::Result<time::OffsetDateTime> {

@@ -5,8 +5,10 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use torc_frontends::findings::table;
 
 use crate::harness::{Cluster, Settings, TORC, eventually, torc, torc_with};
+use crate::health::come;
 
 const COUNT: usize = 1_500;
 const CONSISTENT_COUNT: usize = 50;
@@ -298,6 +300,8 @@ fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost()
     eventually("the log names the way out", REPAIR_TIME_MAX, || {
         cluster[0].log().contains("--rebuild=salvage")
     });
+    come(&cluster[0], &[&table::DAMAGE_FOUND]).go_in_time(&cluster[0]);
+    let unrepaired = come(&cluster[0], &[&table::DAMAGE_UNREPAIRED]);
     // The second time there is nothing to do.
     for _ in 0..2 {
         cluster[0].stop();
@@ -319,6 +323,7 @@ fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost()
             }
         }
     }
+    unrepaired.go(&cluster[0]);
     assert!(torc(&cluster, &["export", "redis"]).status.success());
     cluster[0].ask("PUT", &target(lost[0]), &[], b"new").expect(204);
     assert!(files_with(&cluster[0].dir, "/damaged-1/records/tables/").len() >= 2);
@@ -416,8 +421,11 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
     assert_eq!(metric(&cluster, 1, "torc_discarded_files_total"), 0.0);
     let warnings = cluster[1].json("/v1/status")["warnings"].to_string();
     assert!(warnings.contains("failed with an I/O error"), "{warnings}");
+    come(&cluster[1], &[&table::DISK_ERRORS]).go_in_time(&cluster[1]);
+    let past = come(&cluster[1], &[&table::DISK_HAD_ERRORS]);
 
     let _failing = fail();
+    past.go(&cluster[1]);
     eventually("the table is replaced", REPAIR_TIME_MAX, || {
         let is_gone = tables.iter().all(|table| !table.exists());
         is_gone && metric(&cluster, 1, "torc_copied_bytes_total") > 0.0 && cluster[1].get("/readyz").status == 200

@@ -20,6 +20,7 @@ mod durability;
 mod dynamodb;
 mod exports;
 mod greedy;
+mod health;
 mod hints;
 mod hostile;
 mod http_manners;

@@ -5,6 +5,8 @@
 //! A restore fills *hidden* buckets, which have their later names, and which no request finds. One entry publishes them
 //! all. The end of the job drops those that are still hidden.
 
+mod schedule;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,6 +19,8 @@ use crate::base::packed::{Packed, enums, structs};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Refusal};
 use crate::model::bucket::{Bucket, Databases};
+
+pub use schedule::Schedule;
 
 /// These bounds keep a snapshot of the cluster state within one frame.
 pub const PLAN_BYTES_MAX: usize = 4 << 20;

@@ -73,4 +73,7 @@ pub struct FaultSet {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "reap_age_ms")]
     pub gc_grace_ms: Option<u32>,
+    /// Findings are judged as if so many more seconds had passed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_seconds: Option<u32>,
 }

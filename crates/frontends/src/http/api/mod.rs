@@ -10,6 +10,7 @@ mod buckets;
 mod changes;
 mod cluster;
 mod controls;
+mod health;
 mod security;
 mod status;
 mod words;
@@ -30,6 +31,7 @@ pub use cluster::{
 };
 pub(crate) use controls::FAULT_MS_MAX;
 pub use controls::{FaultSet, FsyncFault, PaceBody, PaceView};
+pub use health::{CheckupView, Finding, Severity};
 pub use security::{
     GrantChange, Lacking, NewKey, NewUser, NodeSecurity, Rotated, Rotation, SecretText, SecureMember, SecurePlan,
     SecureRequest, User, UserChanged, UserKey, Users,

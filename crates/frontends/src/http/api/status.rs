@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::http::api::words::words;
-use crate::http::api::{BucketGroupView, GroupView, MovesView};
+use crate::http::api::{BucketGroupView, Finding, GroupView, MovesView};
 
 /// `GET /v1/status`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -41,8 +41,11 @@ pub struct StatusView {
     pub scaling: Option<ScalingView>,
     /// The keys asked for most; empty where that is not measured.
     pub hot_keys: Vec<HotKey>,
-    /// What needs an operator's attention, in sentences.
+    /// The findings, in sentences.
     pub warnings: Vec<String>,
+    /// What needs an operator's attention, the most severe first.
+    #[serde(default)]
+    pub findings: Vec<Finding>,
 }
 
 /// The autoscaler.

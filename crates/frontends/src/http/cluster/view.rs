@@ -51,6 +51,20 @@ impl ClusterView {
     }
 }
 
+impl Blocked {
+    /// What holds a change of the members up; nothing if none is under way.
+    #[must_use]
+    pub fn of_change(node: &Node) -> Vec<Self> {
+        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let is_blocked = !cluster.waits(&survey).is_empty() || matches!(cluster.phase(), Phase::Blocked(_));
+        if is_blocked {
+            blocked(cluster, &survey)
+        } else {
+            Vec::new()
+        }
+    }
+}
+
 /// How many partitions each node has of the bucket with the most replicas.
 fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
     let mut counts = BTreeMap::new();

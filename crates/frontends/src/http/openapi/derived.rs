@@ -13,6 +13,7 @@ pub(super) fn all() -> Map<String, Value> {
     answers.subschema_for::<api::BackupStatus>();
     answers.subschema_for::<api::BackupsView>();
     answers.subschema_for::<api::BucketsView>();
+    answers.subschema_for::<api::CheckupView>();
     answers.subschema_for::<api::ClusterView>();
     answers.subschema_for::<api::NodeSecurity>();
     answers.subschema_for::<api::PaceView>();

@@ -1,4 +1,4 @@
-//! The route table's rows for what a node's clients have asked of it lately.
+//! The route table's rows for how a node has fared lately: its requests, and its machine.
 
 use http::Method;
 
@@ -28,5 +28,15 @@ pub(super) const SLOW: Resource = Resource {
         Endpoint::Slow,
         "This node's last slow requests.",
         &[ok("The newest first.", &[], Content::Json("Slow"))],
+    )],
+};
+
+pub(super) const CHECKUP: Resource = Resource {
+    prefix: "/v1/checkup",
+    tail: Tail::Nothing,
+    operations: &[show_of_node(
+        Endpoint::Checkup,
+        "Has this node check its files, its disk and the target of backups.",
+        &[ok("What it has found.", &[], Content::Json("Checkup"))],
     )],
 };

@@ -124,6 +124,8 @@ pub(crate) enum Endpoint {
     Stats,
     /// Its last slow requests.
     Slow,
+    /// Its check of its machine.
+    Checkup,
     /// The pace of a kind of background work.
     ShowPace(Work),
     /// Changes it.
@@ -198,6 +200,7 @@ impl Endpoint {
             Self::Status => "status",
             Self::Stats => "stats",
             Self::Slow => "slow",
+            Self::Checkup => "checkup",
             Self::ShowPace(Work::Hints) => "showHintsPace",
             Self::ShowPace(Work::AntiEntropy) => "showAntiEntropyPace",
             Self::ShowPace(Work::Scrub) => "showScrubPace",

@@ -347,6 +347,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
     cluster::PARTITIONS,
     activity::STATS,
     activity::SLOW,
+    activity::CHECKUP,
     backups::BACKUP,
     backups::LIST,
     backups::VERIFY,

@@ -7,27 +7,75 @@ use torc_core::base::id::BucketId;
 use torc_redis::{RedisJob, Reply};
 
 use super::Connection;
+use crate::requests::{Operation, Verdict};
 use crate::resp::access::Needs;
 use crate::resp::answer::{Purpose, Run};
 use crate::resp::args::Args;
+use crate::resp::call::Plan;
 use crate::resp::host::Host;
 use crate::resp::session::Session;
 use crate::resp::slots::{Begun, State};
-use crate::resp::statistics::{SlowCommand, Verdict};
-use crate::resp::table::{self, CommandSpec};
+use crate::resp::statistics::{ReplyKind, SlowCommand};
+use crate::resp::table::{self, CommandSpec, DATA, READ};
+
+/// A connection's last requests that were done, while they are of one operation. Threads would slow one another if each
+/// were added to the node's counts.
+#[derive(Debug, Default)]
+pub(crate) struct DoneRequests(Option<(Operation, u64)>);
+
+/// What a handled command counts as. `None` if it is not about data, or if its job or its transaction counts for it.
+#[inline]
+pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&Plan>) -> Option<Operation> {
+    match plan {
+        Some(Plan::Key(command, _) | Plan::Barrier(command, _)) => Some(Operation::of(command)),
+        Some(Plan::Job(_) | Plan::Transaction(_)) => None,
+        Some(Plan::Replied) if spec.has(DATA | READ) => Some(Operation::Get),
+        Some(_) | None => spec.has(DATA).then_some(Operation::Other),
+    }
+}
+
+/// The verdict on a reply that is written already.
+#[inline]
+fn verdict_on(reply: &[u8]) -> Verdict {
+    reply.strip_prefix(b"-").map_or(Verdict::Done, Verdict::of_redis_error)
+}
 
 impl Session {
+    #[inline]
+    pub(super) fn count_request(&mut self, operation: Operation, verdict: Verdict) {
+        match &mut self.done.0 {
+            _ if verdict != Verdict::Done => self.shared.requests.add(operation, verdict, 1),
+            Some((last, count)) if *last == operation => *count += 1,
+            _ => {
+                self.flush_done();
+                self.done.0 = Some((operation, 1));
+            }
+        }
+    }
+
+    fn flush_done(&mut self) {
+        if let Some((operation, count)) = self.done.0.take() {
+            self.shared.requests.add(operation, Verdict::Done, count);
+        }
+    }
+
+    /// Adds what the connection has counted by itself to the node's counts.
+    pub(crate) fn flush_counts(&mut self) {
+        self.tally.flush(&self.shared.statistics);
+        self.flush_done();
+    }
+
     #[inline]
     fn count(
         &mut self,
         spec: &CommandSpec,
         time_us: u64,
-        verdict: Verdict<'_>,
+        kind: ReplyKind<'_>,
         host: &dyn Host,
         shown: impl FnOnce() -> (Option<BucketId>, Vec<Vec<u8>>),
     ) {
         let statistics = &self.shared.statistics;
-        self.tally.note(statistics, spec, time_us, verdict);
+        self.tally.note(statistics, spec, time_us, kind);
         if statistics.slow_log.wants(time_us) {
             // They may hold a key or a password.
             let is_secret = spec.needs == Needs::Nothing || matches!(spec.name, "config" | "migrate" | "acl");
@@ -52,10 +100,18 @@ impl Session {
             since_us,
             key,
             words,
+            operation,
+            joined,
         }) = begun
         else {
             return;
         };
+        if let Some(operation) = operation {
+            // The replies of commands that ran as one are a line each.
+            for line in reply.split_inclusive(|byte| *byte == b'\n').take(1 + joined) {
+                self.count_request(operation, verdict_on(line));
+            }
+        }
         let shown = || {
             (
                 bucket,
@@ -65,14 +121,29 @@ impl Session {
         self.count(
             spec,
             host.time_us().saturating_sub(since_us),
-            Verdict::of_bytes(spec, reply),
+            ReplyKind::of_bytes(spec, reply),
             host,
             shown,
         );
     }
 
+    fn count_calls(&mut self, replies: &[Reply]) {
+        for reply in replies {
+            let verdict = match reply {
+                Reply::Error(line) => Verdict::of_redis_error(line),
+                _ => Verdict::Done,
+            };
+            self.count_request(Operation::Call, verdict);
+        }
+    }
+
     /// Counts the commands of a job that have these replies.
     pub(super) fn count_job(&mut self, run: &Run, replies: &[Reply], host: &dyn Host) {
+        match (&run.purpose, &replies[0]) {
+            (Purpose::Pin(_), Reply::Array(_)) => {}
+            (_, Reply::Array(inner)) if run.job.is_transaction() => self.count_calls(inner),
+            _ => self.count_calls(replies),
+        }
         let replies = match (&run.purpose, &replies[0]) {
             (Purpose::Watch(_), _) => return,
             // Unless it has failed, the command itself comes next.
@@ -90,7 +161,7 @@ impl Session {
         let (mut commands, mut passed) = (run.job.commands(), 0);
         for (at, (name, reply)) in run.job.names().zip(replies).enumerate() {
             let Some(spec) = table::find(name) else { continue };
-            self.count(spec, time_us, Verdict::of_reply(spec, reply), host, || {
+            self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, || {
                 let words = commands
                     .nth(at - std::mem::replace(&mut passed, at + 1))
                     .unwrap_or_default();
@@ -114,6 +185,7 @@ impl Connection {
         &mut self,
         spec: &'static CommandSpec,
         args: Args<'_>,
+        mut operation: Option<Operation>,
         before: (u64, usize),
         host: &dyn Host,
     ) {
@@ -131,15 +203,25 @@ impl Connection {
                         since_us: host.time_us(),
                         key,
                         words: args.len(),
+                        operation,
+                        joined: 0,
                     });
                     return;
                 }
             },
-            // It runs together with the command before it.
-            Some(_) => &[],
+            // It runs together with the command before it, whose slot gets both replies.
+            Some(slot) => {
+                slot.begun.iter_mut().for_each(|begun| begun.joined += 1);
+                operation = None;
+                &[]
+            }
         };
+        if let Some(operation) = operation {
+            self.session.count_request(operation, verdict_on(reply));
+        }
         let shown = || (bucket, SlowCommand::shown(args.words(), args.len()));
-        self.session.count(spec, 0, Verdict::of_bytes(spec, reply), host, shown);
+        self.session
+            .count(spec, 0, ReplyKind::of_bytes(spec, reply), host, shown);
     }
 
     /// Counts a command that is refused before it has begun.

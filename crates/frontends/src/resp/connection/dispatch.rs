@@ -8,11 +8,14 @@ use torc_core::model::bucket::Mode;
 
 use super::Connection;
 use super::backlog::Step;
+use super::counting::operation_of;
+use crate::requests::{Operation, Verdict};
 use crate::resp::access::{self, Needs};
 use crate::resp::args::Args;
 use crate::resp::call::Call;
 use crate::resp::commands::{databases, transactions};
 use crate::resp::host::Host;
+use crate::resp::memcached::write_error;
 use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
 use crate::resp::refused::Refused;
 use crate::resp::session::Replying;
@@ -133,6 +136,7 @@ impl Connection {
         if spec.is_own() {
             call.session.steps += bytes + call.reply.out.len() - length;
         }
+        let operation = operation_of(spec, handled.as_ref().ok());
         match handled {
             Ok(plan) => {
                 // Subscriptions have changed, and the client must learn it.
@@ -147,7 +151,7 @@ impl Connection {
                 self.answer(|writer| writer.error(&refused.0));
             }
         }
-        self.count_handled(spec, args, (ticket, length), host);
+        self.count_handled(spec, args, operation, (ticket, length), host);
     }
 
     /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is
@@ -174,5 +178,17 @@ impl Connection {
             transaction.give_up();
         }
         self.refuse(refused);
+    }
+
+    /// Answers a command that no handler has seen with an error.
+    pub(super) fn refuse(&mut self, refused: &Refused) {
+        let line = refused.0.as_bytes();
+        self.session.shared.statistics.note_error(line);
+        self.session
+            .count_request(Operation::Other, Verdict::of_redis_error(line));
+        match self.framer {
+            Some(_) => self.answer(|writer| write_error(writer.out, &refused.0)),
+            None => self.answer(|writer| writer.error(&refused.0)),
+        }
     }
 }

@@ -7,6 +7,7 @@
 use bytes::{Buf, BytesMut};
 
 use super::Connection;
+use crate::requests::{Operation, Verdict};
 use crate::resp::parser::Parsed;
 use crate::resp::writer::Writer;
 
@@ -105,6 +106,7 @@ impl Connection {
             let (out, protocol) = (&mut self.output, self.session.protocol);
             Writer { out, protocol }.error(&overflow.words);
             overflow.unanswered -= 1;
+            self.session.count_request(Operation::Other, Verdict::Refused);
         }
     }
 }

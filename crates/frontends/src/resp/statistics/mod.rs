@@ -134,13 +134,13 @@ impl Statistics {
 
 /// What a reply says about its command.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Verdict<'a> {
+pub(crate) enum ReplyKind<'a> {
     Error(&'a [u8]),
     /// How many values it has found, and how many it has not.
     Found(u64, u64),
 }
 
-impl<'a> Verdict<'a> {
+impl<'a> ReplyKind<'a> {
     const HIT: Self = Self::Found(1, 0);
     const MISS: Self = Self::Found(0, 1);
 
@@ -196,18 +196,18 @@ pub(crate) struct Tally {
 
 impl Tally {
     #[inline]
-    pub(crate) fn note(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, verdict: Verdict<'_>) {
+    pub(crate) fn note(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, kind: ReplyKind<'_>) {
         if self.run != (spec.number, time_us) {
             self.flush(statistics);
             self.run = (spec.number, time_us);
         }
         self.calls += 1;
-        match verdict {
-            Verdict::Found(hits, misses) if spec.has(READ) && spec.keys.0 > 0 => {
+        match kind {
+            ReplyKind::Found(hits, misses) if spec.has(READ) && spec.keys.0 > 0 => {
                 (self.hits, self.misses) = (self.hits + hits, self.misses + misses)
             }
-            Verdict::Found(..) => {}
-            Verdict::Error(line) => {
+            ReplyKind::Found(..) => {}
+            ReplyKind::Error(line) => {
                 statistics.of(spec).failed.fetch_add(1, Relaxed);
                 statistics.note_error(line);
             }

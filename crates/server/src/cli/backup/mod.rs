@@ -16,6 +16,8 @@ use serde_json::{Value, json};
 use torc_frontends::http::api::{BackupJob, BackupStatus, BackupView, BackupsView, NewBackup, Verification};
 
 use super::failure::{Failure, Intent};
+use super::findings::Findings;
+use super::members::Members;
 use super::terminal::one_line;
 use super::{Session, json_in, typed};
 use crate::config::{ByteSize, home};
@@ -145,7 +147,7 @@ impl Pace {
 }
 
 fn status(session: &mut Session, waits: bool) -> Result<(), Failure> {
-    let answer = session.json_of(STATUS)?;
+    let mut answer = session.json_of(STATUS)?;
     let status: BackupStatus = typed(&answer)?;
     if let Some(job) = status.jobs.first().filter(|_| waits) {
         return following::to_end(session, job.number);
@@ -172,12 +174,11 @@ fn status(session: &mut Session, waits: bool) -> Result<(), Failure> {
         Some((id, at)) => format!("The last good backup is {id}, begun at {at}."),
         None => "This cluster has made no good backup yet.".into(),
     });
-    let lines = Vec::from_iter(
-        lines
-            .iter()
-            .map(one_line)
-            .chain(status.jobs.iter().map(following::words)),
-    );
+    let mut findings = Findings::of_cluster(&session.cluster()?, &Members::of(session));
+    findings.0.retain(|it| it.finding.name.starts_with("backup_"));
+    let jobs = status.jobs.iter().map(following::words);
+    let lines = Vec::from_iter(lines.iter().map(one_line).chain(jobs).chain(findings.lines(true)));
+    answer["findings"] = json!(findings);
     session.tell(&answer, &lines.join("\n"));
     Ok(())
 }

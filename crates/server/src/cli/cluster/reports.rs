@@ -5,6 +5,7 @@ use torc_frontends::http::api::{ClusterState, ClusterView, MovesView, NodeRow, P
 
 use super::status::not_ready;
 use crate::cli::failure::Failure;
+use crate::cli::findings::Findings;
 use crate::cli::members::{Members, alive};
 
 /// The reports of the live members.
@@ -41,6 +42,15 @@ impl<'a> Reports<'a> {
     /// It gave this program no answer, though gossip has it alive.
     pub(super) fn is_unreachable(&self, node: &NodeRow) -> bool {
         self.of(&node.name).is_some_and(|report| report.is_unreachable)
+    }
+
+    pub(super) fn findings(&self) -> Findings {
+        let mut findings = Findings::default();
+        for report in &self.all {
+            let silent = Failure::local("unreachable", "it does not answer");
+            findings.add_status(&report.node.name, report.status.as_ref().ok_or(&silent));
+        }
+        findings.without_consequences()
     }
 
     /// A line for each thing that blocks a change.

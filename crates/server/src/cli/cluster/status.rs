@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::io::IsTerminal;
 use std::time::Duration;
 
 use comfy_table::{Table, TableStyle};
 use indicatif::{HumanBytes, HumanDuration};
+use serde_json::json;
 use torc_frontends::http::api::{
     Blocked, BucketGroupView, BucketView, BucketsView, ClusterState, ClusterView, GroupState, MovesView, NodeRow,
     NodeState,
@@ -14,13 +16,17 @@ use torc_frontends::http::api::{
 use super::reports::Reports;
 use super::security;
 use crate::cli::failure::Failure;
+use crate::cli::findings::Findings;
 use crate::cli::members::{Members, alive};
 use crate::cli::terminal::one_line;
-use crate::cli::{Session, print_line};
+use crate::cli::{Session, print_line, typed};
 
 pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     if session.json {
-        print_line(&session.json_of("/v1/cluster")?.to_string());
+        let mut answer = session.json_of("/v1/cluster")?;
+        let findings = Findings::of_cluster(&typed(&answer)?, &Members::of(session)).without_consequences();
+        (answer["health"], answer["findings"]) = (json!(findings.health()), json!(findings));
+        print_line(&answer.to_string());
         return Ok(());
     }
     let say = |line: &str| print_line(&one_line(line));
@@ -29,11 +35,19 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     if cluster.leader.is_none() {
         cluster.leader = leader_by_voter(&cluster, &members);
     }
+    let reports = Reports::gather(&cluster, &members);
+    let findings = reports.findings();
+    // Scripts read the state from the first line. A person would take "settled" for a verdict.
+    let is_for_person = std::io::stdout().is_terminal();
+    if is_for_person {
+        say(&format!("Cluster {} {}", cluster.cluster, findings.verdict()));
+        findings.lines(true).iter().for_each(|line| print_line(line));
+        say("");
+    }
     say(&format!(
         "cluster {}, ring epoch {}, {} partitions: {}",
         cluster.cluster, cluster.ring_epoch, cluster.partitions, cluster.state
     ));
-    let reports = Reports::gather(&cluster, &members);
     print_line(&table(&cluster, &reports));
     for line in group_lines(&cluster.groups).into_iter().chain(work(&cluster, &reports)) {
         say(&line);
@@ -44,11 +58,16 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
             say(&format!("Bucket {name} has {n} of {n_wanted} copies: add nodes."));
         }
     }
-    if cluster.state == ClusterState::Aborted {
+    if cluster.state == ClusterState::Aborted && !is_for_person {
         say("Shares may be uneven, and lost copies are not replaced. To resume, run `torc cluster apply`.");
     }
-    for line in security::lines(&cluster, session).into_iter().chain(reports.warnings()) {
-        say(&line);
+    security::lines(&cluster, session).iter().for_each(|line| say(line));
+    if !is_for_person {
+        reports.warnings().iter().for_each(|line| say(line));
+        // Notices are left out, so that a healthy cluster prints nothing more than its state.
+        if !findings.is_healthy() {
+            findings.lines(true).iter().for_each(|line| print_line(line));
+        }
     }
     Ok(())
 }

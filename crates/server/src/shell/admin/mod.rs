@@ -12,7 +12,6 @@ mod securing;
 pub mod status;
 mod usage;
 mod users;
-mod warnings;
 
 use std::rc::Rc;
 use std::time::Duration;

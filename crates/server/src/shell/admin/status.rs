@@ -25,14 +25,17 @@ use torc_store::Budget;
 use crate::shell::engine::Engine;
 use crate::shell::metrics::exposition::TEXT_TYPE;
 
-use crate::shell::admin::{self, faults, securing, users, warnings};
+use crate::shell::admin::{self, faults, securing, users};
 use crate::shell::engine::notices::name;
 use crate::shell::peers::relay;
-use crate::shell::{Shell, metrics};
+use crate::shell::{Shell, health, metrics};
 
 /// Answers a request that is not about records. Only operators' orders and queries about Raft groups have to wait.
 pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
-    if matches!(request, NodeRequest::Cluster | NodeRequest::Status) {
+    if matches!(
+        request,
+        NodeRequest::Cluster | NodeRequest::Status | NodeRequest::Metrics
+    ) {
         Box::pin(admin::look_at_groups(shell)).await;
     }
     let reply = match request {
@@ -60,6 +63,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Partitions(bucket) => HttpReply::document(&PartitionsView::of(&bucket, &shell.common.ring())),
         NodeRequest::Stats(samples) => HttpReply::document(&metrics::history::view(shell, samples)),
         NodeRequest::Slow => HttpReply::document(&metrics::slow::view(&shell.common, rights)),
+        NodeRequest::Checkup => HttpReply::document(&Box::pin(health::checkup::answer(shell)).await),
         NodeRequest::Healthz => HttpReply::healthy(),
         NodeRequest::Readyz => {
             HttpReply::readiness(readiness(shell).map_err(|why| match allows(rights, Need::Monitor) {
@@ -211,6 +215,7 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
 }
 
 fn status(shell: &Shell, rights: &Rights) -> StatusView {
+    let report = health::report(shell, rights);
     let engine = shell.engine.borrow();
     let node = engine.node();
     let store = engine.store().stats();
@@ -296,7 +301,8 @@ fn status(shell: &Shell, rights: &Rights) -> StatusView {
             skew_ms,
             sound: node.is_clock_sound(),
         },
-        warnings: warnings::of(shell, rights),
+        warnings: report.warnings,
+        findings: report.findings,
     }
 }
 

@@ -27,6 +27,7 @@ use torc_core::protocol::message::{Envelope, ForwardReply, Message};
 use torc_core::protocol::presence::Change;
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
+use torc_frontends::requests::Operation;
 use torc_store::Store;
 
 use crate::shell::TURN_INPUTS_MAX;
@@ -36,7 +37,7 @@ use crate::shell::common::Common;
 use crate::shell::engine::bursts::Burst;
 use crate::shell::engine::clock::Clock;
 use crate::shell::engine::waiters::{Slots, Subject, Waiter, Waiting, may_block};
-use crate::shell::metrics::counters::{Measures, Operation};
+use crate::shell::metrics::counters::Measures;
 use crate::shell::metrics::hot_keys::HotKeys;
 use crate::shell::metrics::slow;
 use crate::shell::net::clients::{OWN_BYTES, Share};
@@ -511,7 +512,6 @@ impl Engine {
                 .clients
                 .blocked
                 .fetch_sub(waiting.waiter.is_for_client().into(), Ordering::Relaxed);
-            self.measures.unblocked(waiting.operation, &outcome);
         } else if !matches!(waiting.waiter, Waiter::Task(_)) {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {

@@ -10,9 +10,10 @@ use torc_core::base::id::{BucketId, ClientRequestId};
 use torc_core::base::time::Time;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
+use torc_frontends::requests::Operation;
 use torc_frontends::resp::Ticket;
+use torc_txn::LanguageId;
 
-use crate::shell::metrics::counters::Operation;
 use crate::shell::net::clients::Client;
 use crate::shell::net::shards::Returns;
 
@@ -89,6 +90,8 @@ pub struct Subject {
     pub client_id: Option<ClientRequestId>,
     /// How many there are.
     pub commands: usize,
+    /// That of its job, in a consistent bucket.
+    pub language: Option<LanguageId>,
 }
 
 impl Subject {
@@ -108,6 +111,10 @@ impl Subject {
             key: command.first_key(),
             client_id,
             commands: 1,
+            language: match command {
+                Command::Call(call) => Some(call.job.language()),
+                _ => None,
+            },
         }
     }
 }

@@ -6,19 +6,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use torc_frontends::http::api::{SAMPLES_MAX, Sample, StatsView};
+use torc_frontends::requests::Verdict;
 
 use crate::shell::Shell;
-use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, OperationMeasures, Verdict};
+use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, Totals};
 
 #[derive(Debug, Default)]
 pub struct History {
     /// The counters at the last sample.
-    before: OperationMeasures,
+    before: Totals,
     samples: VecDeque<Sample>,
 }
 
 impl History {
-    fn add(&mut self, at: u64, total: OperationMeasures) {
+    fn add(&mut self, at: u64, total: Totals) {
         // Clients tell samples apart by their second. If the clock was set back, those from its future must go.
         while self.samples.pop_back_if(|last| last.at >= at).is_some() {}
         let before = std::mem::replace(&mut self.before, total);
@@ -52,7 +53,7 @@ pub async fn record(shell: Rc<Shell>) {
         // The timer and the calendar may disagree by a millisecond.
         let second = (wall_ms() + 10) / 1_000 + 1;
         tokio::time::sleep(Duration::from_millis((second * 1_000).saturating_sub(wall_ms()))).await;
-        let total = shell.engine.borrow().measures.total();
+        let total = shell.engine.borrow().measures.total(shell.common.requests());
         shell.history.borrow_mut().add((wall_ms() + 10) / 1_000, total);
     }
 }
@@ -78,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_sample_has_what_came_since_the_one_before() {
-        let (mut history, mut total) = (History::default(), OperationMeasures::default());
+        let (mut history, mut total) = (History::default(), Totals::default());
         total.verdicts = [7, 0, 1, 0];
         total.latency.counts[5] = 8;
         history.add(1, total);
@@ -99,9 +100,9 @@ mod tests {
     #[test]
     fn ten_minutes_are_kept_and_stay_in_order_when_the_clock_goes_back() {
         let mut history = History::default();
-        (1..=700).for_each(|at| history.add(at, OperationMeasures::default()));
+        (1..=700).for_each(|at| history.add(at, Totals::default()));
         assert_eq!(seconds(&history, 1_000), Vec::from_iter(101..=700));
-        history.add(690, OperationMeasures::default());
+        history.add(690, Totals::default());
         assert_eq!(seconds(&history, 3), [688, 689, 690]);
     }
 }

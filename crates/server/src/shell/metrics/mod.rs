@@ -16,8 +16,10 @@ mod security;
 pub mod slow;
 mod store;
 
+use torc_frontends::requests::{Operation, RequestCounts, Verdict};
+
 use crate::shell::Shell;
-use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, Latency, Measures, Verdict};
+use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, Latency, Measures};
 use crate::shell::metrics::exposition::{Exposition, Histogram, Labels};
 use crate::shell::net::clients::State;
 
@@ -25,7 +27,7 @@ use crate::shell::net::clients::State;
 pub fn text(shell: &Shell) -> String {
     let mut exposition = Exposition::default();
     let engine = shell.engine.borrow();
-    requests(&engine.measures, &mut exposition);
+    requests(shell.common.requests(), &engine.measures, &mut exposition);
     shell.common.dynamodb.expose(engine.now().time, &mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);
@@ -40,22 +42,23 @@ pub fn text(shell: &Shell) -> String {
     backups::backups(&shell.common, &mut exposition);
     security::security(&shell.common, &mut exposition);
     process(shell, &mut exposition);
+    crate::shell::health::expose(shell, &mut exposition);
     exposition.text()
 }
 
-fn requests(measures: &Measures, exposition: &mut Exposition) {
+fn requests(requests: &RequestCounts, measures: &Measures, exposition: &mut Exposition) {
     let mut counts = Vec::new();
     let mut latencies = Vec::new();
-    for (operation, measured) in measures.operations() {
+    for operation in Operation::ALL {
         for verdict in Verdict::ALL {
             let labels: Labels = vec![
                 ("operation", operation.name().into()),
                 ("outcome", verdict.name().into()),
             ];
-            counts.push((labels, measured.verdicts[verdict as usize]));
+            counts.push((labels, requests.get(operation, verdict)));
         }
         let labels: Labels = vec![("operation", operation.name().into())];
-        latencies.push((labels, histogram(&measured.latency)));
+        latencies.push((labels, histogram(measures.latency(operation))));
     }
     exposition.counters("torc_requests", "Client requests by operation and outcome", counts);
     exposition.histograms(

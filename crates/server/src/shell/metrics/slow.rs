@@ -10,11 +10,12 @@ use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
 use torc_core::model::outcome::Outcome;
 use torc_frontends::http::api::{SLOW_REQUESTS_MAX, SlowRequest, SlowView};
 use torc_frontends::http::{percent_encode_into, rfc3339};
+use torc_frontends::requests::Verdict;
 use torc_frontends::resp::Scope;
+use torc_txn::Language;
 
 use crate::shell::common::Common;
 use crate::shell::engine::waiters::Waiting;
-use crate::shell::metrics::counters::Verdict;
 
 /// The newest first.
 #[derive(Debug, Default)]
@@ -35,7 +36,8 @@ impl SlowRequests {
 /// A request took longer than `slow_ms`.
 pub fn note(common: &Common, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
     let (subject, client) = (&waiting.subject, waiting.waiter.client());
-    let (operation, outcome) = (waiting.operation.name(), Verdict::of(outcome).name());
+    let verdict = Verdict::of(outcome, subject.language.unwrap_or(torc_redis::Redis::ID));
+    let (operation, outcome) = (waiting.operation.name(), verdict.name());
     let bucket = subject.bucket.and_then(|bucket| name_of(common, bucket));
     // A key that was refused for its length can be as long as a value.
     let key = subject

@@ -49,7 +49,7 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
             tracing::error!("{error:#}");
             sleep(BIND_AGAIN_AFTER).await;
         }
-        listeners.open_later_ports(&shell.common.config, shell.common.ring().cluster());
+        listeners.open_later_ports(&shell);
         shell.common.enter(Stage::Serving);
         tracing::info!("this node is still a member: it takes clients again");
     }

@@ -6,17 +6,24 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use torc_core::access::Authority;
+use torc_core::base::time::Wall;
+use torc_frontends::findings::table;
+use torc_frontends::http::api::Finding;
+use torc_frontends::http::rfc3339;
 
 use crate::config::Config;
-use crate::tls::{self, clients};
+use crate::tls::{self, Flaw, clients};
 
 #[derive(Clone, Debug)]
 pub struct ClientCertificate {
     pub config: Arc<ServerConfig>,
     /// In seconds since 1970.
     pub expires: Option<u64>,
+    /// Its own certificate, and that of its issuer if the node has it.
+    chain: Arc<[CertificateDer<'static>]>,
     /// `None` for the operator's own.
     issued: Option<Arc<Issued>>,
 }
@@ -38,6 +45,7 @@ impl ClientCertificate {
     pub(super) fn own(key: CertifiedKey) -> anyhow::Result<Self> {
         Ok(Self {
             expires: key.cert.first().and_then(tls::expiry),
+            chain: key.cert.iter().take(2).cloned().collect(),
             config: clients::config(key)?,
             issued: None,
         })
@@ -46,8 +54,37 @@ impl ClientCertificate {
     pub(super) fn issue(authority: &Authority, node: &str, names: &[String]) -> anyhow::Result<Self> {
         let (at, by, names) = (now_seconds(), authority.certificate.clone(), names.to_vec());
         let certificate = Self::own(clients::issue(authority, node, &names, at)?)?;
-        let issued = Some(Arc::new(Issued { at, by, names }));
-        Ok(Self { issued, ..certificate })
+        Ok(Self {
+            chain: [certificate.chain[0].clone(), by.to_vec().into()].into(),
+            issued: Some(Arc::new(Issued { at, by, names })),
+            ..certificate
+        })
+    }
+
+    /// What clients will find wrong with it at this time, in seconds since 1970. `names` are the node's.
+    pub(super) fn findings(&self, names: &[String], now: u64) -> Vec<Finding> {
+        let subjects = match self.is_own() {
+            true => [
+                "the certificate in `tls.cert_file`",
+                "its issuer's certificate in `tls.cert_file`",
+            ],
+            false => ["this node's certificate", "the cluster's CA"],
+        };
+        let mut findings = Vec::new();
+        for (certificate, subject) in self.chain.iter().zip(subjects) {
+            findings.extend(check_validity(certificate, subject, "clients", now));
+        }
+        if let Some(finding) = findings
+            .last_mut()
+            .filter(|it| it.cause.starts_with("the cluster's CA"))
+        {
+            finding.remedy = "Check the clock, then make a new CA: `torc tls rotate`.".into();
+        }
+        if !names.iter().any(|name| tls::is_valid_for(&self.chain[0], name)) {
+            let cause = format!("{} is valid for none of {}", subjects[0], names.join(", "));
+            findings.push(table::CERTIFICATE_MISNAMED.found(cause));
+        }
+        findings
     }
 
     /// True if it comes from `tls.cert_file`.
@@ -62,6 +99,22 @@ impl ClientCertificate {
             is_of_today && issued.by == authority.certificate && issued.names == names
         })
     }
+}
+
+/// The finding about a certificate that `side` refuses now, or will within a week.
+pub(super) fn check_validity(certificate: &CertificateDer<'_>, subject: &str, side: &str, now: u64) -> Option<Finding> {
+    let day = |seconds: u64| rfc3339(Wall(seconds * 1_000));
+    let invalid = |why: &str| table::CERTIFICATE_INVALID.found(format!("{subject} {why}, and {side} refuse it"));
+    let finding = match (tls::flaw(certificate, now), tls::expiry(certificate)) {
+        (Some(Flaw::ExpiredAt(_)), _) => invalid("has expired"),
+        (Some(Flaw::ValidFrom(at)), _) => invalid(&format!("is not valid before {}", day(at))),
+        (Some(Flaw::NotForServers), _) => invalid("lacks the extended key usage serverAuth"),
+        (None, Some(at)) if at < now + 7 * clients::DAY_SECONDS => {
+            table::CERTIFICATE_EXPIRES.found(format!("{subject} expires at {}", day(at)))
+        }
+        (None, _) => return None,
+    };
+    Some(finding.about("for", side))
 }
 
 /// All that clients may call this node: localhost, the machine, its addresses, and what the configuration names.

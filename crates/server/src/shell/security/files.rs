@@ -8,6 +8,8 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use rustls::pki_types::ServerName;
 use torc_core::access::Secret;
+use torc_frontends::findings::table;
+use torc_frontends::http::api::Finding;
 
 use crate::config::{Allow, Config, given};
 use crate::secrets;
@@ -48,6 +50,12 @@ impl PeerTrust {
     /// When the certificate of `tls.peer_cert_file` expires, in seconds since 1970.
     pub fn expiry(&self) -> Option<u64> {
         self.of_files.as_ref()?.own.cert.first().and_then(tls::expiry)
+    }
+
+    /// What peers will find wrong with `tls.peer_cert_file` at this time, in seconds since 1970.
+    pub(super) fn finding(&self, now: u64) -> Option<Finding> {
+        let own = self.of_files.as_ref()?.own.cert.first()?;
+        certificate::check_validity(own, "the certificate in `tls.peer_cert_file`", "peers", now)
     }
 
     /// True if this is one of the tokens. Whoever has that as a key could join the cluster.
@@ -111,31 +119,57 @@ impl Files {
         }
     }
 
+    /// What is wrong with the files, and with the certificates in them.
+    pub fn findings(&self) -> Vec<Finding> {
+        let now = certificate::now_seconds();
+        let broken = self.errors.iter().map(|error| table::SECURITY_FILE_BROKEN.found(error));
+        let of_clients = self.certificate.iter().flat_map(|own| own.findings(&self.names, now));
+        broken.chain(of_clients).chain(self.peers.finding(now)).collect()
+    }
+
     /// What an operator should know of a configuration that works.
     pub fn warnings(config: &Config) -> Vec<String> {
-        let tls = &config.tls;
-        let files = [
-            &config.token_file,
-            &config.password_file,
-            &tls.key_file,
-            &tls.peer_key_file,
-        ];
-        let mut warnings = Vec::from_iter(files.iter().filter_map(|path| secrets::exposure_warning(given(path)?)));
-        let own = read_certificate(config).ok().flatten();
-        if own
-            .and_then(|own| own.expires)
-            .is_some_and(|at| at < certificate::now_seconds())
-        {
-            warnings.push("the certificate in `tls.cert_file` has expired, and clients refuse it; renew it".into());
-        }
-        if config.allows(Allow::PlainPeers) {
-            warnings.push("`allow` has plain_peers: whoever reaches the peer port can join the cluster".into());
-        }
-        if config.allows(Allow::Anonymous) {
-            warnings.push("`allow` has anonymous: whoever reaches a client port can read and delete all data".into());
-        }
-        warnings
+        let of_files = Self::read(config, &PeerTrust::default()).findings();
+        let of_certificates = of_files.into_iter().filter(|it| !it.is(&table::SECURITY_FILE_BROKEN));
+        let all = exposures(config)
+            .into_iter()
+            .chain(of_certificates)
+            .chain(exceptions(config));
+        all.map(|finding| finding.cause).collect()
     }
+}
+
+/// The files of secrets that everybody can read.
+pub fn exposures(config: &Config) -> Vec<Finding> {
+    let files = [
+        &config.token_file,
+        &config.password_file,
+        &config.tls.key_file,
+        &config.tls.peer_key_file,
+        &config.backup.key_file,
+        &config.backup.credentials_file,
+    ];
+    let exposed = files.iter().filter_map(|path| secrets::exposure_warning(given(path)?));
+    exposed.map(|cause| table::SECRET_EXPOSED.found(cause)).collect()
+}
+
+/// The exceptions in `allow` that leave a node open.
+pub fn exceptions(config: &Config) -> Vec<Finding> {
+    let dangers = [
+        (Allow::PlainPeers, "whoever reaches the peer port can join the cluster"),
+        (
+            Allow::Anonymous,
+            "whoever reaches a client port can read and delete all data",
+        ),
+    ];
+    let allowed = dangers.into_iter().filter(|(exception, _)| config.allows(*exception));
+    let found = |(exception, danger): (Allow, &str)| {
+        let name = exception.name();
+        table::LEFT_OPEN
+            .found(format!("`allow` has {name}: {danger}"))
+            .about("exception", name)
+    };
+    allowed.map(found).collect()
 }
 
 /// Closes a secured node's store to other accounts: its log of the cluster group holds the key of the clients' CA.

@@ -1,9 +1,11 @@
 //! Clients' TLS handshakes, on a thread of their own. Each costs far more than a request, and anybody who reaches a
 //! port can ask for one.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use rustls::Error;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -52,8 +54,24 @@ impl Security {
             .await
             .context("the handshake took too long")??
         {
-            Ok(accepted) => Ok(Stream::of_tls(accepted.into())),
-            Err(error) => bail!("{}", tls::why_client_failed(&error)),
+            Ok(accepted) => {
+                self.refusals_in_a_row.store(0, Ordering::Relaxed);
+                Ok(Stream::of_tls(accepted.into()))
+            }
+            Err(error) => {
+                // OpenSSL's clients send their alert unencrypted, which under TLS 1.3 fails to decrypt.
+                let is_refusal = matches!(
+                    tls::tls_error(&error),
+                    Some(Error::AlertReceived(_) | Error::DecryptError)
+                );
+                self.refusals_in_a_row.fetch_add(is_refusal.into(), Ordering::Relaxed);
+                bail!("{}", tls::why_client_failed(&error))
+            }
         }
+    }
+
+    /// How many clients have refused the certificate since one has accepted it.
+    pub fn refusals_in_a_row(&self) -> u64 {
+        self.refusals_in_a_row.load(Ordering::Relaxed)
     }
 }

@@ -9,12 +9,15 @@ mod handshakes;
 mod lacking;
 mod strangers;
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use torc_core::access::{Access, Identity, Keyring, Rights, Secret};
+use torc_frontends::findings::table;
+use torc_frontends::http::api::Finding;
 
 use crate::config::{Allow, Config};
 use crate::secrets;
@@ -24,7 +27,7 @@ use crate::shell::security::lacking::Lacking;
 use crate::shell::security::strangers::Strangers;
 
 pub use certificate::{ClientCertificate, now_seconds};
-pub use files::{Files, PeerTrust, hide_store};
+pub use files::{Files, PeerTrust, exceptions, exposures, hide_store};
 
 /// How often the files are read again.
 const READ_EVERY: Duration = Duration::from_secs(10);
@@ -42,7 +45,8 @@ pub struct Security {
     strangers: Arc<Strangers>,
     /// `None` at an unsecured node.
     handshakes: Option<Handshakes>,
-    has_broken_file: AtomicBool,
+    /// How many clients have refused the certificate since one has accepted it.
+    refusals_in_a_row: AtomicU64,
 }
 
 /// What the keyring and the certificate for clients are made of.
@@ -53,6 +57,8 @@ struct Sources {
     /// Host names and addresses of this machine.
     names: Vec<String>,
     certificate: Option<ClientCertificate>,
+    /// Why files could not be used at the last reading.
+    errors: Vec<String>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -80,7 +86,7 @@ impl Security {
             sources: Mutex::default(),
             strangers: Arc::default(),
             handshakes: config.is_secured().then(Handshakes::start).transpose()?,
-            has_broken_file: AtomicBool::new(false),
+            refusals_in_a_row: AtomicU64::new(0),
         });
         if config.is_secured() {
             let errors = security.take(Files::read(config, &PeerTrust::default()));
@@ -99,7 +105,28 @@ impl Security {
 
     /// True while a file can't be used, so that what it held before stays in force.
     pub fn has_broken_file(&self) -> bool {
-        self.has_broken_file.load(Ordering::Relaxed)
+        !lock(&self.sources).errors.is_empty()
+    }
+
+    /// What is wrong with the files and the certificates in force, at this time in seconds since 1970.
+    pub fn findings(&self, now: u64) -> Vec<Finding> {
+        let sources = lock(&self.sources);
+        let broken = sources
+            .errors
+            .iter()
+            .map(|error| table::SECURITY_FILE_BROKEN.found(error));
+        let of_clients = sources
+            .certificate
+            .iter()
+            .flat_map(|shown| shown.findings(&sources.names, now));
+        broken.chain(of_clients).chain(self.peer_trust().finding(now)).collect()
+    }
+
+    /// Equal at nodes that take the same passwords; empty if there are none.
+    pub fn password_hashes(&self) -> Vec<u8> {
+        let sources = lock(&self.sources);
+        let hashes = BTreeSet::from_iter(sources.passwords.iter().map(|it| secrets::hash(it.expose()).0));
+        hashes.into_iter().flatten().collect()
     }
 
     pub fn peer_trust(&self) -> Arc<PeerTrust> {
@@ -137,7 +164,6 @@ impl Security {
     }
 
     async fn keep_reading(self: Arc<Self>) {
-        let mut told = Vec::new();
         loop {
             tokio::time::sleep(READ_EVERY).await;
             let security = Arc::clone(&self);
@@ -145,11 +171,10 @@ impl Security {
             let read = tokio::task::spawn_blocking(move || Files::read(&security.config, &security.peer_trust()));
             let Ok(files) = read.await else { return };
             let errors = self.take(files);
+            let told = std::mem::replace(&mut lock(&self.sources).errors, errors.clone());
             for error in errors.iter().filter(|error| !told.contains(*error)) {
                 tracing::error!(error, "a file can't be used: what it held before stays in force");
             }
-            self.has_broken_file.store(!errors.is_empty(), Ordering::Relaxed);
-            told = errors;
         }
     }
 

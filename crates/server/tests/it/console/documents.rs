@@ -1,11 +1,9 @@
 //! The routes behind the console, and the verdict of `torc status`.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
 use super::{WAIT, small};
-use crate::harness::{Cluster, Node, Settings, TORC, done, eventually, torc};
+use crate::harness::{Cluster, Node, Settings, done, eventually, on_a_terminal, torc};
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().expect("a list")
@@ -106,19 +104,7 @@ fn the_partitions_are_where_the_ring_says_and_show_their_moves() {
 }
 
 fn status_on_a_terminal(node: &Node, flags: &[&str]) -> String {
-    let in_terminal = [
-        "-c",
-        "import pty, sys; pty.spawn(sys.argv[1:])",
-        TORC,
-        "status",
-        "--addr",
-    ];
-    let output = Command::new("python3")
-        .args(in_terminal)
-        .arg(node.http_address())
-        .args(flags)
-        .output();
-    done(&output.expect("python3 starts")).replace('\r', "")
+    on_a_terminal(&[&["status", "--addr", &node.http_address()], flags].concat())
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn without_retry_once_each_attempt_is_applied() {
     }
 }
 
-/// Kills all but a follower, reads there at once, and says how many of its calls have failed for that.
+/// Kills all but a follower, reads there at once, and says how many calls that has taken.
 fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
     let [leader, other, follower] = roles(cluster);
     // A write does not wait for this follower. So writes go on until it is known to have applied the first one.
@@ -89,20 +89,24 @@ fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
     });
     cluster[other].kill();
     cluster[leader].kill();
+    let calls = || {
+        let metrics = cluster[follower].get("/metrics");
+        let failed = metrics.metric("torc_requests_total{operation=\"call\",outcome=\"failed\"}");
+        assert_eq!(failed, 0.0, "the client has seen no failure");
+        metrics.metric("torc_request_duration_seconds_count{operation=\"call\"}") as u64
+    };
+    let before = calls();
     let found = read(&cluster[follower], false).expect(200).json()["Item"]["n"]["N"].take();
     let count = found.as_str().and_then(|count| count.parse::<u32>().ok());
     assert!(count.is_some_and(|count| (1..=writes).contains(&count)), "{found}");
-    let metrics = cluster[follower].get("/metrics").text();
-    let series = "torc_requests_total{operation=\"call\",outcome=\"failed\"} ";
-    let failed = metrics.lines().find_map(|line| line.strip_prefix(series)?.parse().ok());
-    (follower, failed.expect("a count"))
+    (follower, calls() - before)
 }
 
 #[test]
 fn without_a_leader_only_reads_that_may_be_stale_are_answered() {
     let mut cluster = with_orders(3, "");
-    let (follower, failed) = read_alone(&mut cluster);
-    assert_eq!(failed, 1, "it has asked the leader first");
+    let (follower, calls) = read_alone(&mut cluster);
+    assert_eq!(calls, 2, "it has asked the leader first");
     let node = &cluster[follower];
     assert_eq!(verdict(&read(node, true)), "503 ServiceUnavailable");
     eventually("a write is known not to be applied", WAIT, || {
@@ -113,6 +117,6 @@ fn without_a_leader_only_reads_that_may_be_stale_are_answered() {
 
 #[test]
 fn with_stale_reads_a_follower_does_not_ask_the_leader() {
-    let (_, failed) = read_alone(&mut with_orders(3, "[dynamodb]\nstale_reads = true"));
-    assert_eq!(failed, 0);
+    let (_, calls) = read_alone(&mut with_orders(3, "[dynamodb]\nstale_reads = true"));
+    assert_eq!(calls, 1);
 }

@@ -29,6 +29,13 @@ pub fn torc(cluster: &Cluster, words: &[&str]) -> Output {
     torc_with(cluster, 0, words, b"")
 }
 
+/// What `torc` prints for a person.
+pub fn on_a_terminal(words: &[&str]) -> String {
+    let mut python = Command::new("python3");
+    python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", TORC]);
+    done(&python.args(words).output().expect("python3 starts")).replace('\r', "")
+}
+
 fn out(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -29,10 +29,11 @@ impl Answer {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// What the first series of this name in the metrics says.
+    /// What the first series of this name, or of this name and labels, says in the metrics.
     pub fn metric(&self, name: &str) -> f64 {
         let text = self.text();
-        let line = text.lines().find(|line| line.split([' ', '{']).next() == Some(name));
+        let is_it = |line: &&str| line.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', '{']));
+        let line = text.lines().find(is_it);
         let line = line.unwrap_or_else(|| panic!("no {name} in\n{text}"));
         let value = line.rsplit(' ').next().and_then(|value| value.parse().ok());
         value.expect("a number")

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 pub use browser::Browser;
 pub use cluster::{Cluster, Settings};
-pub use command::{done, err, torc, torc_with};
+pub use command::{done, err, on_a_terminal, torc, torc_with};
 pub use dev::Dev;
 pub use http::{Answer, Http, percent};
 pub use load::Load;

@@ -43,7 +43,7 @@ const TABLE: [(&str, &str); 9] = [
         "a",
         "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace \
          setScrubPace setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
-         verifyBackup planRestore restore",
+         verifyBackup planRestore restore checkup",
     ),
     (
         "a",

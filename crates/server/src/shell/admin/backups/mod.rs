@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use torc_backup::restore;
-use torc_core::cluster::backups::{Duty, Job, JobChange};
+use torc_core::cluster::backups::{Duty, Job, JobChange, Schedule};
 use torc_core::cluster::{Cluster, Command};
 use torc_frontends::http::api::NewBackup;
 
@@ -20,25 +20,33 @@ use crate::archive;
 use crate::shell::Shell;
 use crate::shell::admin::decisions::PROPOSE_EVERY;
 
-/// After a scheduled backup could not even begin.
-const BEGIN_AGAIN_AFTER: Duration = Duration::from_secs(60);
-
 /// Runs as long as the node.
 pub async fn drive(shell: Rc<Shell>) {
-    let (mut rings, mut begin_at) = (shell.common.rings(), Instant::now());
+    let (mut rings, mut schedule) = (shell.common.rings(), Schedule::default());
     while !shell.common.is_draining() {
-        let (cluster, every_ms) = (cluster(&shell), shell.common.config.backup.every_hours * 3_600_000);
+        let (cluster, now) = (cluster(&shell), shell.common.clock.time());
+        let is_due = cluster
+            .backups()
+            .is_due(shell.common.config.backup.every_ms(), now_ms(&shell));
+        let is_turn = schedule.is_turn(now, is_due, &cluster, shell.common.id, is_leading(&shell));
+        if !is_due {
+            shell.health.borrow_mut().why_no_backup = None;
+        }
         if let Some(job) = &cluster.backups().job {
             follow(&shell, job).await;
             tidy(&shell, job).await;
             continue;
         }
-        if is_leading(&shell) && Instant::now() >= begin_at && cluster.backups().is_due(every_ms, now_ms(&shell)) {
-            // The node's other groups may still elect their leaders.
-            let is_ready = shell.engine.borrow().node().readiness().is_ok();
-            if is_ready && let Err(problem) = requests::begin_backup(&shell, NewBackup::default()).await {
+        // The node's other groups may still elect their leaders.
+        let is_ready = || shell.engine.borrow().node().readiness().is_ok();
+        if is_turn
+            && is_ready()
+            && let Err(problem) = requests::begin_backup(&shell, NewBackup::default()).await
+        {
+            schedule.on_failure(now);
+            let before = shell.health.borrow_mut().why_no_backup.replace(problem.message.clone());
+            if before.as_ref() != Some(&problem.message) {
                 tracing::warn!(why = problem.message, "the backup that is due can't begin");
-                begin_at = Instant::now() + BEGIN_AGAIN_AFTER;
             }
         }
         drop(timeout(Duration::from_secs(1), rings.changed()).await);

@@ -27,7 +27,10 @@ use torc_frontends::dynamodb::Refused;
 use torc_frontends::http as frontend;
 use torc_frontends::http::watch::Watch;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Planned, Problem, Route};
+use torc_frontends::requests::{Operation, Verdict};
 use torc_frontends::resp::Ticket;
+use torc_redis::Redis;
+use torc_txn::Language;
 
 use crate::console::pages::{self, Host};
 use crate::shell::engine::waiters::Waiter;
@@ -129,8 +132,11 @@ async fn answer(
     };
     if let Some(wanted) = response.extensions_mut().remove::<Watch>() {
         match Box::pin(watch::open(shard, client, wanted)).await {
-            Ok(events) => return response.map(|_| Either::Right(StreamBody::new(events))),
-            Err(problem) => response = respond(problem.reply()),
+            Ok(events) => {
+                shard.common.requests().add(Operation::Call, Verdict::Done, 1);
+                return response.map(|_| Either::Right(StreamBody::new(events)));
+            }
+            Err(problem) => response = respond(counted_refusal(shard, &head, problem.reply())),
         }
         // The connection has the watch's key by now.
         response
@@ -168,7 +174,10 @@ fn target_of(head: &Parts) -> &str {
 async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
     let passed = match guard::check(&shard.common, client, head, target_of(head)) {
         Ok(passed) => passed,
-        Err(problem) => return refuse(head, problem.reply().for_method(&head.method), body, false),
+        Err(problem) => {
+            let reply = counted_refusal(shard, head, problem.reply());
+            return refuse(head, reply.for_method(&head.method), body, false);
+        }
     };
     if passed.is_last {
         // Its body, if it has one, is never held.
@@ -222,7 +231,15 @@ async fn answer_own(
         }
         Why::Lost(error) => Problem::bad_request(format!("the body could not be read: {error}")).reply(),
     };
-    refuse(head, reply, rest, is_begun)
+    refuse(head, counted_refusal(shard, head, reply), rest, is_begun)
+}
+
+/// Counts the answer to a request that has not become a command, if it is about data.
+fn counted_refusal(shard: &Shard, head: &Parts, reply: HttpReply) -> HttpReply {
+    if frontend::is_about_data(&head.method, head.uri.path()) {
+        (shard.common.requests()).add(Operation::Other, Verdict::of_http(&reply), 1);
+    }
+    reply
 }
 
 /// With the watch whose events are to be its body.
@@ -250,7 +267,7 @@ async fn reply(
         now,
         rights,
     ) {
-        Route::Answer(reply) => reply,
+        Route::Answer(reply) => counted_refusal(shard, head, reply),
         Route::Watch(watch) => {
             // So the connection is closed when the key or one of its grants is revoked.
             security.identify(client, who.clone());
@@ -286,15 +303,22 @@ async fn reply(
                 let action = guard::action(head);
                 (security.audit).refused(Refusal::Forbidden, who, client.address(), &action, &problem.message);
             }
-            let may_change = command.may_write();
+            let (may_change, operation) = (command.may_write(), Operation::of(&command));
             // A connection has one request at a time: its number says nothing.
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
-            let reply = rendering.reply(client.outcome().await, &*shard.ring());
-            if reply.body.len() <= client.may_hold() {
-                return (reply, None);
+            let outcome = client.outcome().await;
+            // A batch is answered with 200, whatever became of its operations.
+            let of_parts = match operation {
+                Operation::Batch => Verdict::of(&outcome, Redis::ID),
+                _ => Verdict::Done,
+            };
+            let mut reply = rendering.reply(outcome, &*shard.ring());
+            if reply.body.len() > client.may_hold() {
+                shard.common.clients.memory_budget.refuse();
+                reply = over_budget(may_change);
             }
-            shard.common.clients.memory_budget.refuse();
-            over_budget(may_change)
+            (shard.common.requests()).add(operation, Verdict::of_http(&reply).max(of_parts), 1);
+            reply
         }
     };
     (reply, None)

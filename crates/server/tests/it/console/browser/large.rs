@@ -44,7 +44,7 @@ impl Api {
             ["cluster", "buckets", "status", "stats"].map(|route| node.json(&format!("/v1/{route}")));
         cluster["nodes"] = copies(&cluster["nodes"][0], NODES, name);
         cluster["partitions"] = 4_096.into();
-        status["warnings"] = json!([]);
+        (status["warnings"], status["findings"]) = (json!([]), json!([]));
         let peer =
             |number| json!({ "node": name(number), "up": true, "reachable": true, "read_p95_us": 900, "bytes": 0 });
         status["queues"]["peers"] = (1..NODES).map(peer).collect();

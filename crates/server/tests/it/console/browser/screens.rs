@@ -130,13 +130,14 @@ fn it_says_what_it_cannot_see_while_a_node_the_majority_or_its_own_node_is_down(
     browser.open(&at(&cluster[0], "overview"));
     browser.sees(".verdict", "Healthy");
     cluster[2].signal(rustix::process::Signal::STOP);
-    browser.sees(".verdict", "n3 can't be reached");
+    browser.sees(".verdict", "Node 'n3' is");
+    browser.sees(".verdict", "torc cluster remove n3");
     browser.sees("main", "for lack of an answer: n3");
     browser.screenshot("degraded");
 
     (1..3).for_each(|at| cluster[at].kill());
     browser.sees(".verdict h2", "No majority");
-    browser.sees(".verdict", "strong: stopped");
+    browser.sees(".verdict", "Bucket 'strong' is stopped");
     browser.screenshot("no-majority");
     browser.open(&at(&cluster[0], "keys?bucket=default&key=cart"));
     browser.sees("[role=alert]", "answers were needed");

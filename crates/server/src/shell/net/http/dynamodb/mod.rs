@@ -113,7 +113,7 @@ async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incom
     let (common, target) = (&shard.common, frontend::target(&head.headers));
     let refused = |error: Error| {
         let response = Response::from(error);
-        common.dynamodb.refused(target, &response);
+        operations::count_refusal(shard, target, &response);
         response
     };
     let signature = match guard::check(shard, client, head) {

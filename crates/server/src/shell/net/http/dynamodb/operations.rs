@@ -12,6 +12,7 @@ use torc_dynamodb::{Access, Attempt, Call, Caller, Need, Operation, Plan, Respon
 use torc_frontends::dynamodb::signature::Claim;
 use torc_frontends::dynamodb::{self as frontend, Refused, Try, gzip};
 use torc_frontends::http::HttpReply;
+use torc_frontends::requests::{self, Verdict};
 use torc_frontends::resp::Ticket;
 
 use crate::config::{DYNAMODB_PORT, join_host, split_address};
@@ -68,7 +69,7 @@ pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_
         Ok(operation) => operation,
         Err(error) => {
             let response = error.into();
-            measures.refused(request.target, &response);
+            count_refusal(shard, request.target, &response);
             return response;
         }
     };
@@ -78,7 +79,14 @@ pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_
         Err(error) => (error.into(), Vec::new()),
     };
     measures.answered(operation.name, &needs, &response, began, shard.begin_turn().time);
+    (shard.common.requests()).add(requests::Operation::Call, Verdict::of_dynamodb(&response), 1);
     response
+}
+
+/// Counts a request that was refused before its body was looked at.
+pub(super) fn count_refusal(shard: &Shard, target: &str, response: &Response) {
+    shard.common.dynamodb.refused(target, response);
+    (shard.common.requests()).add(requests::Operation::Other, Verdict::of_dynamodb(response), 1);
 }
 
 /// What is to be done, if the caller may.

@@ -1,0 +1,113 @@
+//! The schedule of backups: which node begins one that is due, and when one is overdue.
+//!
+//! The schedule is a setting of each node, and the leader may lack it. So every node that has one takes its turn, the
+//! leader first. If two begin at once, the cluster group accepts only the first proposal.
+
+use super::{Backups, JobKind};
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::cluster::Cluster;
+
+/// The time between two nodes' turns, in milliseconds.
+const TURN_MS: u64 = 3_000;
+/// In a larger cluster, several nodes share a turn.
+const TURNS_MAX: usize = 10;
+/// After a backup could not even begin.
+const BEGIN_AGAIN_AFTER_MS: u64 = 15_000;
+/// A backup that is due is overdue once all nodes have had their turn twice.
+const GRACE_MS: u64 = 2 * TURN_MS * TURNS_MAX as u64;
+
+/// One node's part in the schedule.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Schedule {
+    /// Since when this node has seen a backup due.
+    due_since: Option<Time>,
+    not_before: Time,
+}
+
+impl Schedule {
+    /// True if this node is to begin the backup now.
+    pub fn is_turn(&mut self, now: Time, is_due: bool, cluster: &Cluster, me: NodeId, is_leading: bool) -> bool {
+        self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
+        let before = cluster.members().take_while(|(id, _)| *id != me).count();
+        let turn = if is_leading { 0 } else { 1 + before % TURNS_MAX };
+        let is_turn = |since: Time| now >= since.plus_ms(turn as u64 * TURN_MS).max(self.not_before);
+        self.due_since.is_some_and(is_turn)
+    }
+
+    /// The backup could not begin at this node.
+    pub fn on_failure(&mut self, now: Time) {
+        self.not_before = now.plus_ms(BEGIN_AGAIN_AFTER_MS);
+    }
+}
+
+impl Backups {
+    /// True if a schedule of this interval is not kept. A node counts from its own start until there is a good backup.
+    /// A backup that runs has one more interval to end, unless the one before it has failed.
+    #[must_use]
+    pub fn is_overdue(&self, every_ms: u64, now_ms: u64, uptime_ms: u64) -> bool {
+        let late_ms = match &self.last_good {
+            Some((_, began_ms)) => began_ms.abs_diff(now_ms).checked_sub(every_ms),
+            None => Some(uptime_ms),
+        };
+        let is_running = self.job.as_ref().is_some_and(|job| job.kind == JobKind::Backup);
+        let has_failed = self.last(JobKind::Backup).is_some_and(|(_, error)| error.is_some());
+        let allowed_ms = match (has_failed, is_running) {
+            (true, _) => 0,
+            (false, true) => every_ms,
+            (false, false) => GRACE_MS,
+        };
+        every_ms > 0 && late_ms.is_some_and(|late_ms| late_ms >= allowed_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::Member;
+    use crate::cluster::backups::Job;
+    use crate::model::bucket::Bucket;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    #[test]
+    fn the_leader_begins_at_once_and_the_others_one_after_another() {
+        let cluster = Cluster::found(7, 16, ["n1", "n2", "n3"].map(Member::named).into(), Bucket::initial());
+        let first_turn_ms = |me, is_leading| {
+            let mut schedule = Schedule::default();
+            let mut is_turn = |ms| schedule.is_turn(Time(0).plus_ms(ms), true, &cluster, NodeId(me), is_leading);
+            (0..60_000).step_by(1_000).find(|ms| is_turn(*ms))
+        };
+        let turns = [(3, true), (1, false), (2, false)].map(|(me, is_leading)| first_turn_ms(me, is_leading));
+        assert_eq!(turns, [Some(0), Some(3_000), Some(6_000)]);
+    }
+
+    #[test]
+    fn a_backup_is_overdue_unless_one_is_about_to_begin_or_to_end() {
+        let job = Job {
+            number: 1,
+            kind: JobKind::Backup,
+            backup: "b".into(),
+            began_ms: 0,
+            changed_ms: 0,
+            settings: 0,
+            plan: Default::default(),
+            tasks: Vec::new(),
+            is_published: false,
+        };
+        let first_overdue_ms = |backups: &Backups| {
+            (0..3 * HOUR_MS)
+                .step_by(1_000)
+                .find(|ms| backups.is_overdue(HOUR_MS, *ms, *ms))
+        };
+        let mut backups = Backups::default();
+        assert_eq!(first_overdue_ms(&backups), Some(GRACE_MS));
+        backups.last_good = Some(("a".into(), 0));
+        assert_eq!(first_overdue_ms(&backups), Some(HOUR_MS + GRACE_MS));
+        backups.job = Some(job.clone());
+        assert_eq!(first_overdue_ms(&backups), Some(2 * HOUR_MS));
+        backups.ended.push((job, Some("the target is full".into())));
+        assert_eq!(first_overdue_ms(&backups), Some(HOUR_MS));
+        assert!(!backups.is_overdue(0, 9 * HOUR_MS, 9 * HOUR_MS));
+    }
+}

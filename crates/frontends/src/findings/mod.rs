@@ -1,0 +1,101 @@
+//! The model of health: one table of all that can be wrong with a node, its machine or its cluster. The status, the
+//! command line, the console and the metric `torc_finding` show its findings. The shipped alert rules and the manual's
+//! list are printed from it.
+
+mod alerts;
+mod manual;
+pub mod table;
+
+use std::collections::BTreeMap;
+
+pub use alerts::alert_rules;
+pub use manual::manual_tables;
+
+use crate::http::api::{Finding, Severity};
+
+/// What a finding can be about.
+pub const SUBJECT_LABELS: [&str; 6] = ["peer", "bucket", "first_slot", "work", "for", "exception"];
+
+/// A row of the table.
+#[derive(Debug)]
+pub struct Kind {
+    pub name: &'static str,
+    pub severity: Severity,
+    pub source: Source,
+    /// What such a finding means. Each finding has its own cause, with names and numbers.
+    pub meaning: &'static str,
+    pub remedy: &'static str,
+    /// A page below `docs/`, perhaps with an anchor.
+    pub manual: &'static str,
+    pub alert: Option<Alert>,
+}
+
+/// Who makes findings of a kind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Source {
+    /// Each node, of itself and its links.
+    Node,
+    /// Each node too, but all find the same, so they share one alert.
+    Cluster,
+    /// The command line, when it is run.
+    Doctor,
+}
+
+/// The Prometheus rule of a kind.
+#[derive(Debug)]
+pub struct Alert {
+    pub name: &'static str,
+    /// How long the finding must last, as Prometheus writes it.
+    pub after: &'static str,
+    /// A further condition that only Prometheus can judge: it has the history, and knows which nodes are silent.
+    pub trend: Option<&'static str>,
+}
+
+impl Kind {
+    /// A finding of this kind, with the table's remedy.
+    #[must_use]
+    pub fn found(&self, cause: impl Into<String>) -> Finding {
+        Finding {
+            name: self.name.into(),
+            severity: self.severity.clone(),
+            cause: cause.into(),
+            remedy: self.remedy.into(),
+            manual: format!("docs/{}", self.manual),
+            subject: BTreeMap::new(),
+        }
+    }
+}
+
+impl Finding {
+    /// The same with a subject, under one of [`SUBJECT_LABELS`].
+    #[must_use]
+    pub fn about(mut self, label: &str, value: impl Into<String>) -> Self {
+        debug_assert!(SUBJECT_LABELS.contains(&label), "the metric shows only known labels");
+        self.subject.insert(label.into(), value.into());
+        self
+    }
+
+    /// The same with a remedy that fits this case better than the table's.
+    #[must_use]
+    pub fn with_remedy(self, remedy: impl Into<String>) -> Self {
+        let remedy = remedy.into();
+        Self { remedy, ..self }
+    }
+
+    #[must_use]
+    pub fn is(&self, kind: &Kind) -> bool {
+        self.name == kind.name
+    }
+}
+
+impl Severity {
+    /// Sorts the most severe first. A word of a later release counts as a warning.
+    #[must_use]
+    pub fn rank(&self) -> u8 {
+        match self {
+            Self::Critical => 0,
+            Self::Warning | Self::Other(_) => 1,
+            Self::Notice => 2,
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Every kind of finding. The names of findings and of alerts are released: add, but don't rename.
+//!
+//! ```text
+//! CONSTANT = name, severity, source, page of the manual[, alert NAME after TIME [or TREND]]:
+//!     meaning,
+//!     remedy;
+//! ```
+
+use super::{Alert, Kind, Source};
+use crate::http::api::Severity;
+
+macro_rules! table {
+    (@some) => { None };
+    (@some $value:expr) => { Some($value) };
+    ($(
+        $constant:ident = $name:literal, $severity:ident, $source:ident, $manual:literal
+        $(, alert $alert:literal after $after:literal $(or $trend:literal)?)?: $meaning:literal, $remedy:literal;
+    )+) => {
+        $(pub static $constant: Kind = Kind {
+            name: $name,
+            severity: Severity::$severity,
+            source: Source::$source,
+            meaning: $meaning,
+            remedy: $remedy,
+            manual: $manual,
+            alert: table!(@some $(Alert { name: $alert, after: $after, trend: table!(@some $($trend)?) })?),
+        };)+
+
+        pub static ALL: &[&Kind] = &[$(&$constant),+];
+    };
+}
+
+table! {
+    // Members and buckets
+    NOT_READY = "not_ready", Critical, Node, "operations/monitoring.md#what-to-look-at-first",
+        alert "TorcNotReady" after "10m":
+        "the node is up but not ready",
+        "Wait if it is rebuilding. Otherwise mend what it names: its clock, its store, or the other nodes.";
+    MEMBER_DOWN = "member_down", Critical, Node, "operations/cluster-changes.md#remove-a-lost-node",
+        alert "TorcMemberSuspect" after "5m":
+        "gossip calls a member suspect or dead",
+        "Start it, or mend the network: it then gets what it has missed. Only if it is lost for good: `torc cluster \
+         remove NODE`.";
+    PEER_UNREACHABLE = "peer_unreachable", Warning, Node, "operations/cluster-changes.md#troubleshooting",
+        alert "TorcPeerUnreachable" after "5m":
+        "the node can't reach a member",
+        "If several nodes say so, that member or its network is down. If only this one does, look at its own network \
+         and its log.";
+    PEER_AVOIDED = "peer_avoided", Critical, Node, "operations/overload.md#slow-and-hung-peers",
+        alert "TorcPeerAvoided" after "5m":
+        "reads avoid a member that is alive but slow",
+        "Look at that member's disk, its CPU and the network to it.";
+    NODE_PAUSES = "node_pauses", Warning, Node, "internals/gossip.md",
+        alert "TorcLocalHealth" after "4m":
+        "for a minute the node has paused at times, or reached few of the others",
+        "Look for pauses of the machine: steal time, swap, a disk that hangs. Otherwise look at its network.";
+    CLOCK_OFF = "clock_off", Warning, Node, "internals/versions.md#clock-skew",
+        alert "TorcClockOff" after "5m":
+        "the node's clock is more than 2 s off the others'",
+        "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys.";
+    NO_MAJORITY = "no_majority", Warning, Node, "operations/recovery.md#rescue-the-cluster-group",
+        alert "TorcGroupWithoutMajority" after "5m":
+        "the node reaches no majority of the cluster group, so members, buckets and users can't change",
+        "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do \
+         if they are lost.";
+    BUCKET_STOPPED = "bucket_stopped", Critical, Cluster, "operations/recovery.md#rescue-a-consistent-bucket",
+        alert "TorcBucketStopped" after "1m":
+        "a consistent bucket has no leader, and serves no requests",
+        "Start the nodes that `torc cluster status` names. Only if most of them are lost for good, rescue the \
+         bucket.";
+    BUCKET_DEGRADED = "bucket_degraded", Warning, Cluster, "operations/cluster-changes.md#consistent-buckets",
+        alert "TorcBucketDegraded" after "15m":
+        "a consistent bucket lacks a voter",
+        "Start or replace the node that `torc cluster status` names, before another one fails.";
+    CHANGE_BLOCKED = "change_blocked", Warning, Node, "operations/cluster-changes.md#troubleshooting",
+        alert "TorcChangeBlocked" after "15m":
+        "partitions can't move",
+        "`torc cluster status` names the nodes that are in the way, and says what to do.";
+    CHANGE_ABORTED = "change_aborted", Warning, Cluster, "operations/cluster-changes.md#abort-a-change",
+        alert "TorcChangeAborted" after "1h":
+        "a change of the members was aborted, so shares may be uneven, and lost copies are not replaced",
+        "Resume it: `torc cluster apply`.";
+    TOO_FEW_NODES = "too_few_nodes", Warning, Cluster, "operations/cluster-changes.md#grow",
+        alert "TorcTooFewNodes" after "1h":
+        "buckets ask for more copies than there are nodes",
+        "Add nodes, or lower the buckets' n.";
+    SINGLE_NODE = "single_node", Notice, Cluster, "operations/cluster-changes.md#grow":
+        "the cluster has one node, so each record has one copy",
+        "To survive the loss of a disk, add two nodes, or make backups.";
+    JOIN_IGNORED = "join_ignored", Warning, Node, "operations/cluster-changes.md#troubleshooting",
+        alert "TorcJoinIgnored" after "15m":
+        "the node is a cluster of its own, although `join` names others",
+        "Decide which cluster it belongs to, before clients write to both.";
+    SCALING_FAILS = "scaling_fails", Warning, Node, "operations/autoscaling.md#executors",
+        alert "TorcOrdersFail" after "10m":
+        "the autoscaler's executor fails",
+        "Mend the command, the webhook or the StatefulSet. The order is repeated.";
+
+    // Clients
+    REQUESTS_FAIL = "requests_fail", Critical, Node, "operations/monitoring.md#what-to-look-at-first",
+        alert "TorcWritesFail" after "5m" or
+        "sum by (job, instance) (rate(torc_requests_total{outcome=~\"failed|unknown\"}[5m])) > 0.01 * sum by (job, \
+         instance) (rate(torc_requests_total[5m]))":
+        "more than 1 % of the node's requests fail, or have an unknown outcome",
+        "The other findings say why. If there are none, the clients' errors do: look for a bucket at its size, or \
+         scripts that run too long.";
+    REQUESTS_SLOW = "requests_slow", Warning, Node, "operations/overload.md#slow-disks",
+        alert "TorcSlow" after "10m" or
+        "histogram_quantile(0.99, sum by (job, instance, operation, le) \
+         (rate(torc_request_duration_seconds_bucket{operation=~\"get|view|put|delete|update|call\"}[5m]))) > 0.1":
+        "for a minute, more than 1 % of the node's requests have taken over 100 ms",
+        "Look at the node's syncs and its peers' queues, and for a consistent bucket at its leader. The console \
+         lists slow requests.";
+    CLIENTS_WAIT = "clients_wait", Warning, Node, "operations/overload.md#admission-control",
+        alert "TorcQueueStands" after "2m":
+        "clients wait before they are served",
+        "The node is at limits.running_max. Look at its syncs, its CPU and its hot keys, or add nodes.";
+    LOAD_SHED = "load_shed", Critical, Node, "operations/overload.md#admission-control",
+        alert "TorcBusy" after "5m" or
+        "rate(torc_shed_total[5m]) > 0":
+        "the node is shedding load",
+        "Add nodes, or find the source of the load among the hot keys of `torc status --verbose`.";
+    CONNECTIONS_REFUSED = "connections_refused", Warning, Node, "operations/overload.md#client-connections",
+        alert "TorcConnectionsRefused" after "5m":
+        "the node has turned clients away within the last minute, since it has as many connections as it takes",
+        "Look for a client that leaks connections, or raise limits.connections_max and the limit of open files.";
+    PORT_CLOSED = "port_closed", Warning, Node, "reference/configuration.md",
+        alert "TorcPortClosed" after "15m":
+        "a protocol is turned on, and is not served",
+        "Free the port and restart the node, or turn the protocol off.";
+
+    // The disk
+    STORE_OUT_OF_SERVICE = "store_out_of_service", Critical, Node, "operations/recovery.md#a-node-that-cant-start",
+        alert "TorcStoreOutOfService" after "0m":
+        "the node's store has failed, and takes no writes",
+        "The log says why. Restart the node; if its data can't be opened, start it with `torc serve --rebuild`.";
+    DISK_FULL = "disk_full", Critical, Node, "operations/overload.md#full-disks",
+        alert "TorcDiskFull" after "1m":
+        "the node refuses values for lack of space",
+        "Free space, delete data or add nodes. No restart is needed.";
+    DISK_LOW = "disk_low", Warning, Node, "operations/overload.md#full-disks",
+        alert "TorcDiskFillsUp" after "1h" or
+        "predict_linear(torc_store_free_bytes[6h], 24 * 3600) < torc_store_free_bytes_min":
+        "the node's disk will soon be too full for writes",
+        "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair go on.";
+    DISK_SLOW = "disk_slow", Warning, Node, "operations/overload.md#slow-disks",
+        alert "TorcDiskSlow" after "5m":
+        "the node's syncs are slow",
+        "Look at the disk, and at what else uses it.";
+    DISK_ERRORS = "disk_errors", Warning, Node, "operations/recovery.md#io-errors",
+        alert "TorcDiskReadsFail" after "0m":
+        "the node's disk has returned I/O errors within the last hour, or has corrupted the write-ahead log",
+        "The node repairs lasting damage from other replicas. Look at the kernel's log, and replace the disk if it \
+         recurs.";
+    DISK_HAD_ERRORS = "disk_had_errors", Notice, Node, "operations/recovery.md#io-errors":
+        "the same, since the node's start but not within the last hour",
+        "Look at the kernel's log, and replace the disk if it recurs.";
+    DAMAGE_FOUND = "damage_found", Warning, Node, "operations/recovery.md#corruption",
+        alert "TorcDamage" after "0m":
+        "the node has found corrupt data on its disk within the last hour",
+        "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it.";
+    DAMAGE_UNREPAIRED = "damage_unrepaired", Critical, Node, "operations/recovery.md#what-is-not-repaired-automatically",
+        alert "TorcDamageStays" after "30m":
+        "corrupt records are not repaired yet",
+        "If this lasts, the other replicas are down or corrupt too, or there are none. Bring the other nodes back.";
+    SCRUB_OVERDUE = "scrub_overdue", Warning, Node, "operations/recovery.md#scrub",
+        alert "TorcScrubOverdue" after "1h":
+        "no scrub has finished at the node for a week",
+        "`torc admin scrub` shows whether it is paused, and its --rate makes it faster.";
+    WORK_PAUSED = "work_paused", Warning, Node, "reference/cli.md#background-work",
+        alert "TorcBackgroundWorkPaused" after "6h":
+        "background work is paused",
+        "Resume it at that node: `torc admin WORK --resume`.";
+    GC_BLOCKED = "gc_blocked", Warning, Node, "internals/tombstone-gc.md",
+        alert "TorcReapingBlocked" after "10m":
+        "tombstone GC has been blocked for a day",
+        "Bring the node back that blocks it, or let that deliver its hints.";
+    CONTEXT_TOO_LONG = "context_too_long", Warning, Node, "internals/versions.md#bounds",
+        alert "TorcContextsTooLong" after "0m":
+        "a write has left a context above its bound within the last ten minutes",
+        "Have clients write with the context that they have read, and find what restarts so often.";
+    CONTEXT_PRUNED = "context_pruned", Critical, Node, "internals/versions.md#bounds",
+        alert "TorcContextsPruned" after "0m":
+        "the node has pruned contexts within the last hour, so overwritten values may come back",
+        "The log names the key. Find what restarts so often, and bring back replicas that are down, so that contexts \
+         can be folded.";
+    LOG_DROPS_LINES = "log_drops_lines", Warning, Node, "operations/monitoring.md#the-log",
+        alert "TorcLogDropsLines" after "0m":
+        "the node has dropped log lines within the last 15 minutes",
+        "Whatever reads its stderr, or the disk of its log file, does not keep up. Requests are not affected.";
+
+    // Backups
+    BACKUP_OVERDUE = "backup_overdue", Critical, Cluster, "operations/backup.md#when-it-fails",
+        alert "TorcBackupOld" after "1h":
+        "a scheduled backup is overdue",
+        "`torc backup status` says why. Mend that, and run `torc backup now`.";
+    BACKUP_FAILED = "backup_failed", Warning, Cluster, "operations/backup.md#when-it-fails",
+        alert "TorcBackupFails" after "0m":
+        "the last backup has failed, or a verification since the last good one",
+        "Mend what it names, and run `torc backup now`.";
+    BACKUP_UNUSABLE = "backup_unusable", Critical, Node, "operations/backup.md#when-it-fails",
+        alert "TorcBackupUnusable" after "10m":
+        "the node can't use its target, key or credentials for backups",
+        "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting \
+         changes.";
+
+    // Security
+    CERTIFICATE_INVALID = "certificate_invalid", Critical, Node, "operations/security.md#tls-for-clients",
+        alert "TorcCertificateInvalid" after "1m":
+        "nobody accepts a certificate of the node: it or its CA has expired, is not valid yet, or is not for servers",
+        "Check the clock, then renew the file; no restart is needed.";
+    CERTIFICATE_EXPIRES = "certificate_expires", Warning, Node, "operations/security.md#files-that-change",
+        alert "TorcCertificateEnds" after "10m":
+        "a certificate of the node expires within a week",
+        "Renew tls.cert_file or tls.peer_cert_file; no restart is needed. If the node has neither, its log says why \
+         it can't issue one.";
+    CERTIFICATE_MISNAMED = "certificate_misnamed", Warning, Node, "operations/security.md#tls-for-clients",
+        alert "TorcCertificateMisnamed" after "10m":
+        "tls.cert_file is valid for none of the node's names",
+        "Issue one whose subjectAltName has the name that clients use. If they use another, such as a load \
+         balancer's, list it in tls.names.";
+    CERTIFICATE_REFUSED = "certificate_refused", Warning, Node, "operations/security.md#tls-for-clients",
+        alert "TorcCertificateRefused" after "10m":
+        "the node's last clients have all refused its certificate",
+        "Give them the CA that `torc tls ca` prints, and check their clocks and the name by which they call the \
+         node.";
+    SECURITY_FILE_BROKEN = "security_file_broken", Warning, Node, "operations/security.md#files-that-change",
+        alert "TorcSecurityFileBroken" after "5m":
+        "the node can't use a file of tokens, passwords or certificates",
+        "Repair it before a restart: a running node keeps what the file held before, but would not start again.";
+    ACCESS_REFUSED = "access_refused", Warning, Node, "operations/security.md#the-audit-log",
+        alert "TorcManyRefusals" after "10m" or
+        "rate(torc_access_refusals_total[5m]) > 1":
+        "the node refuses more than one request or connection a second for lack of a key, a grant, TLS or a token",
+        "The log has their addresses: look for a client with an old key or CA, a node with another token, or \
+         somebody who guesses.";
+    TOKEN_ROTATION_OPEN = "token_rotation_open", Warning, Node, "operations/security.md#the-token",
+        alert "TorcTokensDiffer" after "1h" or
+        "count by (job) (count by (job, fingerprint) (torc_token_info)) > 1":
+        "the nodes have more than one token",
+        "Finish the rotation: until then the old token still admits a node. `torc cluster status` shows who has \
+         which.";
+    LEFT_OPEN = "left_open", Warning, Node, "operations/security.md#securing-a-running-cluster",
+        alert "TorcLeftOpen" after "1d":
+        "the node allows an exception with which whoever reaches it can read and delete all data",
+        "Finish securing the cluster. `torc user list` shows the clients that lack a key.";
+    FAULTS_INJECTED = "faults_injected", Warning, Node, "reference/http.md#faults",
+        alert "TorcFaultsInjected" after "1h":
+        "injected faults are in force",
+        "POST {} to /v1/faults, and start the node without --allow-faults.";
+
+    // What only the command line finds
+    NODE_DOWN = "node_down", Critical, Doctor, "operations/recovery.md#a-node-that-cant-start",
+        alert "TorcNodeDown" after "1m" or
+        "up{job=\"torc\"} == 0":
+        "a node gives no answer",
+        "Start it; its log says why it has ended. The other nodes keep serving, but a second failure may cost \
+         quorums.";
+    NOT_CHECKED = "not_checked", Warning, Doctor, "operations/monitoring.md#torc-doctor":
+        "a check could not be made",
+        "Run `sudo torc doctor` on a node, or use a key with the grant admin.";
+    CONFIG_INVALID = "config_invalid", Critical, Doctor, "reference/configuration.md":
+        "the node would not start with its configuration",
+        "Correct it before the next restart.";
+    DIRECTORY_UNUSABLE = "directory_unusable", Critical, Doctor, "operations/recovery.md#a-node-that-cant-start":
+        "the node's account can't use the data directory, or files in it",
+        "Give the directory and all in it to the node's account.";
+    SECRET_EXPOSED = "secret_exposed", Warning, Doctor, "operations/security.md#files-that-change":
+        "everybody on the machine can read a file of secrets",
+        "Take that right away, and change the secret if others have accounts there.";
+    DISK_UNSUITABLE = "disk_unsuitable", Warning, Doctor, "operations/install.md":
+        "the data directory is in memory, or on a network file system",
+        "Put it on a local disk.";
+    MEMORY_TOO_HIGH = "memory_too_high", Warning, Doctor, "operations/overload.md#memory":
+        "memory_max is more than the node may use",
+        "Lower it, or the system will kill the node once its caches fill.";
+    PORT_TAKEN = "port_taken", Critical, Doctor, "operations/install.md":
+        "the node could not listen on one of its ports",
+        "Free the port, or change host or base_port.";
+    CLOCK_UNSYNCHRONIZED = "clock_unsynchronized", Warning, Doctor, "internals/versions.md#clock-skew":
+        "no time service keeps the machine's clock, or it is more than 2 s off a node's",
+        "Run a time service, such as chrony or systemd-timesyncd, on all machines.";
+    SETTINGS_DIFFER = "settings_differ", Warning, Doctor, "reference/configuration.md":
+        "nodes differ in a setting that all should share",
+        "Give all nodes the same value, and restart them one by one. Until then the cluster's behaviour depends on \
+         which node acts.";
+    NO_BACKUPS = "no_backups", Notice, Doctor, "operations/backup.md":
+        "no node schedules backups",
+        "Replicas don't undo a mistake. Set backups up with `torc setup --backup-to TARGET`.";
+    OLDER_RELEASE = "older_release", Warning, Doctor, "operations/upgrades.md":
+        "a warning of a node whose release has no findings",
+        "Run `torc status` at that node.";
+}

@@ -1,0 +1,129 @@
+//! `GET /v1/checkup`: the node checks its own machine for `torc doctor`. Only it has the service's account, variables
+//! and sandbox.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+use torc_frontends::findings::table;
+use torc_frontends::http::api::{CheckupView, Finding};
+
+use super::on_thread;
+use crate::config::Config;
+use crate::shell::Shell;
+use crate::{archive, checkup, secrets};
+
+/// Less than a relayed request may take.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// A result that nobody has fetched for so long describes the past.
+const FRESH_FOR: Duration = Duration::from_secs(5);
+
+/// The settings with which a cluster behaves alike, whichever node leads or is asked. None is a secret.
+const SHARED: [&str; 22] = [
+    "allow",
+    "backup.endpoint",
+    "backup.every_hours",
+    "backup.full_every_days",
+    "backup.keep_days",
+    "backup.region",
+    "backup.to",
+    "dynamodb.enabled",
+    "dynamodb.lenient",
+    "dynamodb.retry_once",
+    "dynamodb.stale_reads",
+    "feed_seconds",
+    "group_bytes_max",
+    "memcached.bucket",
+    "redis_cluster",
+    "redis_cluster_stale_reads",
+    "scaling.busy_percent_max",
+    "scaling.disk_percent_max",
+    "scaling.max",
+    "scaling.min",
+    "scaling.mode",
+    "sentinel_names",
+];
+
+/// The checks that run, or their result until it is fetched. Only one run goes on at a time.
+pub(super) type Running = watch::Receiver<Option<Checked>>;
+
+#[derive(Clone, Debug)]
+pub(super) struct Checked {
+    at: Instant,
+    findings: Vec<Finding>,
+    /// What stands for `backup.key_file`; `None` if that can't be read.
+    key_id: Option<String>,
+}
+
+pub async fn answer(shell: &Shell) -> CheckupView {
+    let config = &shell.common.config;
+    let is_current = |running: &Running| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
+    let current = shell.health.borrow_mut().checkup.take().filter(is_current);
+    let mut running = current.unwrap_or_else(|| begin(config.clone()));
+    shell.health.borrow_mut().checkup = Some(running.clone());
+    drop(timeout(ANSWER_WITHIN, running.wait_for(Option::is_some)).await);
+    let checked = running.borrow().clone();
+    let mut settings = shared_settings(shell);
+    if let Some(checked) = &checked {
+        shell.health.borrow_mut().checkup = None;
+        settings.extend(checked.key_id.clone().map(|id| ("backup.key_file".into(), id)));
+    }
+    CheckupView {
+        name: config.name.clone(),
+        now_ms: shell.common.clock.now().wall.0,
+        settings,
+        findings: checked.map(|checked| checked.findings),
+    }
+}
+
+fn begin(config: Config) -> Running {
+    let (done, running) = watch::channel(None);
+    tokio::task::spawn_local(async move {
+        let work = move || {
+            let key_id = archive::keys(&config.backup).ok().map(|keys| keys.id());
+            (
+                checkup::machine(&config),
+                key_id.map(|id| id.map_or("none".into(), |id| format!("key {id}"))),
+            )
+        };
+        let no_thread = || {
+            (
+                vec![table::NOT_CHECKED.found("the node has no thread for its checks")],
+                None,
+            )
+        };
+        let (findings, key_id) = on_thread(work).await.unwrap_or_else(no_thread);
+        let at = Instant::now();
+        done.send_replace(Some(Checked { at, findings, key_id }));
+    });
+    running
+}
+
+fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
+    let (config, security) = (&shell.common.config, &shell.common.security);
+    let all = serde_json::to_value(config).unwrap_or_default();
+    let value = |name: &str| name.split('.').fold(&all, |table, field| &table[field]).to_string();
+    let mut settings = BTreeMap::from_iter(SHARED.map(|name| (name.to_owned(), value(name))));
+    // The cluster's drawn secret salts the fingerprints, so they can't be used to guess a password.
+    let ring = shell.common.ring();
+    let salt = ring.cluster().access().and_then(|access| access.secret());
+    let fingerprint = |secret: &[u8]| {
+        let hash = secrets::hash(&[salt.map_or(&[][..], |salt| salt.expose()), secret].concat());
+        if secret.is_empty() {
+            "none".into()
+        } else {
+            format!("fingerprint {}", secrets::hex(&hash.0[..3]))
+        }
+    };
+    settings.extend([
+        ("secret".into(), fingerprint(config.secret.as_bytes())),
+        (
+            "token_file".into(),
+            fingerprint(security.peer_trust().fingerprints.concat().as_bytes()),
+        ),
+        ("password_file".into(), fingerprint(&security.password_hashes())),
+        ("the release".into(), env!("CARGO_PKG_VERSION").into()),
+    ]);
+    settings
+}

@@ -1,0 +1,131 @@
+//! Findings about this node's disk, its records and the background work on them.
+
+use torc_core::access::{Need, Rights, allows};
+use torc_core::base::limits::CONTEXT_ENTRIES_MAX;
+use torc_core::model::storage::DiskSpace;
+use torc_core::protocol::work::Work;
+use torc_frontends::findings::table;
+use torc_frontends::http::{percent_encode_into, rfc3339};
+use torc_store::StoreStats;
+
+use super::{Report, now, uptime_ms};
+use crate::checkup::low_space;
+use crate::shell::Shell;
+use crate::shell::engine::notices::name;
+
+const DAY_MS: u64 = 86_400_000;
+const SCRUB_AGE_MS_MAX: u64 = 7 * DAY_MS;
+/// A node that has just started gets so long to finish a scrub.
+const SCRUB_TIME_MS: u64 = 3 * DAY_MS;
+
+pub(super) fn check(shell: &Shell, rights: &Rights, report: &mut Report) {
+    let store = shell.engine.borrow().store().stats();
+    check_space(shell, &store, report);
+    check_errors(shell, &store, report);
+    check_contexts(shell, rights, report);
+    check_work(shell, report);
+}
+
+fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
+    let health = shell.engine.borrow().health();
+    let (free, needed) = (store.free_bytes, store.free_bytes_min);
+    if health.slow {
+        let cause = "syncs are slow: other replicas stamp this node's writes while they can";
+        report.add(table::DISK_SLOW.found(cause));
+    }
+    let still_passes = match health.space {
+        DiskSpace::Enough => return report.extend(low_space(free, needed, store.disk_bytes)),
+        DiskSpace::Scarce => "clients' values are refused, deletes and repair pass",
+        DiskSpace::Gone => "nothing is written",
+    };
+    let full = |lacking: &str| table::DISK_FULL.found(format!("{lacking}: {still_passes}"));
+    report.add(if free < needed {
+        let (free, needed) = (free >> 20, needed >> 20);
+        full(&format!("{free} MiB are free on the disk, and {needed} MiB are needed"))
+    } else if health.space == DiskSpace::Gone {
+        full("the store can't write for now (the log says why)").with_remedy(table::DISK_SLOW.remedy)
+    } else {
+        let held = store.memory_bytes >> 20;
+        full(&format!("memory buckets hold {held} MiB, more than half of memory_max"))
+            .with_remedy("Delete keys of memory buckets, raise memory_max, or add nodes.")
+    });
+}
+
+fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
+    if store.out_of_service {
+        report.add(table::STORE_OUT_OF_SERVICE.found("the store has failed, and takes no writes"));
+    }
+    if store.read_errors > 0 || store.damaged_segments > 0 {
+        let is_past = store.unreadable_files == 0 && shell.health.borrow().counters.are_errors_past(now(shell).time);
+        let kind = if is_past {
+            &table::DISK_HAD_ERRORS
+        } else {
+            &table::DISK_ERRORS
+        };
+        let cause = format!(
+            "since the start, {} reads of this node's disk have failed with an I/O error and {} segments of the log \
+             were damaged; {} files can't be read now",
+            store.read_errors, store.damaged_segments, store.unreadable_files
+        );
+        report.add_worded(format!("{cause}: check the disk"), kind.found(cause));
+    }
+    if let damaged @ 1.. = shell.engine.borrow().node().damaged_records() {
+        report.add(table::DAMAGE_UNREPAIRED.found(format!(
+            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other \
+             replicas"
+        )));
+    }
+}
+
+fn check_contexts(shell: &Shell, rights: &Rights, report: &mut Report) {
+    let (engine, ring) = (shell.engine.borrow(), shell.common.ring());
+    let Some(long) = engine.node().long_context() else {
+        return;
+    };
+    let bucket = ring
+        .catalog()
+        .bucket(long.key.bucket())
+        .map_or("", |bucket| &bucket.name);
+    let mut key = String::new();
+    percent_encode_into(&long.key.partition_key(), &mut key);
+    let key = match allows(rights, Need::Read(bucket)) {
+        Ok(_) => format!("key '{key}'"),
+        Err(_) => "a key".into(),
+    };
+    report.add(table::CONTEXT_TOO_LONG.found(format!(
+        "the context of {key} of bucket '{bucket}' had {} entries, more than {CONTEXT_ENTRIES_MAX}: the oldest are \
+         dropped, and what they had replaced may come back",
+        long.entries
+    )));
+}
+
+fn check_work(shell: &Shell, report: &mut Report) {
+    let (engine, now) = (shell.engine.borrow(), now(shell));
+    let node = engine.node();
+    for work in Work::ALL
+        .into_iter()
+        .filter(|work| node.background().pace(*work).paused)
+    {
+        let work = work.name();
+        let paused = table::WORK_PAUSED
+            .found(format!("{work} is paused"))
+            .about("work", work);
+        let remedy = paused.remedy.replace("WORK", work);
+        report.add_worded(
+            format!("{work} is paused: torc admin {work} --resume"),
+            paused.with_remedy(remedy),
+        );
+    }
+    let ended = node.scrub().ended;
+    if uptime_ms(shell) > SCRUB_TIME_MS && ended.is_none_or(|at| at.0 + SCRUB_AGE_MS_MAX < now.wall.0) {
+        let since = ended.map_or("yet".into(), |at| format!("since {}", rfc3339(at)));
+        report.add(table::SCRUB_OVERDUE.found(format!("no scrub has finished {since}")));
+    }
+    for (peer, _, since) in node.tombstone_gc().blocks {
+        if let days @ 1.. = since.ms_until(now.time) / DAY_MS {
+            let peer = name(&shell.common.ring(), peer);
+            let cause = format!("node '{peer}' has blocked tombstone GC for {} hours or more", days * 24);
+            report.add(table::GC_BLOCKED.found(cause).about("peer", peer));
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! A node's findings: what is wrong with it and its cluster now. Their kinds are in `torc_frontends::findings`.
+//!
+//! Most are read off the node's state when somebody asks. Those about counters and files need a task that watches.
+
+mod backups;
+pub mod checkup;
+mod cluster;
+mod counters;
+mod disk;
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use torc_core::access::Rights;
+use torc_core::base::time::{Now, Wall};
+use torc_core::model::bucket::{Bucket, Mode};
+use torc_frontends::findings::{SUBJECT_LABELS, Source, table};
+use torc_frontends::http::api::Finding;
+
+use crate::shell::Shell;
+use crate::shell::metrics::exposition::{Exposition, Labels};
+use crate::shell::security::{exceptions, now_seconds};
+
+/// What findings need beyond the node's present state.
+#[derive(Debug, Default)]
+pub struct Health {
+    counters: counters::Watch,
+    /// Why the settings of backups could not be used at the last look.
+    why_target_unusable: Option<String>,
+    /// Why this node could not begin the backup that is due.
+    pub why_no_backup: Option<String>,
+    /// Why ports that the settings ask for are not open.
+    pub closed_ports: Vec<String>,
+    checkup: Option<checkup::Running>,
+}
+
+/// The findings of one moment.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// The most severe first.
+    pub findings: Vec<Finding>,
+    /// A sentence for each. Scripts match on them, so their words stay from release to release.
+    pub warnings: Vec<String>,
+}
+
+impl Report {
+    fn add(&mut self, finding: Finding) {
+        self.add_worded(finding.cause.clone(), finding);
+    }
+
+    fn extend(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        findings.into_iter().for_each(|finding| self.add(finding));
+    }
+
+    /// For a finding whose warning says more than its cause.
+    fn add_worded(&mut self, warning: String, finding: Finding) {
+        self.warnings.push(warning);
+        self.findings.push(finding);
+    }
+}
+
+/// Starts the tasks that watch, which run as long as the node.
+pub fn start(shell: &Rc<Shell>) {
+    tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
+    tokio::task::spawn_local(backups::watch_settings(Rc::clone(shell)));
+}
+
+/// Keys are named only if these rights may read them.
+pub fn report(shell: &Shell, rights: &Rights) -> Report {
+    let mut report = Report::default();
+    cluster::check(shell, &mut report);
+    disk::check(shell, rights, &mut report);
+    backups::check(shell, &mut report);
+    check_ports(shell, &mut report);
+    check_security(shell, &mut report);
+    report.extend(shell.health.borrow().counters.findings(now(shell).time));
+    if !shell.faults.borrow().is_healed() {
+        let warning = "faults are in force: POST {} to /v1/faults to heal";
+        report.add_worded(warning.into(), table::FAULTS_INJECTED.found("faults are in force"));
+    }
+    report.findings.sort_by_key(|finding| finding.severity.rank());
+    report
+}
+
+fn check_ports(shell: &Shell, report: &mut Report) {
+    if shell.engine.borrow().node().admission().waiting > 0 {
+        let cause = "clients wait for their turn, and those that wait too long are turned away";
+        report.add_worded(format!("{cause}: see queues"), table::CLIENTS_WAIT.found(cause));
+    }
+    for why in &shell.health.borrow().closed_ports {
+        report.add(table::PORT_CLOSED.found(why));
+    }
+    let (name, ring) = (&shell.common.config.memcached.bucket, shell.common.ring());
+    let is_consistent = |bucket: &Bucket| *bucket.name == **name && bucket.mode == Mode::Consistent;
+    if !name.is_empty() && !ring.catalog().iter().any(|bucket| is_consistent(bucket)) {
+        let cause = format!("memcached is not served: `memcached.bucket` is '{name}', which is no consistent bucket");
+        let remedy = format!("Create it: `torc bucket create {name} --mode consistent`. Or name another one.");
+        report.add(table::PORT_CLOSED.found(cause).with_remedy(remedy));
+    }
+}
+
+fn check_security(shell: &Shell, report: &mut Report) {
+    let (config, security) = (&shell.common.config, &shell.common.security);
+    report.extend(security.findings(now_seconds()));
+    report.extend(exceptions(config));
+    if let tokens @ 2.. = security.peer_trust().fingerprints.len() {
+        let cause = format!("`token_file` has {tokens} tokens, and each admits a node");
+        report.add(table::TOKEN_ROTATION_OPEN.found(cause));
+    }
+}
+
+/// Runs work that may hang on a thread of its own; `None` if there is none. The runtime's own threads would keep a
+/// node from stopping.
+async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let (done, result) = tokio::sync::oneshot::channel();
+    let thread = std::thread::Builder::new().name("torc-checkup".into());
+    thread.spawn(move || drop(done.send(work()))).ok()?;
+    result.await.ok()
+}
+
+/// The time that a test has injected.
+fn age_ms(shell: &Shell) -> u64 {
+    u64::from(shell.faults.borrow().age_seconds.unwrap_or(0)) * 1_000
+}
+
+/// The clocks by which findings are judged.
+fn now(shell: &Shell) -> Now {
+    let (now, age_ms) = (shell.common.clock.now(), age_ms(shell));
+    Now {
+        time: now.time.plus_ms(age_ms),
+        wall: Wall(shell.common.agreed_wall(now).0 + age_ms),
+    }
+}
+
+fn uptime_ms(shell: &Shell) -> u64 {
+    shell.common.started.elapsed().as_millis() as u64 + age_ms(shell)
+}
+
+/// For `/metrics`: a series for each finding and subject, and one of 0 for each kind that has none.
+pub fn expose(shell: &Shell, exposition: &mut Exposition) {
+    let findings = report(shell, &Rights::Stranger).findings;
+    let mut series = Vec::new();
+    for kind in table::ALL.iter().filter(|kind| kind.source != Source::Doctor) {
+        let labels: Labels = vec![("finding", kind.name.into()), ("severity", kind.severity.to_string())];
+        let subjects = BTreeSet::from_iter(findings.iter().filter(|it| it.is(kind)).map(|it| &it.subject));
+        if subjects.is_empty() {
+            series.push((labels.clone(), 0.0));
+        }
+        for subject in subjects {
+            let named = SUBJECT_LABELS
+                .iter()
+                .filter_map(|label| Some((*label, subject.get(*label)?.clone())));
+            series.push((labels.iter().cloned().chain(named).collect(), 1.0));
+        }
+    }
+    exposition.gauges("torc_finding", "1 while the node has this finding", series);
+}

@@ -1,0 +1,113 @@
+//! Findings about a node's disk and what lies on it. Those about corruption are provoked in `damage.rs`.
+
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
+use torc_core::base::id::{ActorEpoch, ActorId, NodeId};
+use torc_core::model::causality::{ClientContext, Context, token};
+use torc_core::model::seal::Seals;
+use torc_frontends::findings::table;
+
+use super::{come, come_while, restart_with, small};
+use crate::harness::Cluster;
+
+#[test]
+fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
+    let mut cluster = Cluster::start(&small(1));
+    let node = &mut cluster[0];
+    node.faults(r#"{"free_bytes":400000000}"#);
+    let (low, faults) = (come(node, &[&table::DISK_LOW]), come(node, &[&table::FAULTS_INJECTED]));
+    node.faults(r#"{"free_bytes":1000000}"#);
+    let full = come(node, &[&table::DISK_FULL]);
+    let failing = come_while(node, &[&table::REQUESTS_FAIL], || {
+        drop(node.database(1).call("SET k v"))
+    });
+    node.faults("{}");
+    [low, faults, full, failing].into_iter().for_each(|seen| seen.go(node));
+
+    node.faults(r#"{"fsync":"fail"}"#);
+    let failed = come_while(node, &[&table::STORE_OUT_OF_SERVICE], || {
+        drop(node.resp().call("SET k v"))
+    });
+    node.kill();
+    node.start();
+    node.await_ready();
+    failed.go(node);
+}
+
+#[test]
+fn slow_syncs_are_found_at_their_node_and_at_its_peers() {
+    let cluster = Cluster::start(&small(3));
+    cluster[1].faults(r#"{"fsync":"slow","fsync_ms":700}"#);
+    let write = || drop(cluster[0].ask("PUT", "/v1/kv/redis/k?w=3", &[], b"v"));
+    let slow = come_while(&cluster[1], &[&table::DISK_SLOW], write);
+    let avoided = come_while(&cluster[0], &[&table::PEER_AVOIDED], write);
+    cluster[1].faults("{}");
+    slow.go(&cluster[1]);
+    avoided.go(&cluster[0]);
+}
+
+#[test]
+fn a_scrub_is_overdue_until_one_has_finished() {
+    let cluster = Cluster::start(&small(1));
+    let node = &cluster[0];
+    node.faults(r#"{"age_seconds":300000}"#);
+    let overdue = come(node, &[&table::SCRUB_OVERDUE]);
+    node.admin("scrub", r#"{"run_now":true}"#);
+    overdue.go(node);
+}
+
+#[test]
+fn contexts_are_found_too_long_and_pruned() {
+    let mut cluster = Cluster::start(&small(1));
+    let (node, mut round) = (&mut cluster[0], 0);
+    let seen = come_while(node, &[&table::CONTEXT_TOO_LONG, &table::CONTEXT_PRUNED], || {
+        round += 1;
+        let actor = |key_epoch| ActorId {
+            node: NodeId(9),
+            actor_epoch: ActorEpoch(round),
+            key_epoch,
+        };
+        let context = ClientContext::Dots(Context::from_parts((0..30).map(|at| (actor(at), 1)), []));
+        let sealed = token::encode(&context, &Seals::public().of_key("default", b"k").over(b""));
+        node.ask("PUT", "/v1/kv/default/k", &[("torc-context", &sealed)], b"v");
+    });
+    assert!(
+        seen.cause(0).contains("key 'k' of bucket 'default'"),
+        "{}",
+        seen.cause(0)
+    );
+    restart_with(node, &[]);
+    seen.go(node);
+}
+
+#[test]
+fn a_log_that_nobody_reads_is_found_to_drop_lines() {
+    let mut cluster = Cluster::configure(&small(1));
+    let node = &mut cluster[0];
+    let log = node.config.with_extension("log");
+    mkfifoat(CWD, &log, Mode::RWXU).expect("a pipe");
+    let mut options = File::options();
+    let pipe = options
+        .read(true)
+        .write(true)
+        .custom_flags(OFlags::NONBLOCK.bits() as i32)
+        .open(&log);
+    let mut pipe = pipe.expect("both ends");
+    while pipe.write(&[b'x'; 512]).is_ok() {}
+    node.start();
+    // Whoever reads the log from here on must not wait for the pipe.
+    std::fs::remove_file(&log).expect("a pipe");
+    node.await_ready();
+    let mut http = node.http();
+    let dropping = come_while(node, &[&table::LOG_DROPS_LINES], || {
+        (0..1_000).for_each(|_| drop(http.send("POST", "/v1/faults", &[], b"{}")));
+    });
+    std::thread::spawn(move || {
+        rustix::fs::fcntl_setfl(&pipe, OFlags::empty()).expect("a pipe");
+        std::io::copy(&mut pipe, &mut std::io::sink())
+    });
+    dropping.go_in_time(node);
+}

@@ -1,0 +1,159 @@
+//! Findings about members, groups and changes.
+
+use serde_json::{Value, json};
+use torc_frontends::findings::table;
+
+use super::{WAIT, aging, come, come_while, restart_with, small};
+use crate::harness::{Cluster, Settings, done, eventually, on_a_terminal, torc};
+
+/// `cluster status` headed such a cluster "settled".
+#[test]
+fn a_dead_node_heads_the_status_of_the_cluster_and_a_second_one_stops_it() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
+    cluster.roles("strong");
+    let status = |cluster: &Cluster| on_a_terminal(&["cluster", "status", "--addr", &cluster[0].http_address()]);
+    assert!(
+        status(&cluster).starts_with("Cluster torc is healthy.\n"),
+        "{}",
+        status(&cluster)
+    );
+
+    cluster[2].kill();
+    let one = come(
+        &cluster[0],
+        &[&table::MEMBER_DOWN, &table::PEER_UNREACHABLE, &table::BUCKET_DEGRADED],
+    );
+    assert_eq!(one.findings[0]["subject"], json!({ "peer": "n3" }));
+    let told = status(&cluster);
+    assert!(
+        told.starts_with("Cluster torc needs attention:\nCRITICAL member_down\n  - node 'n3' is "),
+        "{told}"
+    );
+    assert!(
+        told.contains("`torc cluster remove n3`") && !told.contains("peer_unreachable"),
+        "{told}"
+    );
+    let piped = done(&torc(&cluster, &["cluster", "status"]));
+    let first = piped.lines().next().unwrap_or_default();
+    assert!(
+        first.starts_with("cluster torc, ring epoch") && first.ends_with("16 partitions: settled"),
+        "{piped}"
+    );
+    assert!(piped.contains("\nCRITICAL member_down\n"), "{piped}");
+    let json: Value = serde_json::from_str(&done(&torc(&cluster, &["cluster", "status", "--json"]))).expect("JSON");
+    let told = [&json["state"], &json["health"], &json["findings"][0]["name"]];
+    assert_eq!(told, ["settled", "critical", "member_down"]);
+
+    cluster[1].kill();
+    let two = come(
+        &cluster[0],
+        &[&table::NOT_READY, &table::NO_MAJORITY, &table::BUCKET_STOPPED],
+    );
+    let alone = come_while(&cluster[0], &[&table::NODE_PAUSES], aging(&cluster[0], json!({})));
+    cluster.nodes[1..].iter_mut().for_each(|node| node.start());
+    [one, two, alone].into_iter().for_each(|seen| seen.go(&cluster[0]));
+}
+
+#[test]
+fn a_replica_that_is_away_for_a_day_is_found_to_block_tombstone_gc() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster[2].kill();
+    let mut client = cluster[0].resp();
+    for key in 0..40 {
+        client.insist(&[b"SET", key.to_string().as_bytes(), b"v", b"PX", b"1"]);
+    }
+    let blocked = come_while(&cluster[0], &[&table::GC_BLOCKED], || {
+        cluster[0].faults(r#"{"reap_age_ms":100,"age_seconds":90000}"#);
+        cluster[0].admin("reaping", r#"{"run_now":true}"#);
+    });
+    assert!(
+        blocked.cause(0).starts_with("node 'n3' has blocked"),
+        "{}",
+        blocked.cause(0)
+    );
+    cluster[0].faults("{}");
+    blocked.go(&cluster[0]);
+}
+
+#[test]
+fn a_cluster_is_found_too_small_and_its_growth_blocked_and_aborted() {
+    let mut cluster = Cluster::start(&small(1));
+    let single = come(&cluster[0], &[&table::SINGLE_NODE]);
+    let told = on_a_terminal(&["status", "--addr", &cluster[0].http_address()]);
+    assert!(told.starts_with("n1 is healthy.\nNOTICE single_node\n"), "{told}");
+    cluster.add().start();
+    single.go(&cluster[0]);
+    let too_few = come(&cluster[0], &[&table::TOO_FEW_NODES]);
+    cluster.add().start();
+    too_few.go(&cluster[0]);
+    done(&torc(&cluster, &["cluster", "wait"]));
+
+    cluster
+        .nodes
+        .iter()
+        .for_each(|node| node.admin("transfers", r#"{"paused":true}"#));
+    let paused = come(&cluster[0], &[&table::WORK_PAUSED]);
+    assert_eq!(
+        paused.findings[0]["remedy"],
+        "Resume it at that node: `torc admin transfers --resume`."
+    );
+    cluster.add().start();
+    eventually("n4 takes partitions", WAIT, || {
+        cluster[0].json("/v1/cluster")["state"] == "moving"
+    });
+    cluster[3].kill();
+    let blocked = come(&cluster[0], &[&table::CHANGE_BLOCKED]);
+    assert!(blocked.cause(0).contains("n4"), "{}", blocked.cause(0));
+    done(&torc(&cluster, &["cluster", "abort", "--yes"]));
+    let aborted = come(&cluster[0], &[&table::CHANGE_ABORTED]);
+    cluster[3].start();
+    cluster.nodes[..3]
+        .iter()
+        .for_each(|node| node.admin("transfers", r#"{"paused":false}"#));
+    done(&torc(&cluster, &["cluster", "wait"]));
+    done(&torc(&cluster, &["cluster", "apply", "--yes"]));
+    [paused, blocked, aborted]
+        .into_iter()
+        .for_each(|seen| seen.go(&cluster[0]));
+}
+
+#[test]
+fn a_clock_that_is_off_is_found_before_it_stops_the_node() {
+    let mut cluster = Cluster::start(&small(3));
+    restart_with(&mut cluster[1], &[("clock.offset_ms", "-5500")]);
+    let off = come(&cluster[1], &[&table::CLOCK_OFF]);
+    assert!(off.cause(0).ends_with(" s behind the other nodes'"), "{}", off.cause(0));
+    restart_with(&mut cluster[1], &[("clock.offset_ms", "")]);
+    off.go(&cluster[1]);
+}
+
+#[test]
+fn a_node_that_ignores_its_join_list_and_an_executor_that_fails_are_found() {
+    let mut cluster = Cluster::start(&Settings {
+        top: "partitions = 16\nscaling.rest_seconds = 1\nscaling.grow_after_seconds = 1",
+        ..small(1)
+    });
+    let (works, nobody) = (cluster.dir.path().join("works"), cluster.spare_ports() + 1);
+    let (join, command) = (
+        format!("[\"127.0.0.1:{nobody}\"]"),
+        format!("\"test -e {}\"", works.display()),
+    );
+    let node = &mut cluster[0];
+    restart_with(
+        node,
+        &[
+            ("join", &join),
+            ("scaling.mode", "\"apply\""),
+            ("scaling.command", &command),
+        ],
+    );
+    let (ignored, failing) = (
+        come(node, &[&table::JOIN_IGNORED]),
+        come(node, &[&table::SCALING_FAILS]),
+    );
+    std::fs::write(works, "").expect("written");
+    failing.go(node);
+    restart_with(node, &[("join", "")]);
+    ignored.go(node);
+}
