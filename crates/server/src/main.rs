@@ -8,6 +8,7 @@ mod console;
 mod dev;
 mod http_client;
 mod logging;
+mod owners;
 mod secrets;
 mod serve;
 mod setup;

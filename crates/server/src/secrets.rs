@@ -1,7 +1,7 @@
 //! Keys, passwords and the files that hold them. No error of this module repeats what a file holds.
 
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
@@ -58,7 +58,11 @@ pub fn check_key(key: &[u8]) -> anyhow::Result<()> {
 /// Why it can't be read. The caller names the file.
 pub fn read_text(path: &Path) -> anyhow::Result<Secret> {
     let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    let file = File::open(path).map_err(|error| match crate::owners::why_unreadable(path) {
+        Some(why) if error.kind() == ErrorKind::PermissionDenied => anyhow::anyhow!("{error}: {why}"),
+        Some(_) | None => error.into(),
+    });
+    file?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     let bytes = Secret::new(bytes);
     let bytes = bytes.expose();
     ensure!(

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::config::{Config, Layers, Problem, Problems, RedisMode, home, ignored_variables, list};
-use crate::{archive, checkup, logging, shell};
+use crate::{archive, checkup, logging, owners, shell};
 
 /// When the data directory is set aside, so that its replicas are rebuilt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -161,9 +161,13 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
                     .errors
                     .into_iter();
                 let files = files.map(|why| Problem::new("a file can't be used", why, "correct it"));
-                files
-                    .chain(migration(&config).or_else(|| config.directory_problem()))
-                    .collect()
+                let mut directory = migration(&config).or_else(|| config.directory_problem());
+                match owners::barred_file(&config) {
+                    // Root itself could start the node.
+                    Some(barred) if rustix::process::geteuid().is_root() => warnings.push(barred.to_string()),
+                    barred => directory = barred.or(directory),
+                }
+                files.chain(directory).collect()
             }
             Err(Problems(problems)) => problems,
         };
@@ -174,10 +178,22 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     if let Some(problem) = migration(&config).filter(|_| args.rebuild != Some(Rebuild::Always)) {
         anyhow::bail!("{problem}");
     }
+    let mut warnings = Vec::from_iter(owners::create_files_as_owner(&config.dir));
+    let barred = owners::barred_file(&config);
+    warnings.extend(barred.as_ref().map(ToString::to_string));
+    // Whatever error such a file causes deep in the store, its owner is what the operator needs to know.
+    start(config, args, warnings).map_err(|error| match barred {
+        Some(barred) if !rustix::process::geteuid().is_root() => anyhow::anyhow!("{error:#}\n{barred}"),
+        Some(_) | None => error,
+    })
+}
+
+fn start(config: Config, args: &ServeArgs, mut warnings: Vec<String>) -> anyhow::Result<ExitCode> {
     std::fs::create_dir_all(&config.dir)
         .with_context(|| format!("cannot make the data directory {}", config.dir.display()))?;
     let log = logging::start(config.log, &config.log_level, &config.dir)?;
-    for warning in ignored_variables().into_iter().chain(config.tilde_warning()) {
+    warnings.extend(ignored_variables().into_iter().chain(config.tilde_warning()));
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
     shell::serve(config, log, args.exit_with_parent, args.rebuild)

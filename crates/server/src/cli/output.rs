@@ -3,7 +3,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -39,6 +39,8 @@ impl Output {
             .permissions(Permissions::from_mode(0o666))
             .tempfile_in(folder_of(&path))?;
         if let Some(old) = old {
+            // Only root may give a file away. The owner of the older file could otherwise lose access to its export.
+            let _ = fchown(file.as_file(), Some(old.uid()), Some(old.gid()));
             file.as_file().set_permissions(old.permissions())?;
         }
         Ok(Self::File(file, folder_of(&path).canonicalize()?.join(name)))

@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use serde_json::json;
 
-use super::print_line;
+use super::terminal::{note, print_line};
 use crate::config::home;
 use crate::secrets;
 use crate::tls::token::Token;
@@ -40,6 +40,9 @@ pub fn run(command: &TokenCommand, as_json: bool) -> anyhow::Result<ExitCode> {
         }
         Err(_) => bail!("{path} exists, and was left as it is: a cluster may depend on it; name another file"),
     };
+    if let Some(advice) = crate::owners::advice_for_secret(file).filter(|_| is_new && !as_json) {
+        note(&format!("note: {advice}"));
+    }
     let fingerprint = token.fingerprint();
     print_line(&match (as_json, is_new) {
         (true, _) => json!({ "file": path, "fingerprint": fingerprint, "created": is_new }).to_string(),

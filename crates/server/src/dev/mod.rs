@@ -94,6 +94,9 @@ pub struct DevArgs {
 /// # Errors
 /// What kept it from starting; nothing is left running.
 pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
+    if let Some(warning) = args.dir.as_deref().and_then(crate::owners::create_files_as_owner) {
+        eprintln!("torc dev: {warning}");
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     if args.add {
         return runtime.block_on(control::add(args, as_json));
