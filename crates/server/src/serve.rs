@@ -7,7 +7,7 @@ use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
-use crate::config::{Config, Layers, Problem, Problems, RedisMode, home, ignored_variables, list};
+use crate::config::{Config, Layers, Problem, Problems, RedisMode, home, ignored_variables, list, memory};
 use crate::{archive, checkup, logging, owners, shell};
 
 /// When the data directory is set aside, so that its replicas are rebuilt.
@@ -155,6 +155,7 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         let problems = match config {
             Ok(config) => {
                 warnings.extend(config.tilde_warning().into_iter().chain(config.directory_warning()));
+                warnings.extend(memory::limit_warning(&config));
                 warnings.extend(shell::Files::warnings(&config));
                 warnings.extend(archive::why_unusable(&config.backup).map(|why| checkup::backup_unusable(why).cause));
                 let files = shell::Files::read(&config, &shell::PeerTrust::default())
@@ -193,6 +194,7 @@ fn start(config: Config, args: &ServeArgs, mut warnings: Vec<String>) -> anyhow:
         .with_context(|| format!("cannot make the data directory {}", config.dir.display()))?;
     let log = logging::start(config.log, &config.log_level, &config.dir)?;
     warnings.extend(ignored_variables().into_iter().chain(config.tilde_warning()));
+    warnings.extend(memory::limit_warning(&config));
     for warning in warnings {
         tracing::warn!("{warning}");
     }

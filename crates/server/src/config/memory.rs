@@ -1,12 +1,16 @@
 //! The memory of the machine and of the node's cgroup, and the default of `memory_max` that follows from them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::{ByteSize, Config};
 
 /// What the process takes beyond `memory_max`, with some to spare.
 const ON_TOP_BYTES: u64 = 192 << 20;
 const MEMORY_BYTES_MIN: u64 = 32 << 20;
+/// Above `memory.high` the kernel throttles a process almost to a halt, so that binds as `memory.max` does.
+const LIMITS_V2: &[&str] = &["memory.max", "memory.high"];
+/// The soft limit of version 1 binds only while the whole machine is short, and that with swap is never the lower one.
+const LIMITS_V1: &[&str] = &["memory.limit_in_bytes"];
 
 /// The machine's memory; `None` where the system does not say.
 pub fn machine_bytes() -> Option<u64> {
@@ -44,24 +48,52 @@ pub(super) fn default_max() -> Option<ByteSize> {
     Some(share_of(limits.lowest)).filter(|share| limits.has_own || share.0 < Config::default().memory_max.0)
 }
 
+/// The warning for a `memory_max` that the cgroup would not let the node reach.
+pub fn limit_warning(config: &Config) -> Option<String> {
+    let limit = cgroup_limit_bytes().filter(|limit| config.memory_max.0 > *limit)?;
+    Some(format!(
+        "`memory_max` is {}, but the node's cgroup is throttled or killed at {}; raise that limit, or set `memory_max` \
+         to {}",
+        config.memory_max,
+        ByteSize(limit),
+        share_of(limit)
+    ))
+}
+
 /// `membership` has a line `ID:CONTROLLERS:PATH` for each hierarchy (cgroups(7)). In a container the path may not exist
 /// below `root`, whose own files then hold the limit.
 fn limits_in(root: &Path, membership: &str, machine_bytes: u64) -> Option<Limits> {
     membership.lines().find_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (root, file) = match controllers {
-            "" => (root.to_owned(), "memory.max"),
-            _ if controllers.split(',').any(|name| name == "memory") => (root.join("memory"), "memory.limit_in_bytes"),
+        let (root, files) = match controllers {
+            "" => (root.to_owned(), LIMITS_V2),
+            _ if controllers.split(',').any(|name| name == "memory") => (root.join("memory"), LIMITS_V1),
             _ => return None,
         };
+        let has_files = |group: &PathBuf| files.iter().any(|file| group.join(file).exists());
         let groups = Path::new(path.trim_start_matches('/')).ancestors();
-        let texts = groups.filter_map(|group| std::fs::read_to_string(root.join(group).join(file)).ok());
-        let limits = Vec::from_iter(texts.map(|text| text.trim().parse().ok().filter(|bytes| *bytes < machine_bytes)));
+        let groups = Vec::from_iter(groups.map(|group| root.join(group)).filter(has_files));
+        let limit_of = |group: &PathBuf| {
+            let texts = files
+                .iter()
+                .filter_map(|file| std::fs::read_to_string(group.join(file)).ok());
+            let limits = texts.filter_map(|text| text.trim().parse().ok());
+            limits.filter(|bytes| *bytes < machine_bytes).min()
+        };
+        let own = groups.first()?;
+        let inherited = inherited_limit(own).filter(|bytes| *bytes < machine_bytes);
         Some(Limits {
-            lowest: *limits.iter().flatten().min()?,
-            has_own: limits[0].is_some(),
+            lowest: groups.iter().filter_map(limit_of).chain(inherited).min()?,
+            has_own: limit_of(own).is_some(),
         })
     })
+}
+
+/// Version 1 tells the lowest limit above a cgroup, also of those that a container can't see.
+fn inherited_limit(group: &Path) -> Option<u64> {
+    let text = std::fs::read_to_string(group.join("memory.stat")).ok()?;
+    text.lines()
+        .find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse().ok())
 }
 
 /// The `memory_max` of a node that may use so much: half, since the kernel's page cache counts against a limit too.
@@ -88,6 +120,15 @@ mod tests {
             ("a/b/memory.max", "max\n"),
             ("a/b/c/memory.max", "1000\n"),
             ("memory/memory.limit_in_bytes", "700\n"),
+            ("high/memory.max", "max\n"),
+            ("high/memory.high", "600\n"),
+            ("high/below/memory.max", "800\n"),
+            ("high/below/memory.high", "max\n"),
+            ("high/both/memory.max", "500\n"),
+            ("high/both/memory.high", "400\n"),
+            ("memory/pod/memory.limit_in_bytes", "9223372036854771712\n"),
+            ("memory/pod/memory.soft_limit_in_bytes", "100\n"),
+            ("memory/pod/memory.stat", "cache 0\nhierarchical_memory_limit 300\n"),
         ] {
             let path = root.path().join(file);
             std::fs::create_dir_all(path.parent().expect("a folder")).expect("made");
@@ -97,6 +138,10 @@ mod tests {
         assert_eq!(found("0::/a/b/c\n"), Some((900, true)));
         assert_eq!(found("0::/a/b\n"), Some((900, false)));
         assert_eq!(found("3:cpu:/a\n4:memory:/docker/123\n0::/\n"), Some((700, true)));
+        assert_eq!(found("0::/high\n"), Some((600, true)));
+        assert_eq!(found("0::/high/below\n"), Some((600, true)));
+        assert_eq!(found("0::/high/both\n"), Some((400, true)));
+        assert_eq!(found("4:memory:/pod\n"), Some((300, false)));
         assert_eq!(found("0::/other\n"), None);
         assert_eq!(limits_in(root.path(), "0::/a\n", 800), None);
     }

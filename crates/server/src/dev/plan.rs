@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
-use crate::config::{ADMIN_SOCKET, HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, migration_command, needs_migration};
+use crate::config::{
+    ADMIN_SOCKET, HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, memory, migration_command, needs_migration,
+};
 use crate::shell::Departure;
 
 use super::scale::{self, Scale};
@@ -368,17 +370,10 @@ impl Plan {
         table
     }
 
-    /// A quarter of the machine's memory, shared by all nodes, at most 1 GiB each.
+    /// A quarter of the memory of the machine or the cgroup, shared by all nodes, at most 1 GiB each.
     fn memory_share_mib(&self) -> u64 {
-        let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-        let total = info.lines().find_map(|line| {
-            line.strip_prefix("MemTotal:")?
-                .trim()
-                .strip_suffix(" kB")?
-                .parse::<u64>()
-                .ok()
-        });
-        let total_mib = total.map_or(1_024, |kib| kib * 1_024 / MIB);
+        let total_bytes = memory::cgroup_limit_bytes().or_else(memory::machine_bytes);
+        let total_mib = total_bytes.map_or(1_024, |bytes| bytes / MIB);
         (total_mib / 4 / self.nodes.len() as u64).clamp(64, 1_024)
     }
 }
