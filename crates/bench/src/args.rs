@@ -56,7 +56,7 @@ pub struct BenchArgs {
     #[arg(long, default_value = "torc-bench:")]
     pub key_prefix: String,
 
-    /// Bytes of a value
+    /// The size of a value: bytes, or a size such as 4KiB
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     pub value_size: usize,
 
@@ -80,11 +80,11 @@ pub struct BenchArgs {
     #[arg(long, value_name = "PER SECOND")]
     pub rate: Option<f64>,
 
-    /// Seconds of load before the measurement
+    /// How long the load runs before the measurement: seconds, or a time such as 1m
     #[arg(long, value_name = "SECONDS", default_value_t = 2.0)]
     pub warm_up: f64,
 
-    /// Seconds of measurement
+    /// How long to measure: seconds, or a time such as 5m
     #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
     pub duration: f64,
 

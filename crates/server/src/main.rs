@@ -40,7 +40,6 @@ enum Task {
     Setup(setup::SetupArgs),
     Doctor(cli::doctor::DoctorArgs),
     #[cfg(target_os = "linux")]
-    #[command(mut_arg("svg", as_path), mut_arg("fsync_dir", as_path))]
     Bench(torc_bench::BenchArgs),
     #[command(flatten)]
     Client(cli::Command),
@@ -60,10 +59,14 @@ enum Task {
     },
 }
 
-/// Reads `~` as all other paths of this program do.
-#[cfg(target_os = "linux")]
-fn as_path(flag: clap::Arg) -> clap::Arg {
-    flag.value_parser(config::home::parser())
+fn command() -> clap::Command {
+    let command = Torc::command();
+    #[cfg(target_os = "linux")]
+    let command = command.mut_subcommands(|task| match task.get_name() {
+        "bench" => cli::bench::with_usual_values(task),
+        _ => task,
+    });
+    command
 }
 
 /// The version text, which tells which directories this program opens and which nodes it works with.
@@ -92,7 +95,7 @@ fn without_passwords(mut error: clap::Error) -> clap::Error {
 }
 
 fn main() -> ExitCode {
-    let matches = Torc::command()
+    let matches = command()
         .try_get_matches()
         .unwrap_or_else(|error| without_passwords(error).exit());
     let Torc { mut common, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -106,8 +109,8 @@ fn main() -> ExitCode {
         Task::Bench(args) => cli::bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),
         Task::Token(command) => cli::token::run(&command, common.json),
-        Task::Completions { shell } => Ok(cli::manuals::completions(shell, Torc::command())),
-        Task::Manpages { dir } => cli::manuals::manpages(&dir, Torc::command()),
+        Task::Completions { shell } => Ok(cli::manuals::completions(shell, command())),
+        Task::Manpages { dir } => cli::manuals::manpages(&dir, command()),
     };
     logging::flush();
     result.unwrap_or_else(|error| {

@@ -6,7 +6,7 @@ use serde_json::json;
 use torc_frontends::http::api::{PaceBody, PaceView};
 
 use super::failure::{Failure, Intent};
-use super::{Session, typed};
+use super::{Session, typed, values};
 use crate::config::ByteSize;
 
 /// A kind of background work.
@@ -58,7 +58,7 @@ pub struct AdminArgs {
     run: bool,
 
     /// Most bytes a second: 4MiB, 500kB or a number
-    #[arg(long, value_name = "SIZE", value_parser = ByteSize::parse)]
+    #[arg(long, value_name = "SIZE", value_parser = values::rate)]
     rate: Option<ByteSize>,
 }
 

@@ -6,9 +6,24 @@ use anyhow::Context;
 use torc_bench::{BenchArgs, Login};
 use torc_core::access::Secret;
 
-use super::Common;
 use super::address::is_served;
+use super::{Common, values};
+use crate::config::duration::Unit;
+use crate::config::home;
 use crate::http_client::Endpoint;
+
+/// Makes the command read paths, times and sizes as all others do.
+pub fn with_usual_values(command: clap::Command) -> clap::Command {
+    let seconds = |text: &str| values::duration(text).map(|time| time.as_secs_f64());
+    let milliseconds = |text: &str| Unit::Milliseconds.count(text);
+    command
+        .mut_arg("svg", |flag| flag.value_parser(home::parser()))
+        .mut_arg("fsync_dir", |flag| flag.value_parser(home::parser()))
+        .mut_arg("warm_up", |flag| flag.value_parser(seconds))
+        .mut_arg("duration", |flag| flag.value_parser(seconds))
+        .mut_arg("timeout_ms", |flag| flag.value_parser(milliseconds))
+        .mut_arg("value_size", |flag| flag.value_parser(values::bytes::<usize>))
+}
 
 /// Without `--resp` and `--http`, the load goes to the first node that takes connections.
 ///

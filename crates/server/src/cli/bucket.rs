@@ -58,11 +58,11 @@ pub struct Settings {
     /// Answers that a write waits for [new buckets: quorum]
     #[arg(long, value_parser = values::quorum)]
     w: Option<String>,
-    /// Time to live of writes that name none [new buckets: none]
-    #[arg(long, value_name = "SECONDS|none", value_parser = ttl)]
+    /// Time to live of writes that name none: seconds, or a time such as 1h [new buckets: none]
+    #[arg(long, value_name = "TIME|none", value_parser = ttl)]
     ttl: Option<Ttl>,
-    /// Longest value [new buckets: 1048576]
-    #[arg(long, value_name = "BYTES")]
+    /// Longest value [new buckets: 1MiB]
+    #[arg(long, value_name = "SIZE", value_parser = values::bytes::<u32>)]
     value_bytes_max: Option<u32>,
     /// Most siblings that a put may leave [new buckets: 100]
     #[arg(long, value_name = "COUNT")]

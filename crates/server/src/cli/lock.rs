@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 
 use super::failure::{Failure, Intent, UNKNOWN, retry};
 use super::terminal::shell_word;
-use super::{Session, percent, print_line};
+use super::{Session, percent, print_line, values};
+
+/// The node has a lower limit of its own, and names it.
+const LEASE_MS_MAX: u128 = u32::MAX as u128 * 1_000;
 
 /// `torc lock`.
 #[derive(Debug, Subcommand)]
@@ -23,9 +26,9 @@ pub enum LockCommand {
         /// Who takes it; the same owner gets it again, with a new token [default: a random name]
         #[arg(long)]
         owner: Option<String>,
-        /// Keep trying for this long
-        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-        wait: u64,
+        /// Keep trying for this long: seconds, or a time such as 5m
+        #[arg(long, value_name = "TIME", default_value = "0", value_parser = values::duration)]
+        wait: Duration,
     },
     /// Keep a lock for longer
     Renew {
@@ -58,16 +61,21 @@ pub struct Lock {
 /// For how long.
 #[derive(Debug, Args)]
 pub struct Lease {
-    /// Seconds from now until the lock frees itself
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..))]
-    ttl: u32,
+    /// When the lock frees itself: seconds from now, or a time such as 500ms or 5m
+    #[arg(long, value_name = "TIME", default_value = "30", value_parser = lease_time)]
+    ttl: Duration,
+}
+
+fn lease_time(text: &str) -> Result<Duration, String> {
+    let time = Some(values::duration(text)?).filter(|time| (1..=LEASE_MS_MAX).contains(&time.as_millis()));
+    time.ok_or_else(|| format!("it can be 1 ms to {} s", u32::MAX))
 }
 
 type Pair = (&'static str, Option<String>);
 
 impl Lease {
     fn pair(&self) -> Pair {
-        ("ttl_ms", Some((u64::from(self.ttl) * 1_000).to_string()))
+        ("ttl_ms", Some(self.ttl.as_millis().to_string()))
     }
 }
 
@@ -90,7 +98,7 @@ pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> 
         } => {
             let random = || format!("torc-{:016x}", RandomState::new().hash_one(std::process::id()));
             let owner = owner.clone().unwrap_or_else(random);
-            return acquire(lock, lease, &owner, Duration::from_secs(*wait), session);
+            return acquire(lock, lease, &owner, *wait, session);
         }
         LockCommand::Renew { lock, token, lease } => {
             lock.ask(Method::PUT, &[named(token), lease.pair()], session)?;

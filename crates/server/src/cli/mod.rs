@@ -58,7 +58,6 @@ use clap::{ArgMatches, Args, Subcommand};
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_frontends::http::api::{BucketGroupView, ClusterView};
 
 use crate::config::home;
@@ -363,8 +362,8 @@ pub struct Sureness {
     #[arg(long)]
     pub strict: bool,
 
-    /// How long to wait, in milliseconds
-    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u32).range(1..=i64::from(TIMEOUT_MS_MAX)))]
+    /// How long to wait: milliseconds, or a time such as 2s
+    #[arg(long, value_name = "MS", value_parser = values::timeout_ms)]
     pub timeout_ms: Option<u32>,
 }
 

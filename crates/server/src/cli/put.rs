@@ -30,8 +30,8 @@ pub struct PutArgs {
     /// Answers to wait for: a number or a name such as quorum
     #[arg(long, value_parser = values::quorum)]
     pub w: Option<String>,
-    /// Seconds until the value expires
-    #[arg(long, value_name = "SECONDS", value_parser = values::ttl)]
+    /// When the value expires: seconds, or a time such as 15m, 1h or 7d
+    #[arg(long, value_name = "TIME", value_parser = values::ttl)]
     pub ttl: Option<u64>,
     /// What the value is
     #[arg(long, value_name = "TYPE")]

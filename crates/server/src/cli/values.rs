@@ -1,8 +1,13 @@
 //! Parsers for flag values. A value that no cluster would accept is a usage error, so no node is asked.
 
-use torc_core::base::limits::TTL_SECONDS_MAX;
+use std::time::Duration;
+
+use torc_core::base::limits::{TIMEOUT_MS_MAX, TTL_SECONDS_MAX};
 use torc_core::model::quorum::QuorumSize;
 use torc_frontends::http::Parameter;
+
+use crate::config::ByteSize;
+use crate::config::duration::Unit;
 
 /// What `--consistency` can be.
 pub const CONSISTENCIES: [&str; 3] = ["eventual", "quorum", "strong"];
@@ -13,11 +18,30 @@ pub fn quorum(text: &str) -> Result<String, String> {
     size.ok_or_else(|| format!("it can be {}", Parameter::R.shape()))
 }
 
-/// Reads a time to live in seconds.
+/// Reads a time to live, and returns its seconds.
 pub fn ttl(text: &str) -> Result<u64, String> {
-    let seconds = text
-        .parse()
-        .ok()
-        .filter(|seconds| (1..=TTL_SECONDS_MAX).contains(seconds));
+    let seconds = Some(Unit::Seconds.count(text)?).filter(|seconds| (1..=TTL_SECONDS_MAX).contains(seconds));
     seconds.ok_or_else(|| format!("it can be {}", Parameter::Ttl.shape()))
+}
+
+/// Reads a duration. A bare number is in seconds.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    Unit::Seconds.parse(text)
+}
+
+/// Reads a request's timeout, and returns its milliseconds.
+pub fn timeout_ms(text: &str) -> Result<u32, String> {
+    let ms = u32::try_from(Unit::Milliseconds.count(text)?).ok();
+    ms.filter(|ms| (1..=TIMEOUT_MS_MAX).contains(ms))
+        .ok_or_else(|| format!("it can be 1 to {TIMEOUT_MS_MAX} milliseconds"))
+}
+
+/// Reads a size, and returns its bytes.
+pub fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+    T::try_from(ByteSize::parse(text)?.0).map_err(|_| "that is far too large".into())
+}
+
+/// Reads bytes a second, also with the `/s` that they are printed with.
+pub fn rate(text: &str) -> Result<ByteSize, String> {
+    ByteSize::parse(text.strip_suffix("/s").unwrap_or(text))
 }

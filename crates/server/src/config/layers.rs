@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use toml::{Table, Value};
 use torc_core::model::quorum::QuorumSize;
 
+use super::duration::Unit;
 use super::dynamodb::is_origin;
 use super::fields::{FIELDS, Field, Kind, variable};
 use super::listed_fields::LISTED_FIELDS;
@@ -158,9 +159,9 @@ impl Layers {
             ));
             return None;
         };
-        match judge(field, &value) {
-            Ok(()) if field.kind == Kind::Quorum && value.is_integer() => Some(value.to_string().into()),
-            Ok(()) => Some(value),
+        match without_unit(field, &value).and_then(|plain| judge(field, &plain).map(|()| plain)) {
+            Ok(plain) if field.kind == Kind::Quorum && plain.is_integer() => Some(plain.to_string().into()),
+            Ok(plain) => Some(plain),
             Err((why, remedy)) => {
                 let what = match path.starts_with("secret") {
                     true => told.to_owned(),
@@ -171,6 +172,21 @@ impl Layers {
             }
         }
     }
+}
+
+/// A number whose field is named after its unit may also be a text with any unit: `feed_seconds = "2h"`. Returns that
+/// number, and other values as they are.
+fn without_unit(field: &Field, value: &Value) -> Result<Value, (String, String)> {
+    let (Kind::Number(..), Value::String(text)) = (field.kind, value) else {
+        return Ok(value.clone());
+    };
+    let count = match Unit::in_name(field.name) {
+        Some(unit) => unit.count(text),
+        None if field.name.ends_with("bytes_max") => ByteSize::parse(text).map(|size| size.0),
+        None => return Ok(value.clone()),
+    };
+    let count = count.map_err(|remedy| ("the field can't take that".to_owned(), remedy))?;
+    Ok(i64::try_from(count).unwrap_or(i64::MAX).into())
 }
 
 /// Whether the field may hold the value; else why not, and what to write.

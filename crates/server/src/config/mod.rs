@@ -5,6 +5,7 @@ mod backup;
 mod buckets;
 mod cluster;
 mod directory;
+pub mod duration;
 mod dynamodb;
 mod field;
 mod fields;

@@ -1,4 +1,5 @@
-//! Byte sizes as people write them: `64MiB`, `1GiB`, or a plain number.
+//! Byte sizes as people write them: `64MiB`, `512Mi`, `4G`, or a plain number. Units are those of Kubernetes, in any
+//! case and with or without a `B`: powers of 1024 with an `i`, and of 1000 without.
 
 use std::fmt;
 
@@ -14,15 +15,17 @@ const UNITS: &[(&str, u64)] = &[
     ("MiB", 1 << 20),
     ("GiB", 1 << 30),
     ("TiB", 1 << 40),
+    ("PiB", 1 << 50),
     ("kB", 1_000),
     ("MB", 1_000_000),
     ("GB", 1_000_000_000),
     ("TB", 1_000_000_000_000),
+    ("PB", 1_000_000_000_000_000),
     ("B", 1),
 ];
 
 impl ByteSize {
-    /// Reads `64MiB`, `1.5GiB`, `100MB` or `4096`.
+    /// Reads `64MiB`, `1.5Gi`, `100MB`, `4G` or `4096`.
     ///
     /// # Errors
     /// A message that says what is accepted.
@@ -33,16 +36,10 @@ impl ByteSize {
             .find(|c: char| !c.is_ascii_digit() && c != '.')
             .unwrap_or(text.len());
         let (number, unit) = text.split_at(digits_end);
-        let factor = match unit.trim() {
-            "" => 1,
-            unit => {
-                UNITS
-                    .iter()
-                    .find(|known| known.0.eq_ignore_ascii_case(unit))
-                    .ok_or_else(wrong)?
-                    .1
-            }
-        };
+        let unit = unit.trim();
+        let is_it =
+            |name: &str| name.eq_ignore_ascii_case(unit) || name.trim_end_matches('B').eq_ignore_ascii_case(unit);
+        let (_, factor) = *UNITS.iter().find(|(name, _)| is_it(name)).ok_or_else(wrong)?;
         if let Ok(whole) = number.parse::<u64>() {
             return whole.checked_mul(factor).map(Self).ok_or_else(wrong);
         }
@@ -109,10 +106,26 @@ mod tests {
             ("1.5 GiB", 3 << 29),
             ("2kb", 2_000),
             ("7B", 7),
+            ("512Mi", 512 << 20),
+            ("1.5gi", 3 << 29),
+            ("64Ki", 64 << 10),
+            ("4G", 4_000_000_000),
+            ("4GB", 4_000_000_000),
+            ("512m", 512_000_000),
         ] {
             assert_eq!(ByteSize::parse(text), Ok(ByteSize(bytes)), "{text}");
         }
-        for text in ["", "MiB", "-1", "1QiB", "1.2.3MiB", "99999999999TiB"] {
+        for text in [
+            "",
+            "MiB",
+            "-1",
+            "1QiB",
+            "1i",
+            "1GBB",
+            "1,5G",
+            "1.2.3MiB",
+            "99999999999TiB",
+        ] {
             assert!(ByteSize::parse(text).is_err(), "{text}");
         }
     }

@@ -278,3 +278,27 @@ fn shards_follow_the_processors_unless_they_are_set() {
     assert_eq!(read("").unwrap().shards(), super::shards_for(processors));
     assert_eq!(read("shards = 13").unwrap().shards(), 13);
 }
+
+#[test]
+fn numbers_that_are_times_or_sizes_may_have_units_in_files_and_variables() {
+    let written = |[memory, sync, feed, idle, ttl, value]: [&str; 6]| {
+        format!(
+            "memory_max = {memory}\nsync_interval_ms = {sync}\nfeed_seconds = {feed}\n[limits]\n\
+             idle_seconds_max = {idle}\n[[buckets]]\nname = 'a'\nttl_seconds = {ttl}\nvalue_bytes_max = {value}"
+        )
+    };
+    let plain = read(&written(["536870912", "2000", "259200", "600", "3600", "2097152"])).expect("legal");
+    assert_eq!(
+        read(&written(["'512Mi'", "'2s'", "'3d'", "'10m'", "'1h'", "'2Mi'"])),
+        Ok(plain)
+    );
+
+    let mut layers = Layers::default();
+    let variables = [("TORC_MEMORY_MAX", "4G"), ("TORC_BACKUP_KEEP_DAYS", "2w")];
+    layers.environment(&variables.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
+    let config = Config::from_layers(layers).expect("legal");
+    assert_eq!((config.memory_max.0, config.backup.keep_days), (4_000_000_000, 14));
+
+    assert!(problems("[backup]\nevery_hours = '90m'")[0].contains("a whole number of hours"));
+    assert!(problems("sync_interval_ms = '1h'")[0].contains("1 to 60000"));
+}

@@ -6,6 +6,8 @@ mod security;
 mod status;
 mod wait;
 
+use std::time::Duration;
+
 use clap::Subcommand;
 use torc_frontends::http::api::ChangeBody;
 
@@ -86,9 +88,9 @@ pub enum ClusterCommand {
     MayStop {
         /// The node
         name: String,
-        /// Wait this long for a yes
-        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-        timeout: u64,
+        /// Wait this long for a yes: seconds, or a time such as 5m
+        #[arg(long, value_name = "TIME", default_value = "0", value_parser = super::values::duration)]
+        timeout: Duration,
     },
     /// Found the cluster group or consistent buckets anew when a majority of their voters is lost for good
     Rescue(Consent),

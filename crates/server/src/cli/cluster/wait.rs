@@ -15,7 +15,7 @@ use super::status::{group_line, not_ready, work};
 use crate::cli::failure::Failure;
 use crate::cli::members::{Members, listed};
 use crate::cli::terminal::{note, one_line};
-use crate::cli::{Session, print_line};
+use crate::cli::{Session, print_line, values};
 use crate::http_client::Endpoint;
 use crate::shell::Departure;
 
@@ -34,9 +34,9 @@ pub struct WaitArgs {
     #[arg(long)]
     hints: bool,
 
-    /// Give up after this many seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    timeout: u64,
+    /// Give up after this long: seconds, or a time such as 1h
+    #[arg(long, value_name = "TIME", default_value = "600", value_parser = values::duration)]
+    timeout: Duration,
 }
 
 /// The cluster as last seen. If the node that is asked leaves or restarts, the other members are asked.
@@ -61,7 +61,7 @@ impl Watch {
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch(None));
-    let is_late = || started.elapsed() >= Duration::from_secs(args.timeout);
+    let is_late = || started.elapsed() >= args.timeout;
     loop {
         let cluster = match watch.look(session) {
             // The node may be starting.
@@ -90,7 +90,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
         if is_late() {
             let message = format!(
                 "after {} s: {}. The cluster goes on; see `torc cluster status`",
-                args.timeout,
+                args.timeout.as_secs_f64(),
                 what()
             );
             return Err(Failure::local("timeout", message));
@@ -164,7 +164,7 @@ fn is_dead_with_records(node: &NodeRow) -> bool {
     is_dead && (node.moves.holds != 0 || node.moves.to_clear != 0)
 }
 
-pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Result<(), Failure> {
+pub(super) fn may_stop(name: &str, timeout: Duration, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress) = (Instant::now(), Progress::new());
     let cluster = session.cluster()?;
     let Some(node) = listed(&cluster).find(|node| node.name == name) else {
@@ -185,7 +185,7 @@ pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Resul
                 return Err(Failure::local("unreachable", message));
             }
             // Waiting does not cure `change_refused`.
-            Err(why) if why.error["error"] != "change_refused" && started.elapsed() < Duration::from_secs(timeout) => {
+            Err(why) if why.error["error"] != "change_refused" && started.elapsed() < timeout => {
                 progress.show(0, || why.message().to_owned())
             }
             answer => break answer?,

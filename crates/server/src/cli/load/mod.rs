@@ -64,8 +64,8 @@ pub struct LoadArgs {
     /// Put this before each key
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     prefix: String,
-    /// Seconds until a key expires, unless its row says otherwise
-    #[arg(long, value_name = "SECONDS", value_parser = super::values::ttl)]
+    /// When a key expires, unless its row says otherwise: seconds, or a time such as 1h
+    #[arg(long, value_name = "TIME", value_parser = super::values::ttl)]
     ttl: Option<u64>,
     /// The column that holds each key's seconds to live
     #[arg(long, value_name = "COLUMN")]
