@@ -46,6 +46,8 @@ enum Task {
     /// Make the secret by which nodes trust one another
     #[command(subcommand)]
     Token(cli::token::TokenCommand),
+    /// Print the release, and the formats that it reads and speaks
+    Version,
     /// Print the script that completes torc's commands in a shell
     Completions {
         /// The shell
@@ -76,6 +78,20 @@ fn version() -> &'static str {
     format!("{release} (commit {commit}, format {format}, protocol {protocol})").leak()
 }
 
+fn print_version(as_json: bool) -> ExitCode {
+    let parts = serde_json::json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "commit": env!("TORC_BUILT_FROM"),
+        "format": torc_store::FORMAT,
+        "protocol": torc_core::cluster::handshake::PROTOCOL,
+    });
+    cli::print_line(&match as_json {
+        true => parts.to_string(),
+        false => format!("torc {}", version()),
+    });
+    ExitCode::SUCCESS
+}
+
 /// A usage error quotes the argument, and people paste URLs such as `rediss://:KEY@host`.
 fn without_passwords(mut error: clap::Error) -> clap::Error {
     use clap::error::{ContextKind, ContextValue};
@@ -97,7 +113,7 @@ fn without_passwords(mut error: clap::Error) -> clap::Error {
 fn main() -> ExitCode {
     let matches = command()
         .try_get_matches()
-        .unwrap_or_else(|error| without_passwords(error).exit());
+        .unwrap_or_else(|error| cli::synonyms::suggest(without_passwords(error), &command()).exit());
     let Torc { mut common, task } = Torc::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     common.prefer_flags(&matches);
     let result = match task {
@@ -109,6 +125,7 @@ fn main() -> ExitCode {
         Task::Bench(args) => cli::bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),
         Task::Token(command) => cli::token::run(&command, common.json),
+        Task::Version => Ok(print_version(common.json)),
         Task::Completions { shell } => Ok(cli::manuals::completions(shell, command())),
         Task::Manpages { dir } => cli::manuals::manpages(&dir, command()),
     };

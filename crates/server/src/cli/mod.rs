@@ -37,6 +37,7 @@ mod put;
 mod settings;
 mod sources;
 mod status;
+pub mod synonyms;
 mod tables;
 mod terminal;
 mod text;
