@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 
 use rustls::crypto::CryptoProvider;
 
-pub use errors::{tls_error, why_client_failed, why_link_failed};
+pub use errors::{is_authority_as_server, tls_error, why_client_failed, why_link_failed};
 pub use inspection::{Flaw, expiry, flaw, is_valid_for};
 
 /// The end of the year 9999, in seconds since 1970: the last moment that a certificate can name.
