@@ -7,7 +7,7 @@ use rustls::{CertificateError, Error};
 use super::client::CallError;
 use super::failure::Failure;
 use crate::http_client::{ConnectError, Credentials, Endpoint};
-use crate::tls::tls_error;
+use crate::tls::{is_authority_as_server, tls_error};
 
 const GIVE_CA: &str = "save what `torc tls ca` prints on a node, or the CA of its `tls.cert_file`, and name it as \
                        `ca_file` in a profile (--profile)";
@@ -42,7 +42,9 @@ pub fn of_connection(failure: &ConnectError, endpoint: &Endpoint, credentials: &
 }
 
 fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> String {
-    use CertificateError::{BadSignature, NotValidForName, NotValidForNameContext, UnknownIssuer};
+    use CertificateError::{
+        BadSignature, InvalidPurpose, InvalidPurposeContext, NotValidForName, NotValidForNameContext, UnknownIssuer,
+    };
     match error {
         Error::InvalidCertificate(UnknownIssuer | BadSignature) if credentials.has_roots() => format!(
             "the certificate of {endpoint} does not come from the profile's CA: this is another cluster or no HTTP \
@@ -54,7 +56,16 @@ fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> Stri
         }
         Error::InvalidCertificate(why @ (NotValidForName | NotValidForNameContext { .. })) => format!(
             "the certificate of {endpoint} does not name that host ({why}); use one of its names, or add the host to \
-             `tls.names` of the node, or to its `tls.cert_file`"
+             `tls.names` of the node, or to the subjectAltName of its `tls.cert_file`"
+        ),
+        Error::InvalidCertificate(why) if is_authority_as_server(why) => format!(
+            "the certificate of {endpoint} is marked as a CA's, as a self-signed one is, and is not trusted itself; \
+             name that very certificate as `ca_file` in a profile (--profile), or issue the node one with \
+             basicConstraints=CA:FALSE"
+        ),
+        Error::InvalidCertificate(why @ (InvalidPurpose | InvalidPurposeContext { .. })) => format!(
+            "the certificate of {endpoint} is not meant for a server ({why}); issue its `tls.cert_file` with \
+             extendedKeyUsage=serverAuth"
         ),
         Error::InvalidCertificate(why) => {
             format!("the certificate of {endpoint} is refused ({why}); look at both clocks, and at `tls.cert_file`")

@@ -9,6 +9,7 @@ use rustls::{ClientConfig, RootCertStore};
 use torc_core::access::Secret;
 
 use super::ConnectError;
+use super::verifier::Verifier;
 use crate::tls::provider;
 
 /// The default has no key, and trusts the system's authorities.
@@ -19,7 +20,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// With `roots`, no other authority is trusted.
+    /// With `roots`, of which there must be at least one, no other authority is trusted.
     pub fn new(roots: Option<RootCertStore>, key: Option<Secret>) -> Self {
         let tls = roots.map(trusting);
         Self { tls, key }
@@ -63,7 +64,13 @@ impl Credentials {
 fn trusting(roots: RootCertStore) -> Arc<ClientConfig> {
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let builder = builder.expect("the provider has ciphers for TLS 1.2 and 1.3");
-    Arc::new(builder.with_root_certificates(roots).with_no_client_auth())
+    let verifier = Arc::new(Verifier::new(roots));
+    Arc::new(
+        builder
+            .dangerous()
+            .with_custom_certificate_verifier(verifier)
+            .with_no_client_auth(),
+    )
 }
 
 /// What the certificate of the server at `HOST:PORT` must name.

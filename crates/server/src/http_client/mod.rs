@@ -3,6 +3,7 @@
 
 mod credentials;
 mod endpoint;
+mod verifier;
 
 use std::io;
 use std::time::Duration;

@@ -9,6 +9,12 @@ pub fn tls_error(error: &std::io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
+/// True if a certificate is refused because it is marked as an authority's.
+pub fn is_authority_as_server(why: &CertificateError) -> bool {
+    // rustls has no variant for this error of webpki.
+    matches!(why, CertificateError::Other(other) if format!("{other:?}").contains("CaUsedAsEndEntity"))
+}
+
 /// What went wrong with the other node, and what to do.
 pub fn why_link_failed(error: &Error, realm: &Realm) -> String {
     use AlertDescription::{BadCertificate, CertificateExpired, DecryptError, UnknownCA};
@@ -29,6 +35,11 @@ pub fn why_link_failed(error: &Error, realm: &Realm) -> String {
         }
         Error::InvalidCertificate(NotValidForNameContext { .. } | CertificateError::NotValidForName) => {
             format!("its certificate lacks the name '{name}' (`tls.peer_name`); issue it one with that name")
+        }
+        Error::InvalidCertificate(why) if is_authority_as_server(why) => {
+            "its certificate is marked as a CA's, as `openssl req -x509` does; issue its `tls.peer_cert_file` with \
+             basicConstraints=CA:FALSE"
+                .into()
         }
         Error::InvalidCertificate(why) => format!("its certificate is refused: {why}; renew its `tls.peer_cert_file`"),
         Error::AlertReceived(UnknownCA | DecryptError) => {
