@@ -133,7 +133,13 @@ pub fn barred_file(config: &Config) -> Option<Problem> {
         true => Account::owning(&top).or_else(|| Account::owning(&fs::metadata(dir.join(IDENTITY)).ok()?))?,
         false => Account::of_process(),
     };
-    let mut files = vec![(dir.join("lock"), WRITTEN), (dir.join(STORE), WRITTEN)];
+    // The store's tables are never changed, only read and deleted.
+    let store = dir.join(STORE);
+    let mut files = vec![
+        (dir.join("lock"), WRITTEN),
+        (store.join("log"), WRITTEN),
+        (store, Access::READ_OK),
+    ];
     files.extend((config.log == LogTarget::File).then(|| (dir.join("log"), Access::WRITE_OK)));
     for name in REPLACED {
         files.push((dir.join(name), Access::READ_OK));

@@ -7,10 +7,12 @@ use torc_bench::{BenchArgs, Login};
 use torc_core::access::Secret;
 
 use super::address::is_served;
-use super::{Common, values};
+use super::failure::Failure;
+use super::nodes::Nodes;
+use super::{Common, Session, bucket, namesakes, values, wrong_port};
 use crate::config::duration::Unit;
 use crate::config::home;
-use crate::http_client::Endpoint;
+use crate::http_client::{Credentials, Endpoint};
 
 /// Makes the command read paths, times and sizes as all others do.
 pub fn with_usual_values(command: clap::Command) -> clap::Command {
@@ -35,6 +37,7 @@ pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
         Err(failure) => return Ok(failure.report(common.json)),
     };
     let mut is_tls = profile.is_tls;
+    let flag = if args.http.is_empty() { "--addr" } else { "--http" };
     if args.resp.is_empty() && args.http.is_empty() {
         let endpoints = common.endpoints(&profile);
         let (last, others) = endpoints.split_last().expect("there is an address");
@@ -47,9 +50,27 @@ pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
         args.http.push(address.to_owned());
         is_tls = matches!(endpoint, Endpoint::Tls(_));
     }
+    if let Err(failure) = preflight(&args, is_tls, &profile.credentials) {
+        return Ok(failure.reworded(|why| why.replace("--addr", flag)).report(common.json));
+    }
     let login = Login {
         tls: is_tls.then(|| profile.credentials.tls()).transpose()?,
         key: profile.credentials.key().map(Secret::expose),
     };
     torc_bench::run(args, login)
+}
+
+/// A wrong port or bucket would otherwise show only after the whole run, as a count of errors.
+fn preflight(args: &BenchArgs, is_tls: bool, credentials: &Credentials) -> Result<(), Failure> {
+    let name = args.bucket.as_deref();
+    name.map_or(Ok(()), namesakes::refuse_table)?;
+    if let Some(address) = args.resp.first() {
+        return wrong_port::unless_redis("--resp", address, is_tls);
+    }
+    let endpoint = if is_tls { Endpoint::Tls } else { Endpoint::Plain };
+    let nodes = Nodes::new(args.http.iter().cloned().map(endpoint).collect(), credentials, true);
+    let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
+    let mut session = Session::new(nodes, true);
+    let checked = session.preflight(&name.map_or_else(|| "/healthz".into(), bucket::path));
+    checked.map_err(|failure| namesakes::explain(failure, name, &mut session))
 }

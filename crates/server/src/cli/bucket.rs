@@ -44,7 +44,7 @@ pub enum BucketCommand {
 #[derive(Debug, Args)]
 pub struct Settings {
     /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
-    name: String,
+    pub name: String,
     /// Copies of each record [new buckets: 3]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
     n: Option<u8>,

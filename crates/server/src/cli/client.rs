@@ -24,7 +24,7 @@ pub enum CallError {
     /// Nothing was sent: the node may be down.
     #[error("{0}")]
     NotSent(String),
-    /// Nothing was sent, for lack of trust or permission. Waiting does not cure that.
+    /// Nothing was sent, for lack of trust or permission, or nothing was understood. Waiting does not cure that.
     #[error("{why}")]
     Barred { error: &'static str, why: String },
     /// The request, or a part of it, was sent: what became of it is unknown.
@@ -109,9 +109,12 @@ impl Client {
                 why = until_silent(endpoint, credentials), if *has_others => return Err(CallError::Lost(why)),
             };
             match answer {
-                Err(CallError::Lost(why)) if is_new => Err(CallError::Lost(wrong_port::of_loss(endpoint, why).await)),
+                Err(CallError::Lost(why)) if is_new => Err(wrong_port::of_loss(endpoint, why).await),
                 Err(error) => Err(error),
                 Ok(answer) => {
+                    if let Some(error) = wrong_port::of_answer(endpoint, target, &answer) {
+                        return Err(error);
+                    }
                     *connection = Some(open);
                     Ok(answer)
                 }
@@ -170,7 +173,10 @@ fn silence(endpoint: &Endpoint) -> String {
 async fn look_at(endpoint: &Endpoint, credentials: &Credentials) -> Result<(), CallError> {
     match timeout(LOOK_TIME_MAX, get(endpoint, credentials, "/healthz")).await {
         Ok(Ok(_)) => Ok(()),
-        Ok(Err(CallError::Lost(why))) => Err(CallError::NotSent(wrong_port::of_loss(endpoint, why).await)),
+        Ok(Err(CallError::Lost(why))) => Err(match wrong_port::of_loss(endpoint, why).await {
+            CallError::Lost(why) => CallError::NotSent(why),
+            barred => barred,
+        }),
         Ok(Err(error)) => Err(error),
         Err(_) => Err(CallError::NotSent(silence(endpoint))),
     }

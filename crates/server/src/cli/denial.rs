@@ -72,7 +72,7 @@ fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> Stri
         }
         Error::InvalidMessage(_) => format!(
             "{endpoint} answers in plain text: it is not secured, or has no certificate yet; give it a `token_file`, \
-             or ask it without https:// and without a profile that has a CA"
+             or ask it without https:// and without a profile that has a CA. --addr takes its base port + 2"
         ),
         other => format!("TLS with {endpoint} has failed: {other}; see the node's log"),
     }

@@ -73,6 +73,13 @@ fn lease_time(text: &str) -> Result<Duration, String> {
 
 type Pair = (&'static str, Option<String>);
 
+impl LockCommand {
+    pub fn bucket(&self) -> &str {
+        let (Self::Acquire { lock, .. } | Self::Renew { lock, .. } | Self::Release { lock, .. }) = self;
+        &lock.bucket
+    }
+}
+
 impl Lease {
     fn pair(&self) -> Pair {
         ("ttl_ms", Some(self.ttl.as_millis().to_string()))

@@ -25,6 +25,7 @@ mod load;
 mod lock;
 pub mod manuals;
 mod members;
+mod namesakes;
 mod nodes;
 mod output;
 mod percent;
@@ -209,6 +210,10 @@ pub struct Session {
 }
 
 impl Session {
+    fn new(nodes: Nodes, json: bool) -> Self {
+        Self { nodes, json }
+    }
+
     /// A request whose answer has to be one of the expected statuses.
     pub fn call(
         &mut self,
@@ -226,7 +231,7 @@ impl Session {
     pub fn another(&self) -> Result<Self, Failure> {
         let nodes = self.nodes.another();
         let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
-        Ok(Self { nodes, json: self.json })
+        Ok(Self::new(nodes, self.json))
     }
 
     /// Runs idempotent work, and retries it on temporary failures.
@@ -236,6 +241,15 @@ impl Session {
             || work(self),
             |failure| (failure.is_temporary() || failure.is_lost()) && began.elapsed() < PATIENCE,
         )
+    }
+
+    /// Fails if the address is another port than a node's HTTP port, or if `target` names a bucket that is missing. Any
+    /// other failure is left for the work that follows.
+    pub fn preflight(&mut self, target: &str) -> Result<(), Failure> {
+        match self.call(Intent::Read, Method::GET, target, &[], Bytes::new(), &[200]) {
+            Err(why) if wrong_port::is_suspected(&why) || why.error["error"] == "no_such_bucket" => Err(why),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     pub fn cluster(&mut self) -> Result<ClusterView, Failure> {
@@ -325,10 +339,9 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Ok(profile) => profile,
         Err(failure) => return Ok(failure.report(common.json)),
     };
-    let mut session = Session {
-        nodes: Nodes::new(common.endpoints(&profile), &profile.credentials, common.json)?,
-        json: common.json,
-    };
+    let nodes = Nodes::new(common.endpoints(&profile), &profile.credentials, common.json)?;
+    let mut session = Session::new(nodes, common.json);
+    let bucket = namesakes::bucket_of(&command);
     let result = match command {
         Command::Get(args) => get::run(&args, &mut session),
         Command::Put(args) => put::run(args, &mut session),
@@ -352,7 +365,7 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
     };
     Ok(match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(common.json),
+        Err(failure) => namesakes::explain(failure, bucket.as_deref(), &mut session).report(common.json),
     })
 }
 

@@ -23,7 +23,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 pub struct WatchArgs {
     /// A consistent bucket
-    bucket: String,
+    pub bucket: String,
     /// Only this key
     key: Option<String>,
     /// Only keys with this prefix

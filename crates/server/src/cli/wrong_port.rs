@@ -1,5 +1,5 @@
-//! Wrong-port diagnosis: when HTTP fails at an address, says which of a node's ports it seems to be. Only that address
-//! is contacted.
+//! Wrong-port diagnosis: says which of a node's ports an address seems to be, if it is not the one that a command
+//! needs. Only that address is contacted.
 
 use std::time::Duration;
 
@@ -7,10 +7,45 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
+use super::client::{Answer, CallError};
+use super::failure::Failure;
+use crate::config::{DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
 use crate::http_client::Endpoint;
 
+/// The code of the failure. Nothing was applied, and waiting does not help.
+pub const ERROR: &str = "wrong_port";
+
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+/// A node that dies hangs up too, so this is only a suspicion.
+const HANGS_UP: &str = "hangs up without an answer, as a node's peer port does";
+
+/// What a port has answered to a request in plain text.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Speaks {
+    Http,
+    Redis,
+    Memcached,
+    /// It has hung up.
+    Nothing,
+    Other,
+}
+
+/// `None` if the port is closed or silent.
+async fn listen_to(address: &str, request: &str) -> Option<Speaks> {
+    let first_byte = async {
+        let mut stream = TcpStream::connect(address).await.ok()?;
+        stream.write_all(request.as_bytes()).await.ok()?;
+        Some(stream.read_u8().await.ok())
+    };
+    Some(match timeout(ANSWER_TIME_MAX, first_byte).await.ok()?? {
+        Some(b'H') => Speaks::Http,
+        Some(b'-' | b'+') => Speaks::Redis,
+        // The reply is ERROR, END or CLIENT_ERROR.
+        Some(b'E' | b'C') => Speaks::Memcached,
+        Some(_) => Speaks::Other,
+        None => Speaks::Nothing,
+    })
+}
 
 /// Nothing listens at a base port.
 pub fn of_refusal(address: &str) -> Option<String> {
@@ -20,31 +55,61 @@ pub fn of_refusal(address: &str) -> Option<String> {
     Some(format!("if that is a node's base port, use --addr {http}"))
 }
 
-/// A better reason than `why` for a new connection that brought no answer, if the port tells one.
-pub async fn of_loss(endpoint: &Endpoint, why: String) -> String {
-    let Some(address) = endpoint.address() else { return why };
-    let first_byte = async {
-        let mut stream = TcpStream::connect(address).await.ok()?;
-        let request = format!("GET /healthz HTTP/1.1\r\nhost: {address}\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.ok()?;
-        Some(stream.read_u8().await.ok())
+/// The error for a new connection that brought no answer. It has a better reason than `why` if the port tells one.
+pub async fn of_loss(endpoint: &Endpoint, why: String) -> CallError {
+    let Some(address) = endpoint.address() else {
+        return CallError::Lost(why);
     };
-    let first_byte = timeout(ANSWER_TIME_MAX, first_byte).await.ok().flatten();
-    let http = |port| other_port(address, port, HTTP_PORT).unwrap_or_default();
-    match first_byte {
-        Some(Some(b'-')) => format!(
-            "{address} is a Redis port, and torc speaks HTTP: a node's HTTP port is one lower, so use --addr {}",
-            http(RESP_PORT)
-        ),
-        Some(_) if matches!(endpoint, Endpoint::Tls(_)) => why,
-        Some(None) => format!(
-            "{address} hangs up without an answer, as a node's peer port does: its HTTP port is one higher, so use \
-             --addr {}",
-            http(PEER_PORT)
-        ),
-        Some(Some(b'H')) | None => why,
-        Some(Some(_)) => format!("{address} does not speak HTTP; a node's HTTP port is its base port + {HTTP_PORT}"),
+    match listen_to(address, &format!("GET /healthz HTTP/1.1\r\nhost: {address}\r\n\r\n")).await {
+        Some(Speaks::Redis) => not_http(address, "a Redis port", RESP_PORT),
+        Some(Speaks::Memcached) => not_http(address, "a memcached port", MEMCACHED_PORT),
+        _ if matches!(endpoint, Endpoint::Tls(_)) => CallError::Lost(why),
+        Some(Speaks::Nothing) => CallError::Lost(format!("{address} {HANGS_UP}: {}", to_http(address, PEER_PORT))),
+        Some(Speaks::Other) => CallError::Barred {
+            error: ERROR,
+            why: format!("{address} does not speak HTTP; --addr takes a node's base port + {HTTP_PORT}"),
+        },
+        Some(Speaks::Http) | None => CallError::Lost(why),
     }
+}
+
+/// The error for an answer of the DynamoDB port. The HTTP port has DynamoDB's headers too, but only for its operations,
+/// and never with 404.
+pub fn of_answer(endpoint: &Endpoint, target: &str, answer: &Answer) -> Option<CallError> {
+    let is_foreign = answer.status == 404 || !target.starts_with("/v1/dynamodb/");
+    let address = endpoint.address()?;
+    (is_foreign && answer.headers.contains_key("x-amzn-requestid"))
+        .then(|| not_http(address, "a DynamoDB port", DYNAMODB_PORT))
+}
+
+/// True if the failure names another port, for sure or not.
+pub fn is_suspected(failure: &Failure) -> bool {
+    failure.error["error"] == ERROR || failure.message().contains(HANGS_UP)
+}
+
+fn not_http(address: &str, what: &str, offset: u16) -> CallError {
+    let why = format!("{address} is {what}: {}", to_http(address, offset));
+    CallError::Barred { error: ERROR, why }
+}
+
+fn to_http(address: &str, offset: u16) -> String {
+    let http = other_port(address, offset, HTTP_PORT).unwrap_or_default();
+    format!("torc needs the node's HTTP port, so use --addr {http}")
+}
+
+/// The failure for an address that `flag` has named as a Redis port, if it answers as none does. A port that hangs up
+/// may want TLS, so that counts only if `is_tls` is false.
+pub fn unless_redis(flag: &str, address: &str, is_tls: bool) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let ping = |runtime: tokio::runtime::Runtime| runtime.block_on(listen_to(address, "*1\r\n$4\r\nPING\r\n"));
+    let what = match runtime.ok().and_then(ping) {
+        Some(Speaks::Http) => "speaks HTTP",
+        Some(Speaks::Memcached) => "is a memcached port",
+        Some(Speaks::Nothing) if !is_tls => "hangs up without an answer, as a peer port or a port with TLS does",
+        Some(Speaks::Nothing | Speaks::Redis | Speaks::Other) | None => return Ok(()),
+    };
+    let why = format!("{address} {what}; {flag} takes a Redis port, which at a node is its base port + {RESP_PORT}");
+    Err(Failure::local(ERROR, why))
 }
 
 /// The address `wanted` above a node's base port, if `address` lies `offset` above it.

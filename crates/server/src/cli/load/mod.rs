@@ -28,7 +28,7 @@ use super::progress::Progress;
 use super::sources::{self, unreadable};
 use super::terminal::note;
 use super::text::Text;
-use super::{Session, bucket, print_line};
+use super::{Session, bucket, namesakes, print_line};
 use crate::config::home;
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
@@ -110,6 +110,15 @@ fn encoding(text: &str) -> Result<&'static Encoding, &'static str> {
 }
 
 impl LoadArgs {
+    /// A single argument is the file, unless the data come from a server.
+    pub fn bucket_and_path(&self) -> (Option<String>, Option<PathBuf>) {
+        let first = self.bucket.as_ref().map(|name| name.to_string_lossy().into_owned());
+        match (first, &self.file) {
+            (Some(file), None) if self.redis.from.is_none() => (None, Some(home::expand(&file))),
+            (bucket, file) => (bucket, file.clone()),
+        }
+    }
+
     /// True if some option is given that only rows have a use for.
     fn shapes_rows(&self) -> bool {
         let texts = [&self.key, &self.value, &self.ttl_column, &self.spaces, &self.w];
@@ -177,13 +186,8 @@ struct Input<'a> {
 
 /// Finds out what is to be loaded. A file may stand alone if it is one of Redis.
 pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
-    let (bucket, path) = match (&args.bucket, &args.file) {
-        (Some(file), None) if args.redis.from.is_none() => (None, Some(home::expand(&*file.to_string_lossy()))),
-        (bucket, file) => (
-            bucket.as_ref().map(|name| name.to_string_lossy().into_owned()),
-            file.clone(),
-        ),
-    };
+    let (bucket, path) = args.bucket_and_path();
+    bucket.as_deref().map_or(Ok(()), namesakes::refuse_table)?;
     let misused = |why: &str| Failure {
         code: USAGE,
         ..Failure::local("usage", why)

@@ -32,6 +32,9 @@ pub fn parse(bytes: &[u8]) -> Result<Option<Value>, Flaw<'_>> {
 }
 
 fn item_of(mut line: Value) -> Result<Value, String> {
+    if line["record"].is_string() && line["key"].is_string() {
+        return Err("it is a record of a bucket's export; import it into a bucket, without `ddb.`".into());
+    }
     let is_alone = line.as_object().is_some_and(|members| members.len() == 1);
     if let Some(attributes) = line["Item"].as_object().filter(|_| is_alone) {
         return match attributes.iter().find(|(_, value)| !value.is_object()) {

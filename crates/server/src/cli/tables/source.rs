@@ -142,6 +142,8 @@ impl Source {
         let part = Part::of_input(path, sum.map_or(Expected::Anything, Expected::Sum))?;
         let (schema, origin) = (schema.or(own), &part.origin);
         if schema.is_none() {
+            // A file that holds no items at all lacks more than a schema.
+            part.reader()?.next()?;
             let usual = path.map(|path| format!(" ({})", beside(path).display()));
             doubts.found_gap(format!(
                 "{origin} has no schema file{}, so nothing shows that it is whole; --table names one",

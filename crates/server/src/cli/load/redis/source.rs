@@ -13,6 +13,7 @@ use super::connection::{Command, Connection, SILENCE_MAX, command, error_in};
 use super::spool::{self, spool};
 use crate::cli::failure::Failure;
 use crate::cli::terminal::one_line;
+use crate::cli::wrong_port;
 use crate::http_client::Credentials;
 
 const DEFAULT_PORT: u16 = 6379;
@@ -99,6 +100,7 @@ impl Source {
         let address = Address::parse(url, std::env::var("REDISCLI_AUTH").ok());
         let address = address.map_err(|why| Failure::local("bad_address", format!("--from: {why}")))?;
         let name = format!("the server at {}", address.host_and_port);
+        wrong_port::unless_redis("--from", &address.host_and_port, address.is_tls)?;
         let connection = address.connect().map_err(|error| failure(&name, &error))?;
         Ok(Self {
             name,

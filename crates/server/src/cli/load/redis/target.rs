@@ -10,8 +10,8 @@ use torc_redis::Reply;
 use super::RedisArgs;
 use super::connection::{Command, Connection, command, error_in};
 use super::report::Report;
-use crate::cli::Session;
 use crate::cli::failure::Failure;
+use crate::cli::{Session, wrong_port};
 use crate::config::{HTTP_PORT, RESP_PORT};
 use crate::http_client::{Credentials, Endpoint};
 
@@ -48,7 +48,15 @@ pub fn is_temporary(error: &str) -> bool {
 }
 
 impl Target {
-    pub fn new(args: &RedisArgs, bucket: Option<String>, session: &Session) -> Result<Self, Failure> {
+    pub fn new(args: &RedisArgs, bucket: Option<String>, session: &mut Session) -> Result<Self, Failure> {
+        // Another protocol's answers would otherwise be taken for a node that is failing, and be retried.
+        match &args.redis_addr {
+            Some(address) => {
+                let is_tls = matches!(session.nodes.endpoint(), Endpoint::Tls(_));
+                wrong_port::unless_redis("--redis-addr", address, is_tls)?;
+            }
+            None => session.preflight("/healthz")?,
+        }
         let beside = |endpoint: &Endpoint| {
             let (host, port) = endpoint.address()?.rsplit_once(':')?;
             endpoint.at(format!(
