@@ -1,7 +1,8 @@
 //! Address resolution: chooses the node that the commands talk to.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::fs::File;
+use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -66,16 +67,39 @@ pub fn parse(text: &str) -> Result<Endpoint, String> {
     }
 }
 
-/// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a
-/// `torc serve` on this machine, or else a `torc dev`, of which the user is told, or else the installed node's socket.
-pub fn find(sockets: Sockets, json: bool) -> Endpoint {
-    let tell = |words: String| {
-        if !json {
-            note(&format!("torc: {words}"));
-        }
-    };
-    // With a mistyped TORC_ADDR, the command would silently go to another cluster.
-    crate::config::ignored_variables().into_iter().for_each(tell);
+/// How the node is found if none is named.
+#[derive(Clone, Copy, Debug)]
+pub struct Search {
+    pub sockets: Sockets,
+    /// The profile asks for TLS.
+    pub is_tls: bool,
+}
+
+impl Search {
+    /// The node as of now. Doubts about the choice are printed, unless `is_quiet`.
+    pub fn run(self, is_quiet: bool) -> Endpoint {
+        let tell = |words: String| {
+            if !is_quiet {
+                note(&format!("torc: {words}"));
+            }
+        };
+        // With a mistyped TORC_ADDR, the command would silently go to another cluster.
+        crate::config::ignored_variables().into_iter().for_each(tell);
+        secured(find(self.sockets, tell), self.is_tls)
+    }
+}
+
+/// The endpoint, by TLS if a profile asks for that.
+pub fn secured(endpoint: Endpoint, is_tls: bool) -> Endpoint {
+    match endpoint {
+        Endpoint::Plain(address) if is_tls => Endpoint::Tls(address),
+        other => other,
+    }
+}
+
+/// The node that `torc serve` would run with these variables. Without any, a `torc serve` on this machine, or else a
+/// `torc dev`, or else the installed node's socket.
+fn find(sockets: Sockets, tell: impl Fn(String)) -> Endpoint {
     let texts = std::env::vars_os().filter_map(|(name, text)| name.into_string().ok().zip(text.into_string().ok()));
     let variables = BTreeMap::from_iter(texts.filter(|(_, text)| !text.is_empty()));
     if ["TORC_CONFIG", "TORC_HOST", "TORC_BASE_PORT"]
@@ -100,15 +124,13 @@ pub fn find(sockets: Sockets, json: bool) -> Endpoint {
     }
     let socket = Path::new(INSTALLED_SOCKET);
     let has_socket = sockets == Sockets::Tried && socket.exists();
-    match choose(is_served) {
+    let chosen = choose(is_served);
+    if let Some(doubt) = chosen.and_then(|address| doubt(address, runs_dev, has_other_node)) {
+        tell(format!("{doubt}; --addr or TORC_ADDR names the node"));
+    }
+    match chosen {
         Some(SERVE) if has_socket && !is_barred(socket) && wants_key() => Endpoint::Unix(socket.into()),
-        Some(SERVE) => Endpoint::Plain(SERVE.into()),
-        Some(address) => {
-            tell(format!(
-                "asking {address}, since nothing serves {SERVE}; --addr or TORC_ADDR names another node"
-            ));
-            Endpoint::Plain(address.into())
-        }
+        Some(address) => Endpoint::Plain(address.into()),
         None if has_socket => Endpoint::Unix(socket.into()),
         None => {
             if sockets == Sockets::Tried && is_barred(socket) {
@@ -119,6 +141,50 @@ pub fn find(sockets: Sockets, json: bool) -> Endpoint {
             Endpoint::Plain(SERVE.into())
         }
     }
+}
+
+/// What to say if the user may believe that the command goes to another node than the one at this address.
+fn doubt(address: &str, runs_dev: impl Fn() -> bool, has_other_node: impl Fn() -> bool) -> Option<String> {
+    match (address, runs_dev()) {
+        (SERVE, false) => None,
+        (SERVE, true) => Some(format!("asking the node at {SERVE}, not `torc dev` at {DEV_ADDRESS}")),
+        (_, true) => has_other_node().then(|| format!("asking `torc dev` at {address}, not this machine's own node")),
+        (_, false) => Some(format!("asking {address}, since nothing serves {SERVE}")),
+    }
+}
+
+/// True if `torc dev` runs with its default ports. Linux lists the socket by which it takes requests.
+fn runs_dev() -> bool {
+    let name = crate::dev::socket_name(crate::dev::BASE_PORT).replace('\0', " @");
+    lines_of("/proc/net/unix").any(|line| line.ends_with(&name))
+}
+
+/// True if a node is installed, even if it is down, or if one listens at the default port of another address.
+fn has_other_node() -> bool {
+    // The folders of an installed node are closed to most users.
+    let is_installed = |path: &str| Path::new(path).try_exists().unwrap_or(true);
+    let port = format!(":{:04X}", Config::default().base_port + HTTP_PORT);
+    // The second column is the local address, and the fourth is 0A for a listener: see proc_net(5).
+    let listens = |line: String| {
+        let mut columns = line.split_whitespace();
+        columns.nth(1).is_some_and(|local| local.ends_with(&port)) && columns.nth(1) == Some("0A")
+    };
+    is_installed(INSTALLED_CONFIG)
+        || is_installed(INSTALLED_SOCKET)
+        || ["/proc/net/tcp", "/proc/net/tcp6"]
+            .into_iter()
+            .flat_map(lines_of)
+            .any(listens)
+}
+
+/// None if the system lacks the file.
+fn lines_of(path: &str) -> impl Iterator<Item = String> + use<> {
+    let lines = File::open(path)
+        .into_iter()
+        .flat_map(|file| BufReader::new(file).split(b'\n'));
+    lines
+        .map_while(Result::ok)
+        .map(|line| String::from_utf8_lossy(&line).into_owned())
 }
 
 /// True of a node that has not restarted since its file got a token. A secured node that is starting has its port
@@ -235,6 +301,15 @@ mod tests {
         let asked = |served: &[&str]| choose(|address| served.contains(&address));
         assert_eq!(asked(&[DEV_ADDRESS]), Some(DEV_ADDRESS));
         assert_eq!([asked(&[SERVE, DEV_ADDRESS]), asked(&[])], [Some(SERVE), None]);
+    }
+
+    #[test]
+    fn the_choice_is_told_only_where_it_could_be_mistaken() {
+        let told = |address, runs_dev, has_other| doubt(address, || runs_dev, || has_other).unwrap_or_default();
+        assert_eq!([told(DEV_ADDRESS, true, false), told(SERVE, false, true)], ["", ""]);
+        assert!(told(DEV_ADDRESS, true, true).starts_with("asking `torc dev`"));
+        assert!(told(SERVE, true, true).contains("not `torc dev`"));
+        assert!(told(DEV_ADDRESS, false, false).contains(DEV_ADDRESS));
     }
 
     #[test]

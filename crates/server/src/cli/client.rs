@@ -40,6 +40,7 @@ pub struct Client {
     connection: Option<Connection>,
     /// Other nodes could be asked, so one that hangs is not waited for.
     has_others: bool,
+    answer_time_max: Duration,
 }
 
 impl Client {
@@ -54,6 +55,7 @@ impl Client {
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
             connection: None,
             has_others: false,
+            answer_time_max: ANSWER_TIME_MAX,
         })
     }
 
@@ -73,6 +75,11 @@ impl Client {
         self.has_others = has_others;
     }
 
+    /// Shortens the wait for the next answers to this time, but not below what a sound node may need.
+    pub fn give_up_within(&mut self, time: Duration) {
+        self.answer_time_max = time.clamp(LOOK_TIME_MAX, ANSWER_TIME_MAX);
+    }
+
     /// Sends a request and waits for its answer.
     ///
     /// # Errors
@@ -90,6 +97,7 @@ impl Client {
             runtime,
             connection,
             has_others,
+            answer_time_max,
         } = self;
         runtime.block_on(async {
             let kept = connection.take().filter(|open| !open.is_closed());
@@ -105,7 +113,7 @@ impl Client {
                 }
             };
             let answer = tokio::select! {
-                answer = exchange(&mut open, method, target, headers, body) => answer,
+                answer = exchange(&mut open, method, target, headers, body, *answer_time_max) => answer,
                 why = until_silent(endpoint, credentials), if *has_others => return Err(CallError::Lost(why)),
             };
             match answer {
@@ -136,7 +144,7 @@ impl Client {
     /// [`CallError`].
     pub async fn send(endpoint: &Endpoint, method: Method, target: &str, body: Bytes) -> Result<Answer, CallError> {
         let mut connection = connect(endpoint, &Credentials::default()).await?;
-        exchange(&mut connection, method, target, &[], body).await
+        exchange(&mut connection, method, target, &[], body, ANSWER_TIME_MAX).await
     }
 
     /// The same for a GET.
@@ -162,7 +170,7 @@ impl Client {
 
 async fn get(endpoint: &Endpoint, credentials: &Credentials, target: &str) -> Result<Answer, CallError> {
     let mut connection = connect(endpoint, credentials).await?;
-    exchange(&mut connection, Method::GET, target, &[], Bytes::new()).await
+    exchange(&mut connection, Method::GET, target, &[], Bytes::new(), ANSWER_TIME_MAX).await
 }
 
 fn silence(endpoint: &Endpoint) -> String {
@@ -203,16 +211,12 @@ async fn exchange(
     target: &str,
     headers: &[(&str, &str)],
     body: Bytes,
+    time_max: Duration,
 ) -> Result<Answer, CallError> {
-    match timeout(
-        ANSWER_TIME_MAX,
-        connection.send(method, target, headers, body, usize::MAX),
-    )
-    .await
-    {
+    match timeout(time_max, connection.send(method, target, headers, body, usize::MAX)).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(error @ SendError::Malformed(_))) => Err(CallError::NotSent(error.to_string())),
         Ok(Err(error @ SendError::Lost(_))) => Err(CallError::Lost(error.to_string())),
-        Err(_) => Err(CallError::Lost(format!("no answer in {} s", ANSWER_TIME_MAX.as_secs()))),
+        Err(_) => Err(CallError::Lost(format!("no answer in {} s", time_max.as_secs()))),
     }
 }

@@ -1,5 +1,6 @@
 //! `torc lock`: locks with fencing tokens, in a consistent bucket.
 
+use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
@@ -125,11 +126,12 @@ pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> 
 /// Retrying is safe even after an unknown outcome, because the owner is the same.
 fn acquire(lock: &Lock, lease: &Lease, owner: &str, patience: Duration, session: &mut Session) -> Result<(), Failure> {
     let began = Instant::now();
-    let may_pass = |failure: &Failure| failure.is_temporary() || failure.error["error"] == "lock_held";
+    let session = RefCell::new(session);
+    let may_pass = |why: &Failure| why.error["error"] == "lock_held" || session.borrow_mut().may_come_up(why);
     let pairs = [lease.pair(), ("owner", Some(owner.to_owned()))];
     let granted = retry(
-        || lock.ask(Method::POST, &pairs, session),
-        |failure| may_pass(failure) && began.elapsed() < patience,
+        || lock.ask(Method::POST, &pairs, &mut session.borrow_mut()),
+        |failure| began.elapsed() < patience && may_pass(failure),
     );
     let granted = granted.map_err(|failure| match failure.code {
         UNKNOWN => failure.with_advice(&format!(
@@ -138,6 +140,6 @@ fn acquire(lock: &Lock, lease: &Lease, owner: &str, patience: Duration, session:
         )),
         _ => failure,
     })?;
-    session.tell(&granted, &granted["token"].to_string());
+    session.borrow().tell(&granted, &granted["token"].to_string());
     Ok(())
 }

@@ -64,8 +64,8 @@ use torc_frontends::http::api::{BucketGroupView, ClusterView};
 
 use crate::config::home;
 use crate::http_client::Endpoint;
-use address::Sockets;
 pub use address::{DEV_ADDRESS, local_address};
+use address::{Search, Sockets};
 pub use client::{Answer, Client};
 pub use cluster::shared_buckets;
 use failure::{Failure, Intent};
@@ -134,22 +134,22 @@ impl Common {
         Ok(profile)
     }
 
+    /// How to find the node; `None` if nodes are named.
+    fn search(&self, profile: &Profile) -> Option<Search> {
+        let sockets = self.profile_path().map_or(Sockets::Tried, |_| Sockets::Ignored);
+        let is_tls = profile.is_tls;
+        (profile.endpoints.is_empty() && self.addr.is_empty()).then_some(Search { sockets, is_tls })
+    }
+
     /// The nodes to ask, in order; at least one.
     fn endpoints(&self, profile: &Profile) -> Vec<Endpoint> {
-        let endpoints = if !profile.endpoints.is_empty() && (self.addr.is_empty() || self.prefers_profile) {
-            profile.endpoints.clone()
-        } else if !self.addr.is_empty() {
-            self.addr.clone()
-        } else if self.profile_path().is_some() {
-            vec![address::find(Sockets::Ignored, self.json)]
-        } else {
-            vec![address::find(Sockets::Tried, self.json)]
-        };
-        let secured = |endpoint| match endpoint {
-            Endpoint::Plain(address) if profile.is_tls => Endpoint::Tls(address),
-            other => other,
-        };
-        endpoints.into_iter().map(secured).collect()
+        if let Some(search) = self.search(profile) {
+            return vec![search.run(self.json)];
+        }
+        let is_of_profile = !profile.endpoints.is_empty() && (self.addr.is_empty() || self.prefers_profile);
+        let named = if is_of_profile { &profile.endpoints } else { &self.addr };
+        let secured = |endpoint: &Endpoint| address::secured(endpoint.clone(), profile.is_tls);
+        named.iter().map(secured).collect()
     }
 }
 
@@ -205,13 +205,19 @@ pub enum Command {
 /// A command's view of the node.
 pub struct Session {
     nodes: Nodes,
+    /// Present while no node was named and none has answered. A command never turns to another cluster after that.
+    search: Option<Search>,
     /// Answer in JSON.
     pub json: bool,
 }
 
 impl Session {
     fn new(nodes: Nodes, json: bool) -> Self {
-        Self { nodes, json }
+        Self {
+            nodes,
+            search: None,
+            json,
+        }
     }
 
     /// A request whose answer has to be one of the expected statuses.
@@ -224,7 +230,24 @@ impl Session {
         body: Bytes,
         expected: &[u16],
     ) -> Result<Answer, Failure> {
-        self.nodes.call(intent, &method, target, headers, &body, expected)
+        let answer = self.nodes.call(intent, &method, target, headers, &body, expected);
+        let is_unserved =
+            |why: &Failure| why.error["error"] == "unreachable" || why.error["error"] == "unauthenticated";
+        self.search = self.search.filter(|_| answer.as_ref().is_err_and(is_unserved));
+        answer
+    }
+
+    /// For commands that wait: true if another attempt may succeed, because the node may be starting or restarting. A
+    /// node that was not named is looked for again, since its port or its socket may have appeared meanwhile.
+    pub fn may_come_up(&mut self, failure: &Failure) -> bool {
+        if let Some(search) = self.search
+            && search.run(true) != *self.nodes.endpoint()
+            && let Ok(nodes) = Nodes::new(vec![search.run(self.json)], self.nodes.credentials(), self.json)
+        {
+            self.nodes = nodes;
+            return true;
+        }
+        failure.is_inconclusive() && (self.nodes.has_answered() || !wrong_port::is_suspected(failure))
     }
 
     /// One more connection to the same nodes.
@@ -341,6 +364,7 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
     };
     let nodes = Nodes::new(common.endpoints(&profile), &profile.credentials, common.json)?;
     let mut session = Session::new(nodes, common.json);
+    session.search = common.search(&profile);
     let bucket = namesakes::bucket_of(&command);
     let result = match command {
         Command::Get(args) => get::run(&args, &mut session),

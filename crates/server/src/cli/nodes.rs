@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
@@ -18,6 +19,7 @@ use crate::http_client::{Credentials, Endpoint};
 pub struct Nodes {
     list: Arc<List>,
     client: Client,
+    has_answered: bool,
 }
 
 /// What all connections of a command share, so that they find a dead node only once.
@@ -37,7 +39,11 @@ impl Nodes {
             current: AtomicUsize::new(0),
             is_quiet,
         });
-        Ok(Self { list, client })
+        Ok(Self {
+            list,
+            client,
+            has_answered: false,
+        })
     }
 
     /// One more connection.
@@ -45,6 +51,7 @@ impl Nodes {
         Ok(Self {
             list: Arc::clone(&self.list),
             client: Client::new(self.endpoint(), self.credentials())?,
+            has_answered: self.has_answered,
         })
     }
 
@@ -61,6 +68,16 @@ impl Nodes {
         self.client.credentials()
     }
 
+    /// True if the address has proved to be a node's HTTP port.
+    pub fn has_answered(&self) -> bool {
+        self.has_answered
+    }
+
+    /// A command that waits `time` longer does not wait much more than that for a node that hangs.
+    pub fn give_up_within(&mut self, time: Duration) {
+        self.client.give_up_within(time);
+    }
+
     /// Asks each node at most once, until an answer has one of the expected statuses or another node would not help.
     pub fn call(
         &mut self,
@@ -75,7 +92,9 @@ impl Nodes {
         let (mut refusal, mut silences) = (None, Vec::new());
         for at in (first..count).chain(0..first) {
             self.client.turn_to(&self.list.addresses[at], count > 1);
-            let (failure, may_repeat) = match self.client.call(method.clone(), target, headers, body.clone()) {
+            let answer = self.client.call(method.clone(), target, headers, body.clone());
+            self.has_answered |= answer.is_ok();
+            let (failure, may_repeat) = match answer {
                 Ok(answer) if expected.contains(&answer.status) => return Ok(answer),
                 // The node is starting, stopping, or cut off from the others.
                 Ok(answer) if answer.status == 503 => {

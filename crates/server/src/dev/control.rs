@@ -25,7 +25,8 @@ type ChangeRequest = Option<u16>;
 /// The nodes that were started for it, or why that failed.
 type Started = Result<Vec<Entry>, String>;
 
-fn socket_name(base_port: u16) -> String {
+/// The name of the abstract socket at which the `torc dev` of this base port listens.
+pub fn socket_name(base_port: u16) -> String {
     format!("\0torc-dev-{base_port}")
 }
 

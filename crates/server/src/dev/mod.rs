@@ -19,9 +19,12 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::config::RedisMode;
+pub use control::socket_name;
 use plan::Plan;
 use supervisor::Supervisor;
 
+/// The default of `--base-port`.
+pub const BASE_PORT: u16 = 7000;
 /// How long a node may take to stop before it is killed.
 const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -38,7 +41,7 @@ pub struct DevArgs {
     pub dir: Option<PathBuf>,
 
     /// Node i gets the base port P + 10·i
-    #[arg(long, value_name = "P", default_value_t = 7000)]
+    #[arg(long, value_name = "P", default_value_t = BASE_PORT)]
     pub base_port: u16,
 
     /// A new cluster keeps the buckets `default` and `redis` in memory; `strong` is always on disk

@@ -57,21 +57,35 @@ impl Watch {
         let cluster = session.cluster().or_else(|failure| of_others().ok_or(failure))?;
         Ok(self.0.insert(cluster))
     }
+
+    /// The same, but waits for a node that is starting until `timeout` has passed since `started`.
+    fn look_until(
+        &mut self,
+        started: Instant,
+        timeout: Duration,
+        progress: &mut Progress,
+        session: &mut Session,
+    ) -> Result<ClusterView, Failure> {
+        loop {
+            if !timeout.is_zero() {
+                session.nodes.give_up_within(timeout.saturating_sub(started.elapsed()));
+            }
+            match self.look(session) {
+                Err(why) if started.elapsed() < timeout && session.may_come_up(&why) => {
+                    progress.show(0, || why.message().to_owned());
+                }
+                seen => return seen.cloned(),
+            }
+            std::thread::sleep(POLL);
+        }
+    }
 }
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch(None));
     let is_late = || started.elapsed() >= args.timeout;
     loop {
-        let cluster = match watch.look(session) {
-            // The node may be starting.
-            Err(why) if (why.error["error"] == "unreachable" || why.is_temporary()) && !is_late() => {
-                progress.show(0, || why.message().to_owned());
-                std::thread::sleep(POLL);
-                continue;
-            }
-            seen => seen?,
-        };
+        let cluster = &watch.look_until(started, args.timeout, &mut progress, session)?;
         let members = Members::of(session);
         let is_still =
             cluster.state == ClusterState::Settled || (cluster.state == ClusterState::Aborted && cluster.at_rest);
@@ -166,7 +180,7 @@ fn is_dead_with_records(node: &NodeRow) -> bool {
 
 pub(super) fn may_stop(name: &str, timeout: Duration, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress) = (Instant::now(), Progress::new());
-    let cluster = session.cluster()?;
+    let cluster = Watch(None).look_until(started, timeout, &mut progress, session)?;
     let Some(node) = listed(&cluster).find(|node| node.name == name) else {
         let message = format!("no member is named '{name}'; `torc cluster status` lists them");
         return Err(Failure::local("not_found", message));
