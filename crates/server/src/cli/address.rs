@@ -212,7 +212,7 @@ fn configured(variables: &BTreeMap<String, String>) -> Result<Local, String> {
     let (mut layers, mut file) = (Layers::default(), toml::Table::new());
     if let Some(path) = variables.get("TORC_CONFIG") {
         let unusable = |why: &str| format!("cannot read {path}, which TORC_CONFIG names: {why}");
-        let text = std::fs::read_to_string(home::expand(path)).map_err(|error| unusable(&error.to_string()))?;
+        let text = crate::config::read_file(&home::expand(path)).map_err(|error| unusable(&error.to_string()))?;
         file = text.parse::<toml::Table>().map_err(|error| unusable(error.message()))?;
         let own = own_entry(&file, variables.get("TORC_NAME"))
             .cloned()

@@ -1,9 +1,14 @@
 //! The confirmation prompt before anything that moves or deletes data.
 
+use std::io::{BufRead, Read};
+
 use clap::Args;
 
 use super::failure::Failure;
 use super::terminal::one_line;
+
+/// Far more than a yes with spaces around it.
+const ANSWER_BYTES_MAX: u64 = 1_024;
 
 #[derive(Debug, Args)]
 pub struct Consent {
@@ -18,7 +23,13 @@ impl Consent {
         let mut answer = String::new();
         if !self.yes && !json {
             eprint!("{} [y/N] ", one_line(question));
-            if std::io::stdin().read_line(&mut answer).unwrap_or(0) == 0 {
+            if std::io::stdin()
+                .lock()
+                .take(ANSWER_BYTES_MAX)
+                .read_line(&mut answer)
+                .unwrap_or(0)
+                == 0
+            {
                 eprintln!();
             }
         }

@@ -169,6 +169,10 @@ impl<R: Read> Reader<R> {
                 Ok(0) => break,
                 Ok(LINE_BYTES_MAX) => return Err(self.bad(&format!("it is longer than {LINE_BYTES_MAX} bytes"))),
                 Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
+                    self.found_gap("incomplete", format!("{}: {error}", self.origin))?;
+                    return Ok(None);
+                }
                 Err(error) if error.kind() == ErrorKind::InvalidData => return Err(self.bad(&error.to_string())),
                 Err(error) => {
                     return Err(Failure::local(

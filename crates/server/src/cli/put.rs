@@ -6,10 +6,11 @@ use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use http::Method;
 use serde_json::json;
+use torc_core::base::limits::VALUE_BYTES_MAX_MAX;
 use torc_frontends::http::api::BucketMode;
 
 use super::failure::{Failure, Intent};
-use super::{Answer, Session, Sureness, bucket, percent, print_line, record_path, values};
+use super::{Answer, Session, Sureness, bucket, percent, print_line, record_path, sources, values};
 
 /// `torc put`.
 #[derive(Debug, Args)]
@@ -60,12 +61,7 @@ pub struct PutArgs {
 pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
     let body = match args.value.as_deref() {
         Some(value) if value != "-" => Bytes::copy_from_slice(value.as_bytes()),
-        _ => {
-            let mut bytes = Vec::new();
-            let read = std::io::stdin().lock().read_to_end(&mut bytes);
-            read.map_err(|error| Failure::local("bad_input", format!("cannot read standard input: {error}")))?;
-            Bytes::from(bytes)
-        }
+        _ => standard_input()?,
     };
     let path = record_path(&args.bucket, &args.key);
     let sort = ("sort", args.sort_key.clone());
@@ -98,6 +94,21 @@ pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
     let answer = session.call(Intent::Write, Method::PUT, &target, &headers, body, &[204])?;
     report(session, &answer);
     Ok(())
+}
+
+/// Reads no more than any bucket would take.
+fn standard_input() -> Result<Bytes, Failure> {
+    let ((name, input), mut bytes) = (sources::open(None)?, Vec::new());
+    let read = input.take(u64::from(VALUE_BYTES_MAX_MAX) + 1).read_to_end(&mut bytes);
+    read.map_err(|error| Failure::local("bad_input", format!("cannot read {name}: {error}")))?;
+    if bytes.len() > VALUE_BYTES_MAX_MAX as usize {
+        let why = format!(
+            "{name} has more than {VALUE_BYTES_MAX_MAX} bytes, and no bucket takes a longer value; split it, or give \
+             `torc load` a file of many values"
+        );
+        return Err(Failure::local("value_too_large", why));
+    }
+    Ok(bytes.into())
 }
 
 /// Reads a revision, with or without the quotes of its header.

@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use torc_core::model::bucket::Bucket;
 use torc_frontends::http::api::Databases;
 
-use super::Session;
 use super::bucket::{path, shown};
 use super::failure::{Failure, Intent};
 use super::output::Output;
 use super::proof::Sum;
 use super::text::Text;
+use super::{Session, gzip};
 
 /// Its name in a backup.
 pub const FILE: &str = "settings.json";
@@ -61,9 +61,9 @@ impl Settings {
 
     /// Those of a backup. A directory that somebody has put together by hand may have none.
     pub fn read(dir: &Path) -> Result<Option<Self>, Failure> {
-        let file = dir.join(FILE);
-        let parsed =
-            File::open(&file).and_then(|file| Ok(serde_json::from_reader(Text::new(file, None).take(BYTES_MAX))?));
+        let file = gzip::found(dir.join(FILE));
+        let text = File::open(&file).map(|file| Text::new(gzip::unpacked(file), None).take(BYTES_MAX));
+        let parsed = text.and_then(|text| Ok(serde_json::from_reader(text)?));
         match parsed {
             Ok(settings) => Ok(Some(settings)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

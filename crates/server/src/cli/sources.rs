@@ -1,7 +1,7 @@
 //! An import's sources. Each file, and a directory as a whole, is checked before anything is imported.
 
 use std::fs::File;
-use std::io::{self, Seek};
+use std::io::{self, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use super::proof::Sum;
 use super::settings::{self, Settings};
 use super::tables::source::Source as TableSource;
 use super::terminal::{note, shell_word};
-use super::{Session, tables};
+use super::{Session, gzip, tables};
 
 /// Those of buckets, and those of tables.
 pub type Sources = (Vec<Source>, Vec<TableSource>);
@@ -89,12 +89,17 @@ impl Source {
     }
 
     /// Reads on from the file's current position.
-    pub fn reader(&self, doubts: &Doubts) -> Reader<&File> {
-        Reader::new(&self.file, &self.origin, &self.bucket_kind, doubts.allows_part)
+    pub fn reader(&self, doubts: &Doubts) -> Reader<Box<dyn Read + '_>> {
+        Reader::new(
+            gzip::unpacked(&self.file),
+            &self.origin,
+            &self.bucket_kind,
+            doubts.allows_part,
+        )
     }
 
     /// Validates what a reader has read to its end.
-    pub fn judge(&self, reader: Reader<&File>, doubts: &mut Doubts) -> Result<(), Failure> {
+    pub fn judge(&self, reader: Reader<impl Read>, doubts: &mut Doubts) -> Result<(), Failure> {
         let (verifier, origin) = (reader.verifier, &self.origin);
         let records = verifier.sum.records;
         match (reader.gap, self.listed) {
@@ -144,6 +149,9 @@ pub fn open(path: Option<&Path>) -> Result<(String, File), Failure> {
         ),
     };
     let file = file.map_err(|error| unreadable(&name, &error))?;
+    if file.is_terminal() {
+        note(&format!("torc: reading {name}; Ctrl-D ends it"));
+    }
     Ok((name, file))
 }
 
@@ -211,7 +219,9 @@ fn checked(
     doubts: &mut Doubts,
     session: &mut Session,
 ) -> Result<Sources, Failure> {
-    if let Ok(lacking) = std::fs::read_to_string(dir.join(INCOMPLETE)) {
+    let mark = gzip::found(dir.join(INCOMPLETE));
+    if mark.exists() {
+        let lacking = tables::whole_text(&mark)?;
         let lacking = lacking.trim();
         doubts.found_gap(format!(
             "the export did not end well: the files of {lacking} are missing or older"
@@ -241,7 +251,7 @@ fn checked(
         let listed = then.and_then(|then| then.files.as_ref()?.get(&stem).copied());
         tables.push(TableSource::of_backup(
             &stem,
-            file_of(dir, &stem),
+            gzip::found(file_of(dir, &stem)),
             listed,
             doubts,
             session,
@@ -249,7 +259,7 @@ fn checked(
     }
     let (mut sources, mut has_proof) = (Vec::new(), !tables.is_empty());
     for (bucket, kind) in buckets.iter().zip(kinds(&buckets, dir, then, now)?) {
-        let mut source = Source::open(bucket, kind, Some(&file_of(dir, bucket)))?;
+        let mut source = Source::open(bucket, kind, Some(&gzip::found(file_of(dir, bucket))))?;
         source.listed = then.and_then(|then| then.files.as_ref()?.get(bucket).copied());
         source.may_be_empty = then.is_none_or(|then| then.files.is_none());
         has_proof |= source.check(doubts)?;
@@ -283,9 +293,10 @@ fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Do
     Ok(())
 }
 
-/// The buckets that have a file in a directory.
+/// The buckets that have a file in a directory, plain or in gzip.
 pub fn buckets_in(dir: &Path) -> io::Result<Vec<String>> {
     let bucket_of = |path: PathBuf| {
+        let path = gzip::without_ending(&path);
         let bucket = path.file_stem()?.to_string_lossy().into_owned();
         // macOS adds `._NAME` on disks of other systems.
         (path == file_of(dir, &bucket) && !bucket.starts_with('.')).then_some(bucket)
@@ -293,6 +304,7 @@ pub fn buckets_in(dir: &Path) -> io::Result<Vec<String>> {
     let entries = std::fs::read_dir(dir)?.flatten();
     let mut buckets = Vec::from_iter(entries.filter_map(|entry| bucket_of(entry.path())));
     buckets.sort();
+    buckets.dedup();
     Ok(buckets)
 }
 

@@ -8,8 +8,11 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 /// Bytes that are decoded at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
+/// So many bytes tell all forms apart: the header of a tar archive.
+pub const MAGIC_BYTES: u64 = 512;
+
 /// The magic bytes of files that are not text, or not in a form that can be read here.
-const OTHER_FORMS: [(&[u8], &str); 8] = [
+const OTHER_FORMS: [(&[u8], &str); 13] = [
     (
         b"PK\x03\x04",
         "this is a zip archive or a workbook (.xlsx, .ods); unpack it, or save the sheet as CSV",
@@ -21,12 +24,44 @@ const OTHER_FORMS: [(&[u8], &str); 8] = [
         "this is compressed with zstd; pipe it through `zstd -dc`",
     ),
     (b"\xfd7zXZ\0", "this is compressed with xz; pipe it through `xz -dc`"),
-    (b"BZh91AY", "this is compressed with bzip2; pipe it through `bzip2 -dc`"),
+    (
+        b"\x50\x2a\x4d\x18",
+        "this is compressed with pzstd; pipe it through `zstd -dc`",
+    ),
+    (
+        b"\x04\x22\x4d\x18",
+        "this is compressed with lz4; pipe it through `lz4 -dc`",
+    ),
+    (
+        b"\x5d\0\0\x80\0",
+        "this is compressed with lzma; pipe it through `xz -dc`",
+    ),
+    (
+        b"\x1f\x9d",
+        "this is compressed with compress; pipe it through `gzip -dc`",
+    ),
+    (b"7z\xbc\xaf\x27\x1c", "this is a 7z archive; unpack it"),
+    (b"PAR1\x15", "this is Parquet; save it as CSV or JSON lines"),
     (b"\xff\xfe\0\0", "this is UTF-32; save it as UTF-8"),
     (b"\0\0\xfe\xff", "this is UTF-32; save it as UTF-8"),
 ];
 
-/// The text of `R`. What is no text fails with [`io::ErrorKind::InvalidData`], and goes on failing.
+/// What a file with this start is and what to do with it, if it is known to be no text.
+pub fn other_form(start: &[u8]) -> Option<&'static str> {
+    let has = |offset: usize, magic: &[u8]| start.get(offset..).is_some_and(|rest| rest.starts_with(magic));
+    // The fourth byte is the level of compression.
+    if has(0, b"BZh") && has(4, b"1AY&SY") {
+        return Some("this is compressed with bzip2; pipe it through `bzip2 -dc`");
+    }
+    if has(257, b"ustar\0") || has(257, b"ustar  \0") {
+        return Some("this is a tar archive; unpack it with `tar xf`");
+    }
+    let known = OTHER_FORMS.iter().find(|(magic, _)| has(0, magic));
+    known.map(|(_, form)| *form)
+}
+
+/// The text of `R`. What is no text fails with [`io::ErrorKind::InvalidData`]. Any error comes after the text before
+/// it, and again at each later read.
 pub struct Text<R> {
     source: R,
     named: Option<&'static Encoding>,
@@ -35,7 +70,7 @@ pub struct Text<R> {
     decoded: Vec<u8>,
     consumed: usize,
     has_ended: bool,
-    flaw: Option<String>,
+    flaw: Option<io::Error>,
 }
 
 impl<R: Read> Text<R> {
@@ -52,15 +87,15 @@ impl<R: Read> Text<R> {
         }
     }
 
-    fn decode_chunk(&mut self) -> io::Result<()> {
+    fn decode_chunk(&mut self) {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES as usize);
-        self.source.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)?;
-        self.has_ended = (chunk.len() as u64) < CHUNK_BYTES;
+        self.flaw = self.source.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk).err();
+        self.has_ended = self.flaw.is_none() && (chunk.len() as u64) < CHUNK_BYTES;
         if self.decoder.is_none()
-            && let Some((_, form)) = OTHER_FORMS.iter().find(|(start, _)| chunk.starts_with(start))
+            && let Some(form) = other_form(&chunk)
         {
-            self.flaw = Some((*form).to_owned());
-            return Ok(());
+            self.flaw = Some(io::Error::new(io::ErrorKind::InvalidData, form));
+            return;
         }
         let encoding = || self.named.unwrap_or_else(|| unmarked(&chunk)).new_decoder();
         let decoder = self.decoder.get_or_insert_with(encoding);
@@ -69,10 +104,10 @@ impl<R: Read> Text<R> {
         let (result, _, length) = decoder.decode_to_utf8_without_replacement(&chunk, &mut self.decoded, self.has_ended);
         self.decoded.truncate(length);
         self.consumed = 0;
-        if result != DecoderResult::InputEmpty {
-            self.flaw = Some(format!("the text is not in the encoding {}", decoder.encoding().name()));
+        if result != DecoderResult::InputEmpty && self.flaw.is_none() {
+            let why = format!("the text is not in the encoding {}", decoder.encoding().name());
+            self.flaw = Some(io::Error::new(io::ErrorKind::InvalidData, why));
         }
-        Ok(())
     }
 }
 
@@ -80,12 +115,12 @@ impl<R: Read> BufRead for Text<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.consumed == self.decoded.len() {
             if let Some(flaw) = &self.flaw {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, flaw.clone()));
+                return Err(io::Error::new(flaw.kind(), flaw.to_string()));
             }
             if self.has_ended {
                 break;
             }
-            self.decode_chunk()?;
+            self.decode_chunk();
         }
         Ok(&self.decoded[self.consumed..])
     }

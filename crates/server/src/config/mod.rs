@@ -320,12 +320,14 @@ impl Config {
         let mut layers = Layers::default();
         if let Some(path) = file {
             let shown = path.display().to_string();
-            match std::fs::read_to_string(path) {
+            match read_file(path) {
                 Ok(text) => layers.file(&shown, &text),
                 Err(error) => {
-                    layers
-                        .problems
-                        .push(Problem::new(shown, error.to_string(), "name a file that can be read"));
+                    layers.problems.push(Problem::new(
+                        shown,
+                        format!("{error:#}"),
+                        "name a file that can be read",
+                    ));
                 }
             }
         }
@@ -353,6 +355,14 @@ impl Config {
     pub fn address(&self, port: u16) -> String {
         join_host(&self.host, self.base_port + port)
     }
+}
+
+/// The text of a configuration file, in UTF-8 or UTF-16, and of bounded length.
+///
+/// # Errors
+/// Why it can't be read. The caller names the file.
+pub fn read_file(path: &std::path::Path) -> anyhow::Result<String> {
+    Ok(String::from_utf8_lossy(crate::secrets::read_text(path)?.expose()).into_owned())
 }
 
 /// `host:port`, with brackets around an IPv6 address.

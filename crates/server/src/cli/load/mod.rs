@@ -10,9 +10,7 @@ mod tests;
 mod values;
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, Seek, SeekFrom};
-use std::os::unix::fs::FileExt;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -25,10 +23,11 @@ use super::address::is_served;
 use super::failure::{Failure, UNKNOWN, USAGE};
 use super::pool::Pool;
 use super::progress::Progress;
-use super::sources::{self, unreadable};
+use super::rereadable::{Rereadable, no_space};
+use super::sources::unreadable;
 use super::terminal::note;
-use super::text::Text;
-use super::{Session, bucket, namesakes, print_line};
+use super::text::{self, Text};
+use super::{Session, bucket, gzip, namesakes, print_line};
 use crate::config::home;
 use duplicates::{Choice, Duplicates, Found};
 use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
@@ -46,7 +45,7 @@ pub struct LoadArgs {
     /// The bucket. Without one, each database of a Redis goes into the database of its number
     #[arg(required_unless_present = "from")]
     bucket: Option<OsString>,
-    /// CSV or TSV with a header, JSON lines, a JSON array of objects, or Redis's RDB; `-` is standard input
+    /// CSV or TSV with a header, JSON lines, a JSON array of objects, or Redis's RDB, also in gzip; `-` is standard input
     #[arg(value_parser = home::parser(), conflicts_with = "from")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -156,8 +155,7 @@ impl LoadArgs {
             is_json: self
                 .file
                 .as_ref()
-                .and_then(|file| file.extension())
-                .is_some_and(is_json),
+                .is_some_and(|file| gzip::without_ending(file).extension().is_some_and(is_json)),
             delimiter: self.delimiter,
             columns: self.columns.clone(),
             has_no_quotes: self.no_quotes,
@@ -179,9 +177,8 @@ struct Bucket {
 /// The file, which can be read any number of times.
 struct Input<'a> {
     args: &'a LoadArgs,
-    name: String,
-    file: File,
-    start: u64,
+    file: Rereadable,
+    is_rdb: bool,
 }
 
 /// Finds out what is to be loaded. A file may stand alone if it is one of Redis.
@@ -192,18 +189,16 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
         code: USAGE,
         ..Failure::local("usage", why)
     };
-    let needs_bucket = || {
-        misused("name a bucket and a file: torc load BUCKET FILE. Only an RDB file needs no bucket; unpack one first")
-    };
+    let needs_bucket = || misused("name a bucket and a file: torc load BUCKET FILE. Only an RDB file needs no bucket");
     let input = match path.map(|path| Input::open(args, &path)).transpose() {
         Err(failure) if bucket.is_none() => return Err(needs_bucket().with_advice(failure.message())),
         input => input.map_err(before_anything)?,
     };
     match input {
-        Some(input) if !input.is_rdb() && args.redis.is_given() => Err(misused(
+        Some(input) if !input.is_rdb && args.redis.is_given() => Err(misused(
             "--database and --redis-addr are for data from Redis, and the file is no RDB file",
         )),
-        Some(input) if !input.is_rdb() => load_rows(&bucket.ok_or_else(needs_bucket)?, &input, session),
+        Some(input) if !input.is_rdb => load_rows(&bucket.ok_or_else(needs_bucket)?, &input, session),
         _ if args.shapes_rows() => Err(misused(
             "data from Redis is loaded as it is; leave out the options for rows",
         )),
@@ -306,44 +301,20 @@ impl Bucket {
 }
 
 impl<'a> Input<'a> {
-    /// A pipe is copied into a temporary file.
     fn open(args: &'a LoadArgs, path: &Path) -> Result<Self, Failure> {
-        let (name, mut file) = sources::open(Some(path))?;
-        let failed = |error| unreadable(&name, &error);
-        let about = file.metadata().map_err(failed)?;
-        let mut start = 0;
-        if about.is_dir() {
-            return Err(failed(io::ErrorKind::IsADirectory.into()));
-        } else if about.is_file() {
-            start = file.stream_position().map_err(failed)?;
-        } else {
-            let mut copy = tempfile::tempfile().map_err(no_space)?;
-            io::copy(&mut file, &mut copy).map_err(no_space)?;
-            file = copy;
+        let (file, mut start) = (Rereadable::open(Some(path))?, Vec::new());
+        let read = file.content().take(text::MAGIC_BYTES).read_to_end(&mut start);
+        read.map_err(|error| file.explain(unreadable(&file.name, &error)))?;
+        if let Some(form) = text::other_form(&start) {
+            return Err(Failure::local("bad_line", format!("{}: {form}", file.name)));
         }
-        Ok(Self {
-            args,
-            name,
-            file,
-            start,
-        })
-    }
-
-    fn is_rdb(&self) -> bool {
-        let mut start = [0; 16];
-        let length = self.file.read_at(&mut start, self.start).unwrap_or(0);
-        torc_redis::rdb::is_file(&start[..length])
-    }
-
-    fn rewind(&self) -> Result<(), Failure> {
-        let rewound = (&self.file).seek(SeekFrom::Start(self.start));
-        rewound.map(drop).map_err(|error| unreadable(&self.name, &error))
+        let is_rdb = torc_redis::rdb::is_file(&start);
+        Ok(Self { args, file, is_rdb })
     }
 
     /// Gives each row to `take`, with its number from 0.
     fn read(&self, mut take: impl FnMut(u64, Row) -> Result<(), Failure>) -> Result<(u64, Notes), Failure> {
-        self.rewind()?;
-        let text = Text::new(&self.file, self.args.encoding);
+        let text = Text::new(self.file.content(), self.args.encoding);
         let mut rows = Rows::new(text, &self.args.layout()).map_err(|flaw| self.refuse(flaw))?;
         let mut count = 0;
         while let Some(mut row) = rows.next().map_err(|flaw| self.refuse(flaw))? {
@@ -442,7 +413,8 @@ impl<'a> Input<'a> {
     }
 
     fn refuse(&self, Flaw { line, why }: Flaw) -> Failure {
-        Failure::local("bad_line", format!("line {line} of {}: {why}", self.name))
+        let why = format!("line {line} of {}: {why}", self.file.name);
+        self.file.explain(Failure::local("bad_line", why))
     }
 }
 
@@ -460,13 +432,4 @@ fn weight(row: &Row) -> usize {
 
 fn at_row(failure: Failure, row: &Row) -> Failure {
     failure.reworded(|why| format!("line {}, key {}: {why}", row.line, quoted(&row.key)))
-}
-
-fn no_space(error: io::Error) -> Failure {
-    let folder = std::env::temp_dir();
-    let text = format!(
-        "cannot write a temporary file in {}: {error}; TMPDIR names another directory",
-        folder.display()
-    );
-    Failure::local("unwritable", text)
 }

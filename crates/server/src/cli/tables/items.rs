@@ -2,14 +2,14 @@
 //! AWS can import them; their count and check are in the schema file.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::io::{self, BufRead, ErrorKind, Read};
 use std::path::Path;
 
-use flate2::bufread::MultiGzDecoder;
 use serde_json::Value;
 
 use super::line::{self, Flaw};
 use crate::cli::failure::Failure;
+use crate::cli::gzip;
 use crate::cli::lines::misshapen;
 use crate::cli::proof::{self, Sum};
 use crate::cli::sources::unreadable;
@@ -37,7 +37,7 @@ pub fn canonical(item: &mut Value, sum: &mut Sum) -> String {
 }
 
 pub struct Reader<'a> {
-    text: Text<Box<dyn Read>>,
+    text: Text<Box<dyn Read + 'a>>,
     origin: &'a str,
     line: u64,
     pub sum: Sum,
@@ -46,21 +46,15 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(file: File, origin: &'a str) -> Result<Self, Failure> {
-        let mut file = BufReader::new(file);
-        let start = file.fill_buf().map_err(|error| unreadable(origin, &error))?;
-        let source: Box<dyn Read> = if start.starts_with(b"\x1f\x8b") {
-            Box::new(MultiGzDecoder::new(file))
-        } else {
-            Box::new(file)
-        };
-        Ok(Self {
-            text: Text::new(source, None),
+    /// `content` is unpacked.
+    pub fn new(content: Box<dyn Read + 'a>, origin: &'a str) -> Self {
+        Self {
+            text: Text::new(content, None),
             origin,
             line: 0,
             sum: Sum::default(),
             cut: None,
-        })
+        }
     }
 
     pub fn next(&mut self) -> Result<Option<Item>, Failure> {
@@ -73,7 +67,7 @@ impl<'a> Reader<'a> {
                 Ok(LINE_BYTES_MAX) => return Err(self.bad(&format!("it is longer than {LINE_BYTES_MAX} bytes"))),
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
-                    self.cut = Some(format!("{}: its gzip stream is cut short", self.origin));
+                    self.cut = Some(format!("{}: {error}", self.origin));
                     return Ok(None);
                 }
                 Err(error) if error.kind() == ErrorKind::InvalidData => return Err(self.bad(&error.to_string())),
@@ -116,7 +110,8 @@ pub fn at_line(line: u64, origin: &str, why: &str) -> String {
 pub fn whole_text(path: &Path) -> Result<String, Failure> {
     let read = || -> io::Result<String> {
         let mut text = String::new();
-        (Text::new(File::open(path)?, None).take(DOCUMENT_BYTES_MAX as u64 + 1)).read_to_string(&mut text)?;
+        (Text::new(gzip::unpacked(File::open(path)?), None).take(DOCUMENT_BYTES_MAX as u64 + 1))
+            .read_to_string(&mut text)?;
         if text.len() > DOCUMENT_BYTES_MAX {
             return Err(io::Error::other(format!(
                 "it is longer than {DOCUMENT_BYTES_MAX} bytes"

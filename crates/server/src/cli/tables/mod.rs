@@ -19,6 +19,7 @@ use torc_core::access::TABLE_PREFIX;
 
 use super::failure::{Failure, Intent};
 use super::{Session, json_in};
+pub use items::whole_text;
 pub use schema::beside as schema_beside;
 
 /// `Orders` of `ddb.Orders`, and `Orders/by-date` of its index; `None` for other buckets.

@@ -1,7 +1,6 @@
 //! What an import puts into one table: its files and its schema. Every item is checked before anything is imported.
 
 use std::fs::File;
-use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -13,11 +12,12 @@ use super::items::Reader;
 use super::schema::{Schema, beside};
 use super::trial::{Fit, Trial};
 use super::{named_by, refuse_index, s3, text};
-use crate::cli::Session;
 use crate::cli::failure::Failure;
 use crate::cli::proof::Sum;
-use crate::cli::sources::{self, Doubts, unreadable};
+use crate::cli::rereadable::Rereadable;
+use crate::cli::sources::{Doubts, unreadable};
 use crate::cli::terminal::note;
+use crate::cli::{Session, gzip};
 
 pub struct Source {
     pub(super) target: Target,
@@ -41,8 +41,7 @@ pub(super) struct Part {
 enum Content {
     /// It is open only while it is read, since an export may have thousands.
     Path(PathBuf),
-    /// The copy of a pipe.
-    Copy(File),
+    Pipe(Rereadable),
 }
 
 #[derive(Clone, Copy)]
@@ -66,15 +65,10 @@ impl Part {
         if let Some(path) = path.filter(|path| path.is_file()) {
             return Ok(Self::of_path(path.to_owned(), expected));
         }
-        let (origin, mut pipe) = sources::open(path)?;
-        let copy = tempfile::tempfile().and_then(|mut copy| io::copy(&mut pipe, &mut copy).map(|_| copy));
-        let copy = copy.map_err(|error| {
-            let text = format!("cannot copy {origin} into a temporary file (TMPDIR): {error}");
-            Failure::local("unwritable", text)
-        })?;
+        let pipe = Rereadable::open(path)?;
         Ok(Self {
-            origin,
-            content: Content::Copy(copy),
+            origin: pipe.name.clone(),
+            content: Content::Pipe(pipe),
             expected,
             checked: Sum::default(),
         })
@@ -82,11 +76,18 @@ impl Part {
 
     /// From the start.
     pub fn reader(&self) -> Result<Reader<'_>, Failure> {
-        let file = match &self.content {
-            Content::Path(path) => File::open(path),
-            Content::Copy(file) => file.try_clone().and_then(|mut file| file.rewind().map(|()| file)),
+        let content = match &self.content {
+            Content::Path(path) => gzip::unpacked(File::open(path).map_err(|error| unreadable(&self.origin, &error))?),
+            Content::Pipe(pipe) => pipe.content(),
         };
-        Reader::new(file.map_err(|error| unreadable(&self.origin, &error))?, &self.origin)
+        Ok(Reader::new(content, &self.origin))
+    }
+
+    fn explain(&self, failure: Failure) -> Failure {
+        match &self.content {
+            Content::Path(_) => failure,
+            Content::Pipe(pipe) => pipe.explain(failure),
+        }
     }
 
     fn judge(&self, reader: Reader<'_>, doubts: &mut Doubts) -> Result<(), Failure> {
@@ -135,7 +136,7 @@ impl Source {
             return Self::checked(name, parts.collect(), schema, doubts, session);
         }
         let own = path
-            .map(beside)
+            .map(|path| gzip::found(beside(path)))
             .filter(|own| Some(&**own) != schema_path && own.exists());
         let own = own.map(|own| Schema::read(&own)).transpose()?;
         let sum = schema.iter().chain(&own).find_map(Schema::sum);
@@ -143,7 +144,7 @@ impl Source {
         let (schema, origin) = (schema.or(own), &part.origin);
         if schema.is_none() {
             // A file that holds no items at all lacks more than a schema.
-            part.reader()?.next()?;
+            part.reader()?.next().map_err(|failure| part.explain(failure))?;
             let usual = path.map(|path| format!(" ({})", beside(path).display()));
             doubts.found_gap(format!(
                 "{origin} has no schema file{}, so nothing shows that it is whole; --table names one",
@@ -165,7 +166,7 @@ impl Source {
         doubts: &mut Doubts,
         session: &mut Session,
     ) -> Result<Self, Failure> {
-        let schema_path = beside(&path);
+        let schema_path = gzip::found(beside(&path));
         let schema = Schema::read(&schema_path)?;
         if listed.is_some() && schema.sum() != listed {
             doubts.found_gap(format!("{} is of another export", schema_path.display()))?;
@@ -204,7 +205,7 @@ impl Source {
         let (target, mut records, mut misfits) = (Target { name, keys }, 0, 0);
         for part in &mut parts {
             let mut reader = part.reader()?;
-            while let Some(item) = reader.next()? {
+            while let Some(item) = reader.next().map_err(|failure| part.explain(failure))? {
                 misfits += u64::from(trial.put(&item.json).map_err(|why| reader.bad(&why))? == Fit::TableOnly);
             }
             let sum = reader.sum;

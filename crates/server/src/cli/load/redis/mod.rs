@@ -10,7 +10,7 @@ mod spool;
 mod target;
 
 use std::collections::BTreeSet;
-use std::io::BufReader;
+use std::io::{self, BufReader, Read};
 
 use clap::Args;
 use serde_json::json;
@@ -23,6 +23,9 @@ use crate::cli::progress::Progress;
 use report::Report;
 use source::Source;
 use target::Target;
+
+/// How much is read of what follows an RDB file's end, such as the commands of an append-only file.
+const TRAILING_BYTES_MAX: u64 = 1 << 20;
 
 /// The options for data from Redis.
 #[derive(Debug, Args)]
@@ -56,11 +59,10 @@ pub(super) fn load_file(input: &Input, bucket: Option<String>, session: &mut Ses
     if input.args.check {
         return say_checked(keys, session);
     }
-    input.rewind()?;
     let (mut report, progress) = (Report::new(session), Progress::new("loaded", Some(keys)));
     let loaded = snapshot::load(
-        BufReader::new(&input.file),
-        &input.name,
+        BufReader::new(input.file.content()),
+        &input.file.name,
         &mut target,
         progress,
         &mut report,
@@ -72,8 +74,8 @@ pub(super) fn load_file(input: &Input, bucket: Option<String>, session: &mut Ses
 /// The databases of a sound file, and how many keys it has.
 fn survey(input: &Input) -> Result<(BTreeSet<u64>, u64), Failure> {
     let (mut databases, mut progress) = (BTreeSet::new(), Progress::new("checked", None));
-    input.rewind()?;
-    let read = rdb::read_file(BufReader::new(&input.file), 0, &mut |found| {
+    let (file, mut content) = (&input.file, BufReader::new(input.file.content()));
+    let read = rdb::read_file(&mut content, 0, &mut |found| {
         if let Found::Key { database, piece, .. } = found
             && input.args.redis.database.is_none_or(|only| only == database)
         {
@@ -83,8 +85,12 @@ fn survey(input: &Input) -> Result<(BTreeSet<u64>, u64), Failure> {
         Ok(())
     });
     let keys = progress.finish(true);
+    // The checksum of gzip follows that of the RDB file, which may have none. Damage that it finds is the first cause.
+    let rest = io::copy(&mut content.take(TRAILING_BYTES_MAX), &mut io::sink());
+    let rest = rest.map_err(|error| Failure::local("damaged", format!("{} can't be read: {error}", file.name)));
+    let read = rest.and(read.map_err(|damage| snapshot::damaged(&file.name, &damage)));
     read.map(|()| (databases, keys))
-        .map_err(|damage| snapshot::damaged(&input.name, &damage))
+        .map_err(|failure| file.explain(failure))
 }
 
 pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session: &mut Session) -> Result<(), Failure> {
