@@ -153,6 +153,11 @@ fn doubt(address: &str, runs_dev: impl Fn() -> bool, has_other_node: impl Fn() -
     }
 }
 
+/// True if the endpoint is only the default of a machine that has no node.
+pub fn is_unused(endpoint: &Endpoint) -> bool {
+    endpoint.address() == Some(SERVE) && !has_other_node()
+}
+
 /// True if `torc dev` runs with its default ports. Linux lists the socket by which it takes requests.
 fn runs_dev() -> bool {
     let name = crate::dev::socket_name(crate::dev::BASE_PORT).replace('\0', " @");
@@ -161,16 +166,16 @@ fn runs_dev() -> bool {
 
 /// True if a node is installed, even if it is down, or if one listens at the default port of another address.
 fn has_other_node() -> bool {
-    // The folders of an installed node are closed to most users.
-    let is_installed = |path: &str| Path::new(path).try_exists().unwrap_or(true);
+    // The folder is closed to most users, who can't see the socket.
+    let has_data = Path::new(INSTALLED_SOCKET).parent().is_some_and(Path::exists);
     let port = format!(":{:04X}", Config::default().base_port + HTTP_PORT);
     // The second column is the local address, and the fourth is 0A for a listener: see proc_net(5).
     let listens = |line: String| {
         let mut columns = line.split_whitespace();
         columns.nth(1).is_some_and(|local| local.ends_with(&port)) && columns.nth(1) == Some("0A")
     };
-    is_installed(INSTALLED_CONFIG)
-        || is_installed(INSTALLED_SOCKET)
+    Path::new(INSTALLED_CONFIG).exists()
+        || has_data
         || ["/proc/net/tcp", "/proc/net/tcp6"]
             .into_iter()
             .flat_map(lines_of)

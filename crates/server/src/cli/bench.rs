@@ -9,7 +9,7 @@ use torc_core::access::Secret;
 use super::address::is_served;
 use super::failure::Failure;
 use super::nodes::Nodes;
-use super::{Common, Session, bucket, namesakes, values, wrong_port};
+use super::{Common, Session, namesakes, values, wrong_port};
 use crate::config::duration::Unit;
 use crate::config::home;
 use crate::http_client::{Credentials, Endpoint};
@@ -71,6 +71,6 @@ fn preflight(args: &BenchArgs, is_tls: bool, credentials: &Credentials) -> Resul
     let nodes = Nodes::new(args.http.iter().cloned().map(endpoint).collect(), credentials, true);
     let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
     let mut session = Session::new(nodes, true);
-    let checked = session.preflight(&name.map_or_else(|| "/healthz".into(), bucket::path));
+    let checked = session.preflight(name);
     checked.map_err(|failure| namesakes::explain(failure, name, &mut session))
 }

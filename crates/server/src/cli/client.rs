@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{denial, wrong_port};
 pub use crate::http_client::Answer;
-use crate::http_client::{Connection, Credentials, Endpoint, SendError};
+use crate::http_client::{ConnectError, Connection, Credentials, Endpoint, SendError};
 
 /// Longer than any deadline a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
@@ -202,6 +202,11 @@ async fn until_silent(endpoint: &Endpoint, credentials: &Credentials) -> String 
 
 async fn connect(endpoint: &Endpoint, credentials: &Credentials) -> Result<Connection, CallError> {
     let opened = Connection::open(endpoint, credentials).await;
+    if let (Err(ConnectError::Handshake(_)), Some(address)) = (&opened, endpoint.address())
+        && let Some(error) = wrong_port::of_handshake(address).await
+    {
+        return Err(error);
+    }
     opened.map_err(|error| denial::of_connection(&error, endpoint, credentials))
 }
 

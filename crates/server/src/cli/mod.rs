@@ -233,9 +233,11 @@ impl Session {
         expected: &[u16],
     ) -> Result<Answer, Failure> {
         let answer = self.nodes.call(intent, &method, target, headers, &body, expected);
-        let is_unserved =
-            |why: &Failure| why.error["error"] == "unreachable" || why.error["error"] == "unauthenticated";
-        self.search = self.search.filter(|_| answer.as_ref().is_err_and(is_unserved));
+        // A secured node opens its port before its socket, where no key is needed.
+        let wants_key = answer
+            .as_ref()
+            .is_err_and(|why| why.error["error"] == "unauthenticated");
+        self.search = self.search.filter(|_| wants_key || !self.nodes.has_answered());
         answer
     }
 
@@ -268,10 +270,11 @@ impl Session {
         )
     }
 
-    /// Fails if the address is another port than a node's HTTP port, or if `target` names a bucket that is missing. Any
+    /// Fails if the address is another port than a node's HTTP port, or if the bucket is missing. Any
     /// other failure is left for the work that follows.
-    pub fn preflight(&mut self, target: &str) -> Result<(), Failure> {
-        match self.call(Intent::Read, Method::GET, target, &[], Bytes::new(), &[200]) {
+    pub fn preflight(&mut self, bucket: Option<&str>) -> Result<(), Failure> {
+        let target = bucket.map_or_else(|| "/healthz".into(), bucket::path);
+        match self.call(Intent::Read, Method::GET, &target, &[], Bytes::new(), &[200]) {
             Err(why) if wrong_port::is_suspected(&why) || why.error["error"] == "no_such_bucket" => Err(why),
             Ok(_) | Err(_) => Ok(()),
         }
@@ -391,6 +394,13 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
     };
     Ok(match result {
         Ok(()) => ExitCode::SUCCESS,
+        Err(failure)
+            if failure.error["error"] == "unreachable"
+                && session.search.is_some()
+                && address::is_unused(session.nodes.endpoint()) =>
+        {
+            (failure.with_advice("`torc dev` starts a cluster on this machine")).report(common.json)
+        }
         Err(failure) => namesakes::explain(failure, bucket.as_deref(), &mut session).report(common.json),
     })
 }

@@ -55,8 +55,8 @@ pub fn refuse_table(name: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let why = format!(
-        "'{name}' is the name of a DynamoDB table or index, whose items are no keys; name a bucket. `torc import {name} \
-         FILE` takes items in DynamoDB's JSON"
+        "'{name}' is the name of a DynamoDB table or index, whose items are no keys; name a bucket. `torc import \
+         {name} FILE` takes items in DynamoDB's JSON"
     );
     Err(Failure::local("no_such_bucket", why))
 }

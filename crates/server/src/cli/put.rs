@@ -1,6 +1,6 @@
 //! `torc put`: writes a value over what is there.
 
-use std::io::Read;
+use std::io::{IsTerminal, Read};
 
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
@@ -61,7 +61,14 @@ pub struct PutArgs {
 pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
     let body = match args.value.as_deref() {
         Some(value) if value != "-" => Bytes::copy_from_slice(value.as_bytes()),
-        _ => standard_input()?,
+        _ => {
+            // Whoever types `torc put KEY VALUE` has left out the bucket, and does not mean to type a value.
+            if std::io::stdin().is_terminal() {
+                let checked = session.preflight(Some(&args.bucket));
+                checked.map_err(|failure| failure.with_advice("the form is `torc put BUCKET KEY VALUE`"))?;
+            }
+            standard_input()?
+        }
     };
     let path = record_path(&args.bucket, &args.key);
     let sort = ("sort", args.sort_key.clone());

@@ -1,5 +1,5 @@
-//! Input that is read several times: first to check it, then to send it. A pipe is copied into a temporary file while it
-//! is first read, so endless nonsense fails at its first bad line, and does not fill the disk.
+//! Input that is read several times: first to check it, then to send it. A pipe is copied into a temporary file while
+//! it is first read, so endless nonsense fails at its first bad line, and does not fill the disk.
 
 use std::cell::{Cell, OnceCell};
 use std::fs::File;

@@ -25,6 +25,7 @@ enum Speaks {
     Http,
     Redis,
     Memcached,
+    Peer,
     /// It has hung up.
     Nothing,
     Other,
@@ -32,19 +33,31 @@ enum Speaks {
 
 /// `None` if the port is closed or silent.
 async fn listen_to(address: &str, request: &str) -> Option<Speaks> {
-    let first_byte = async {
-        let mut stream = TcpStream::connect(address).await.ok()?;
+    let first_bytes = async {
+        let (mut stream, mut start) = (TcpStream::connect(address).await.ok()?, Vec::new());
         stream.write_all(request.as_bytes()).await.ok()?;
-        Some(stream.read_u8().await.ok())
+        // A reset ends the answer as a close does.
+        let _ = stream.take(4).read_to_end(&mut start).await;
+        Some(start)
     };
-    Some(match timeout(ANSWER_TIME_MAX, first_byte).await.ok()?? {
-        Some(b'H') => Speaks::Http,
-        Some(b'-' | b'+') => Speaks::Redis,
-        // The reply is ERROR, END or CLIENT_ERROR.
-        Some(b'E' | b'C') => Speaks::Memcached,
-        Some(_) => Speaks::Other,
-        None => Speaks::Nothing,
+    Some(match &timeout(ANSWER_TIME_MAX, first_bytes).await.ok()??[..] {
+        // A secured node refuses plain text with a frame, which begins with its length.
+        [_, _, 0, 0] => Speaks::Peer,
+        b"HTTP" => Speaks::Http,
+        [b'-' | b'+', ..] => Speaks::Redis,
+        b"ERRO" | b"END\r" | b"CLIE" | b"SERV" => Speaks::Memcached,
+        [] => Speaks::Nothing,
+        _ => Speaks::Other,
     })
+}
+
+async fn listen_to_http(address: &str) -> Option<Speaks> {
+    listen_to(address, &format!("GET /healthz HTTP/1.1\r\nhost: {address}\r\n\r\n")).await
+}
+
+/// The error for a TLS handshake that has failed, if that was at the peer port of a secured node.
+pub async fn of_handshake(address: &str) -> Option<CallError> {
+    (listen_to_http(address).await == Some(Speaks::Peer)).then(|| not_http(address, "a peer port", PEER_PORT))
 }
 
 /// Nothing listens at a base port.
@@ -60,7 +73,8 @@ pub async fn of_loss(endpoint: &Endpoint, why: String) -> CallError {
     let Some(address) = endpoint.address() else {
         return CallError::Lost(why);
     };
-    match listen_to(address, &format!("GET /healthz HTTP/1.1\r\nhost: {address}\r\n\r\n")).await {
+    match listen_to_http(address).await {
+        Some(Speaks::Peer) => not_http(address, "a peer port", PEER_PORT),
         Some(Speaks::Redis) => not_http(address, "a Redis port", RESP_PORT),
         Some(Speaks::Memcached) => not_http(address, "a memcached port", MEMCACHED_PORT),
         _ if matches!(endpoint, Endpoint::Tls(_)) => CallError::Lost(why),
@@ -104,6 +118,7 @@ pub fn unless_redis(flag: &str, address: &str, is_tls: bool) -> Result<(), Failu
     let ping = |runtime: tokio::runtime::Runtime| runtime.block_on(listen_to(address, "*1\r\n$4\r\nPING\r\n"));
     let what = match runtime.ok().and_then(ping) {
         Some(Speaks::Http) => "speaks HTTP",
+        Some(Speaks::Peer) => "is a peer port",
         Some(Speaks::Memcached) => "is a memcached port",
         Some(Speaks::Nothing) if !is_tls => "hangs up without an answer, as a peer port or a port with TLS does",
         Some(Speaks::Nothing | Speaks::Redis | Speaks::Other) | None => return Ok(()),

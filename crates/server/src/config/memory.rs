@@ -52,10 +52,10 @@ pub(super) fn default_max() -> Option<ByteSize> {
 pub fn limit_warning(config: &Config) -> Option<String> {
     let limit = cgroup_limit_bytes().filter(|limit| config.memory_max.0 > *limit)?;
     Some(format!(
-        "`memory_max` is {}, but the node's cgroup is throttled or killed at {}; raise that limit, or set `memory_max` \
-         to {}",
-        config.memory_max,
-        ByteSize(limit),
+        "`memory_max` is {} MiB, but the node's cgroup is throttled or killed at {} MiB; raise that limit, or set \
+         `memory_max` to {}",
+        config.memory_max.0 >> 20,
+        limit >> 20,
         share_of(limit)
     ))
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
 use crate::config::{
-    ADMIN_SOCKET, HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, memory, migration_command, needs_migration,
+    ADMIN_SOCKET, HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, memory, migration_command, needs_migration, read_file,
 };
 use crate::shell::Departure;
 
@@ -94,7 +94,7 @@ impl NodePlan {
     }
 
     fn setting(&self, table: &str, name: &str) -> Option<Value> {
-        let file: Table = fs::read_to_string(self.config()).ok()?.parse().ok()?;
+        let file: Table = read_file(&self.config()).ok()?.parse().ok()?;
         file.get(table)?.get(name).cloned()
     }
 
@@ -258,7 +258,7 @@ impl Plan {
     fn held_configs(&self) -> impl Iterator<Item = Table> {
         self.nodes
             .iter()
-            .filter_map(|node| fs::read_to_string(node.config()).ok()?.parse().ok())
+            .filter_map(|node| read_file(&node.config()).ok()?.parse().ok())
     }
 
     /// This cluster's own nodes, left over from a `torc dev` that was killed or started by hand.
@@ -315,11 +315,12 @@ impl Plan {
     fn write_config(&self, node: &NodePlan, secret: Option<&Value>) -> anyhow::Result<()> {
         fs::create_dir_all(&node.dir)?;
         let path = node.config();
-        let mut table: Table = match fs::read_to_string(&path) {
+        let mut table: Table = match read_file(&path) {
             Ok(text) => text
                 .parse()
                 .with_context(|| format!("{} can't be read as TOML", path.display()))?,
-            Err(_) => self.new_config(),
+            Err(_) if !path.exists() => self.new_config(),
+            Err(error) => return Err(error.context(format!("cannot read {}", path.display()))),
         };
         let text = |text: &str| Value::String(text.to_owned());
         table.insert("name".into(), text(&node.name));

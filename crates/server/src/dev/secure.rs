@@ -51,7 +51,7 @@ pub fn token_file(dir: &Path, is_wanted: bool, configs: &[PathBuf]) -> anyhow::R
 }
 
 fn token_file_in(config: &Path) -> Option<PathBuf> {
-    let settings: toml::Table = fs::read_to_string(config).ok()?.parse().ok()?;
+    let settings: toml::Table = crate::config::read_file(config).ok()?.parse().ok()?;
     let file = settings.get("token_file")?.as_str()?;
     (!file.is_empty()).then(|| home::expand(file))
 }

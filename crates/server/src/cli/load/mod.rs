@@ -45,7 +45,8 @@ pub struct LoadArgs {
     /// The bucket. Without one, each database of a Redis goes into the database of its number
     #[arg(required_unless_present = "from")]
     bucket: Option<OsString>,
-    /// CSV or TSV with a header, JSON lines, a JSON array of objects, or Redis's RDB, also in gzip; `-` is standard input
+    /// CSV or TSV with a header, JSON lines, a JSON array of objects, or Redis's RDB, also in gzip; `-` is standard
+    /// input
     #[arg(value_parser = home::parser(), conflicts_with = "from")]
     file: Option<PathBuf>,
     #[command(flatten)]

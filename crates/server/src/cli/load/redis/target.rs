@@ -55,7 +55,7 @@ impl Target {
                 let is_tls = matches!(session.nodes.endpoint(), Endpoint::Tls(_));
                 wrong_port::unless_redis("--redis-addr", address, is_tls)?;
             }
-            None => session.preflight("/healthz")?,
+            None => session.preflight(bucket.as_deref())?,
         }
         let beside = |endpoint: &Endpoint| {
             let (host, port) = endpoint.address()?.rsplit_once(':')?;

@@ -318,6 +318,8 @@ fn bare(name: &str) -> &str {
 fn no_column(wanted: &str, names: &[&str]) -> String {
     let advice = if names.contains(&"record") && names.contains(&"values") {
         "this is an export, which `torc import` takes"
+    } else if names == ["Item"] {
+        "these are items of a DynamoDB table, which `torc import ddb.NAME` takes"
     } else {
         "--key and --value name the columns to load"
     };
