@@ -6,28 +6,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::TryStreamExt;
-use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::task::spawn_blocking;
 use torc_core::cluster::Cluster;
 
 use crate::error::{Error, Result};
 use crate::manifest::{File, Manifest};
 use crate::sealing::{FILE_BYTES_MAX, Keys, hex, random, sha256};
+use crate::store::{Entries, Failure, Store};
 use crate::target::Target;
 
 #[derive(Clone)]
 pub struct Archive {
-    store: Arc<dyn ObjectStore>,
+    pub(crate) store: Store,
     pub(crate) name: Arc<str>,
     pub(crate) keys: Arc<Keys>,
     pub(crate) patience: Duration,
 }
 
-/// The size of each file at the target, and its date there in milliseconds since 1970.
+/// The files of backups at a target.
 #[derive(Clone, Debug, Default)]
-pub struct Listing(pub(crate) BTreeMap<String, (u64, u64)>);
+pub struct Listing(
+    /// The size of each file, and its date at the target in milliseconds since 1970.
+    pub(crate) BTreeMap<String, (u64, u64)>,
+    /// The folders that this node may not list, each with the reason.
+    BTreeMap<String, String>,
+);
 
 /// A backup whose manifest is listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,15 +56,32 @@ impl Archive {
         })
     }
 
+    /// The files of all clusters. A folder that this node may not list stops it only if no other has a backup.
+    ///
     /// # Errors
     /// [`Error::Target`].
     pub async fn list(&self) -> Result<Listing> {
-        let entry = |file: object_store::ObjectMeta| {
-            let modified_ms = file.last_modified.timestamp_millis().max(0) as u64;
-            (file.location.to_string(), (file.size, modified_ms))
-        };
-        let files = self.store.list(None).map_ok(entry).try_collect();
-        self.ask("list", "its files", files).await.map(Listing)
+        let failed = |why| self.failed("list", "its files", &why);
+        let mut listing = Listing::default();
+        for cluster in self.store.clusters().await.map_err(failed)? {
+            match self.store.files_of(&cluster).await {
+                Ok(entries) => listing.add(entries),
+                Err(Failure::Denied(why)) => drop(listing.1.insert(cluster, why)),
+                Err(why) => return Err(failed(why)),
+            }
+        }
+        if let Some((folder, why)) = listing.unreadable().next().filter(|_| listing.backups().is_empty()) {
+            return Err(self.failed("list", folder, &Failure::Denied(why.into())));
+        }
+        Ok(listing)
+    }
+
+    /// The files in the folder of one cluster.
+    pub(crate) async fn list_cluster(&self, cluster: &str) -> Result<Listing> {
+        let mut listing = Listing::default();
+        let entries = self.store.files_of(cluster).await;
+        listing.add(entries.map_err(|why| self.failed("list", "its files", &why))?);
+        Ok(listing)
     }
 
     /// With a key, one that is not encrypted is refused unless `takes_plain`: whoever can write to the target could
@@ -125,55 +145,36 @@ impl Archive {
         .await
     }
 
+    /// Files can be written only into a folder that this has made.
+    pub(crate) async fn make_folder(&self, path: &str) -> Result<()> {
+        let made = self.store.make_folder(path).await;
+        made.map_err(|why| self.failed("write", path, &why))
+    }
+
     pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> Result<()> {
-        let location = Path::from(path);
-        self.ask("write", path, self.store.put(&location, bytes.into()))
-            .await
-            .map(drop)
+        let written = self.store.put(path, bytes).await;
+        written.map_err(|why| self.failed("write", path, &why))
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Result<()> {
-        match self.ask("delete", path, self.store.delete(&Path::from(path))).await {
-            Err(Error::Damaged { .. }) => Ok(()),
-            other => other,
-        }
+        let deleted = self.store.delete(path).await;
+        deleted.map_err(|why| self.failed("delete", path, &why))
     }
 
     async fn get(&self, path: &str) -> Result<Bytes> {
-        let found = self.ask("read", path, self.store.get(&Path::from(path))).await?;
-        if found.meta.size > FILE_BYTES_MAX as u64 {
-            return Err(Error::damaged(
+        self.store.get(path).await.map_err(|why| match why {
+            Failure::Missing => Error::damaged(path, "is missing; if the target is a folder, all nodes must share it"),
+            Failure::Archived => Error::damaged(
                 path,
-                format!("has more than {} MiB", FILE_BYTES_MAX >> 20),
-            ));
-        }
-        self.ask("read", path, found.bytes()).await
+                "is archived, as in Glacier (InvalidObjectState); have S3 restore the files of its folder first",
+            ),
+            Failure::TooLarge => Error::damaged(path, format!("has more than {} MiB", FILE_BYTES_MAX >> 20)),
+            Failure::Denied(_) | Failure::Other(_) => self.failed("read", path, &why),
+        })
     }
 
-    async fn ask<T>(
-        &self,
-        verb: &str,
-        what: &str,
-        request: impl Future<Output = object_store::Result<T>>,
-    ) -> Result<T> {
-        // The store's own retries end sooner, and say more. This is for a folder that hangs.
-        let why = match tokio::time::timeout(3 * self.patience, request).await {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(object_store::Error::NotFound { .. })) if matches!(verb, "read" | "delete") => {
-                return Err(Error::damaged(
-                    what,
-                    "is missing; if the target is a folder, all nodes must share it",
-                ));
-            }
-            Ok(Err(error)) => {
-                // After its message, S3 repeats parts of the request, such as the session token.
-                let text = error.to_string();
-                let said = text.split_inclusive("</Message>").next().unwrap_or_default();
-                said.chars().take(600).collect()
-            }
-            Err(_) => format!("no answer in {} s", 3 * self.patience.as_secs()),
-        };
-        Err(Error::Target(format!("can't {verb} {what} at {}: {why}", self.name)))
+    pub(crate) fn failed(&self, verb: &str, what: &str, why: &Failure) -> Error {
+        Error::Target(format!("can't {verb} {what} at {}: {why}", self.name))
     }
 }
 
@@ -183,6 +184,17 @@ async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> 
 }
 
 impl Listing {
+    fn add(&mut self, entries: Entries) {
+        let files = entries.files.into_iter();
+        (self.0).extend(files.map(|file| (file.path, (file.bytes, file.modified_ms))));
+        self.1.extend(entries.unreadable);
+    }
+
+    /// The folders whose backups it lacks, since this node may not list them; each with the reason.
+    pub fn unreadable(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.1.iter().map(|(folder, why)| (&**folder, &**why))
+    }
+
     /// The newest of each cluster first. Their numbers tell the order, since a clock may have been wrong.
     #[must_use]
     pub fn backups(&self) -> Vec<Found> {

@@ -6,14 +6,19 @@
 #![warn(unreachable_pub)]
 
 mod archive;
-mod connector;
+mod cleanup;
 mod error;
 mod files;
+mod folder;
 mod manifest;
+mod names;
+mod probe;
 pub mod restore;
 mod retention;
+mod s3;
 pub mod save;
 mod sealing;
+mod store;
 mod target;
 mod verify;
 mod worker;

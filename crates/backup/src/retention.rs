@@ -8,7 +8,7 @@ use crate::archive::{Listing, number_in};
 /// So many verified full backups stay, however old they are.
 const FULLS_KEPT: usize = 2;
 
-/// The files to delete, in order. A folder of this cluster goes when all in it is older than `keep_ms`, by this node's
+/// The files to delete. A folder of this cluster goes when all in it is older than `keep_ms`, by this node's
 /// clock and by the target's, whose time is that of its newest file. Manifests go first, so none names a missing file.
 pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, keep_ms: u64, now_ms: u64) -> Vec<&'a str> {
     let mut folders = BTreeMap::<&str, Vec<(&str, u64)>>::new();

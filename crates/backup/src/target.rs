@@ -4,18 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, Checksum};
-use object_store::local::LocalFileSystem;
-use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, RetryConfig};
 use rustls::ClientConfig;
 use torc_core::access::Secret;
 
-use crate::connector::Connector;
 use crate::error::{Error, Result};
-
-/// A file of 8 MiB passes in this time at 70 KB/s.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(120);
+use crate::folder::Folder;
+use crate::s3::{Bucket, Variables};
+use crate::store::{Failure, Kind, Store};
 
 #[derive(Clone, Debug)]
 pub enum Target {
@@ -52,52 +47,22 @@ impl Target {
         }
     }
 
-    /// Requests that fail are repeated for up to `patience`.
-    pub(crate) fn open(&self, patience: Duration) -> Result<Arc<dyn ObjectStore>> {
-        let unusable = |error: object_store::Error| Error::Target(format!("{} can't be used: {error}", self.name()));
-        let Self::S3 {
-            bucket,
-            prefix,
-            endpoint,
-            region,
-            credentials,
-            tls,
-        } = self
-        else {
-            // A folder that is not mounted must not be created on the node's own disk.
-            let folder = LocalFileSystem::new_with_prefix(self.name()).map_err(|_| {
-                let text = "is no folder that this node can read; create or mount it at every node";
-                Error::Target(format!("{} {text}", self.name()))
-            })?;
-            return Ok(Arc::new(folder.with_fsync(true).with_automatic_cleanup(true)));
-        };
-        let text = |secret: &Secret| String::from_utf8_lossy(secret.expose()).into_owned();
-        let builder = match credentials {
-            Credentials::Role => AmazonS3Builder::from_env(),
-            Credentials::Key { id, secret, token } => {
-                let builder = (AmazonS3Builder::new().with_access_key_id(id)).with_secret_access_key(text(secret));
-                token
-                    .iter()
-                    .fold(builder, |builder, token| builder.with_token(text(token)))
+    /// Requests to S3 that fail are repeated for up to `patience`.
+    pub(crate) fn open(&self, patience: Duration) -> Result<Store> {
+        // S3's retries end sooner, and say more.
+        let time_max = 3 * patience;
+        let kind = match self {
+            Self::Folder(path) => Folder::open(path).map(|folder| Kind::Folder(folder.into())),
+            Self::S3 { .. } => {
+                let bucket = Bucket::open(self, &Variables::of_process(), patience, time_max);
+                bucket.map(|bucket| Kind::S3(bucket.into())).map_err(Failure::Other)
             }
         };
-        let builder = match endpoint.as_str() {
-            "" => builder,
-            endpoint => (builder.with_endpoint(endpoint)).with_allow_http(endpoint.starts_with("http://")),
+        let why = match kind {
+            Ok(kind) => return Ok(Store { kind, time_max }),
+            Err(Failure::Missing) => "is no folder that this node can read; create or mount it at every node".into(),
+            Err(failure) => format!("can't be used: {failure}"),
         };
-        let retry = RetryConfig {
-            max_retries: 20,
-            retry_timeout: patience.min(REQUEST_TIME_MAX),
-            ..RetryConfig::default()
-        };
-        let connector = Connector {
-            tls: tls.clone(),
-            request_time_max: patience.min(REQUEST_TIME_MAX),
-        };
-        let builder = builder.with_bucket_name(bucket).with_region(region).with_retry(retry);
-        // Object Lock takes no file without a checksum.
-        let builder = builder.with_checksum_algorithm(Checksum::SHA256);
-        let store = builder.with_http_connector(connector).build().map_err(unusable)?;
-        Ok(Arc::new(PrefixStore::new(store, prefix.as_str())))
+        Err(Error::Target(format!("{} {why}", self.name())))
     }
 }

@@ -1,41 +1,83 @@
 //! Chooses the backup that a new one builds on: the last good one, as the cluster group knows it. A cluster that was
 //! turned back knows an earlier one, whose feed it still continues.
 
+use std::cmp::Reverse;
+
+use futures_util::{StreamExt, stream};
 use torc_core::cluster::Cluster;
 
-use crate::archive::Listing;
+use crate::archive::{Archive, Listing};
 use crate::error::{Error, Result};
 use crate::manifest::{Manifest, sum};
 use crate::save::{Plan, folder_of};
+use crate::store::Failure;
 use crate::worker::Worker;
 
 /// Differences of up to this size never call for a full backup. The feed between two backups lets a restore stop at
 /// any moment, and a full one has none.
 const SMALL_BYTES: u64 = 64 << 20;
+/// So many files of the base are tried, since a listing does not tell whether one can be read.
+const TRIED_MAX: usize = 256;
+const TRIED_AT_ONCE: usize = 8;
 
 /// The path of its manifest; `None` for a full backup.
-pub(super) async fn choose(worker: &Worker, plan: &Plan, cluster: &Cluster, now_ms: u64) -> Result<Option<String>> {
-    let (listing, backups) = (worker.archive.list().await?, cluster.backups());
+pub(super) async fn choose(
+    worker: &Worker,
+    plan: &Plan,
+    cluster: &Cluster,
+    listing: &Listing,
+    now_ms: u64,
+) -> Result<Option<String>> {
+    let (archive, backups) = (&worker.archive, cluster.backups());
     let Some((id, _)) = backups.last_good.as_ref().filter(|_| !plan.is_full) else {
         return Ok(None);
     };
-    let base = match listing.find(id, Some(&folder_of(cluster))) {
-        Ok(found) => worker.archive.manifest(&found.path, false).await,
-        Err(error) => Err(error),
-    };
-    let why = match base {
-        _ if backups.needs_full => "a file of the last one is damaged".into(),
-        Err(error @ Error::Target(_)) => return Err(error),
-        Err(error) => error.to_string(),
-        Ok(base) if base.key != worker.archive.keys.id() => "the key is new".into(),
-        Ok(base) if base.full_began_ms.abs_diff(now_ms) >= plan.full_every_ms => "one is due".into(),
-        Ok(base) => match flaw(&base, &listing) {
+    let base = async {
+        if backups.needs_full {
+            return Err(Error::Refused("a file of the last one is damaged".into()));
+        }
+        let path = listing.find(id, Some(&folder_of(cluster)))?.path;
+        check_readable(archive, &path).await?;
+        let base = archive.manifest(&path, false).await?;
+        let why = match flaw(&base, listing) {
+            _ if base.key != archive.keys.id() => "the key is new".into(),
+            _ if base.full_began_ms.abs_diff(now_ms) >= plan.full_every_ms => "one is due".into(),
             Some(flaw) => flaw,
-            None => return Ok(Some(base.path)),
-        },
+            None => return check_files(archive, &base).await.map(|()| path),
+        };
+        Err(Error::Refused(why))
     };
-    tracing::info!(why, "the backup is a full one");
-    Ok(None)
+    match base.await {
+        Ok(path) => Ok(Some(path)),
+        Err(error @ Error::Target(_)) => Err(error),
+        Err(why) => {
+            tracing::info!(why = why.to_string(), "the backup is a full one");
+            Ok(None)
+        }
+    }
+}
+
+/// Lifecycle rules archive the oldest files first, and leave small ones alone. So the sample begins with the largest
+/// file of the full backup.
+async fn check_files(archive: &Archive, base: &Manifest) -> Result<()> {
+    let mut files = Vec::from_iter(base.files());
+    files.sort_by_key(|file| Reverse((file.is_of(base.full_id()), file.bytes)));
+    let sample = files.iter().step_by(files.len().div_ceil(TRIED_MAX).max(1));
+    let paths = Vec::from_iter(sample.map(|file| format!("{}/{}", base.folder(), file.name)));
+    let checks = Vec::from_iter(paths.iter().map(|path| check_readable(archive, path)));
+    let mut checks = stream::iter(checks).buffer_unordered(TRIED_AT_ONCE);
+    while let Some(checked) = checks.next().await {
+        checked?;
+    }
+    Ok(())
+}
+
+/// Only a target that gives no verdict on the file is an [`Error::Target`].
+async fn check_readable(archive: &Archive, path: &str) -> Result<()> {
+    archive.store.peek(path).await.map_err(|why| match why {
+        Failure::Other(_) => archive.failed("read", path, &why),
+        _ => Error::damaged(path, format!("can't be read: {why}")),
+    })
 }
 
 fn flaw(base: &Manifest, listing: &Listing) -> Option<String> {

@@ -15,10 +15,11 @@ use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Job, Task};
 use torc_core::model::bucket::Mode;
 
+use crate::archive::number_in;
 use crate::error::{Error, Result};
 use crate::manifest::{Binary, Content, File, Manifest, RANGES, SavedBucket, SavedGroup, SavedRange, VERSION};
 use crate::worker::Worker;
-use crate::{retention, verify};
+use crate::{names, verify};
 
 /// What the node that begins a backup decides. All durations are in milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -117,9 +118,7 @@ impl Plan {
                 "the key has changed during the backup; begin it again".into(),
             ));
         } else if step == Step::Choose {
-            return base::choose(worker, self, cluster, now_ms)
-                .await
-                .map(|base| json(&base));
+            return self.prepare(worker, cluster, job, now_ms).await;
         }
         let base = match result::<Option<String>>(&job.tasks[0])? {
             Some(path) => Some(worker.archive.manifest(&path, false).await?),
@@ -140,7 +139,24 @@ impl Plan {
         Ok(Bytes::new())
     }
 
+    /// Makes room, chooses what to build on, and makes the backup's folder.
+    async fn prepare(&self, worker: &Worker, cluster: &Cluster, job: &Job, now_ms: u64) -> Result<Bytes> {
+        let (archive, own) = (&worker.archive, folder_of(cluster));
+        let listing = archive.list_cluster(&own).await?;
+        archive.discard_before(&listing, &own, number_in(&job.backup)).await;
+        let base = base::choose(worker, self, cluster, &listing, now_ms).await?;
+        let own_folder = format!("{own}/{}", job.backup);
+        archive
+            .make_folder(base.as_deref().map_or(&own_folder, names::parent))
+            .await?;
+        Ok(json(&base))
+    }
+
     async fn copy(&self, to: &Destination<'_>, cluster: &Cluster, job: &Job, step: Step) -> Result<Bytes> {
+        // A node of 0.3.0 makes no folder when it chooses. Once a task has written, a missing folder has gone.
+        if to.base.is_none() && !job.tasks.iter().any(|task| task.stage == 1 && task.result.is_some()) {
+            to.worker.archive.make_folder(to.folder).await?;
+        }
         let done = job.tasks.iter().filter_map(|task| result::<Copied>(task).ok());
         let (missing, mut index) = (Vec::from_iter(done.flat_map(|done| done.missing)), Index::default());
         let is_own = |id: &u32| match step {
@@ -244,19 +260,7 @@ impl Plan {
         archive
             .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))
             .await?;
-        if let Err(error) = self.delete_old(to.worker, cluster, now_ms).await {
-            tracing::warn!(%error, "old backups could not be deleted");
-        }
-        Ok(())
-    }
-
-    async fn delete_old(&self, worker: &Worker, cluster: &Cluster, now_ms: u64) -> Result<()> {
-        if self.keep_ms > 0 {
-            let listing = worker.archive.list().await?;
-            for path in retention::expired(&listing, &folder_of(cluster), self.keep_ms, now_ms) {
-                worker.archive.delete(path).await?;
-            }
-        }
+        archive.clean_up(&folder_of(cluster), to.id, self.keep_ms, now_ms).await;
         Ok(())
     }
 }

@@ -3,9 +3,12 @@
 
 mod credentials;
 
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use rustls::ClientConfig;
 use torc_backup::{Archive, Credentials, Error, Found, Keys, Manifest, Result, Target};
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::time::Wall;
@@ -15,6 +18,7 @@ use torc_frontends::http::rfc3339;
 use twox_hash::XxHash3_64;
 
 use crate::config::{BackupConfig, CredentialSource, given};
+use crate::tls::pem;
 use crate::{http_client, secrets};
 
 /// How long somebody who waits for an answer waits for the target.
@@ -34,7 +38,7 @@ pub fn open(config: &BackupConfig, patience: Duration) -> Result<Archive> {
     let (path, shown) = (&config.credentials_file, secrets::shown(&config.credentials_file));
     let credentials = match config.credentials {
         CredentialSource::Role => Ok(Credentials::Role),
-        CredentialSource::File => secrets::read_lines(path).and_then(|lines| credentials::parse(&lines)),
+        CredentialSource::File => read_credentials(path),
     };
     let target = Target::S3 {
         bucket: bucket.into(),
@@ -43,7 +47,8 @@ pub fn open(config: &BackupConfig, patience: Duration) -> Result<Archive> {
         region: config.region.clone(),
         credentials: credentials
             .map_err(|why| Error::Refused(format!("`backup.credentials_file` {shown}: {why:#}")))?,
-        tls: http_client::Credentials::default().tls().ok(),
+        tls: trust(&config.ca_file)
+            .map_err(|why| Error::Refused(format!("`backup.ca_file` {}: {why:#}", config.ca_file.display())))?,
     };
     Archive::open(&target, keys, patience)
 }
@@ -54,8 +59,50 @@ pub fn why_unusable(config: &BackupConfig) -> Option<String> {
     opened.err().map(|error| error.to_string())
 }
 
+/// Lists the target, and writes, reads back and deletes one small file there.
+///
+/// # Errors
+/// The step that has failed, and the remedy.
 pub async fn probe(config: &BackupConfig) -> Result<()> {
-    open(config, REQUEST_PATIENCE)?.list().await.map(drop)
+    open_aside(config).await?.probe().await
+}
+
+/// Why the old backups of the cluster with this folder could not be deleted; `None` if they could.
+///
+/// # Errors
+/// The target can't be read.
+pub async fn undeleted(config: &BackupConfig, cluster: &str) -> Result<Option<String>> {
+    open_aside(config).await?.undeleted(cluster).await
+}
+
+/// Opens the target off this thread, since a mount may hang.
+async fn open_aside(config: &BackupConfig) -> Result<Archive> {
+    let (own, time_max) = (config.clone(), 3 * REQUEST_PATIENCE);
+    let opening = tokio::task::spawn_blocking(move || open(&own, REQUEST_PATIENCE));
+    match tokio::time::timeout(time_max, opening).await {
+        Ok(Ok(opened)) => opened,
+        Ok(Err(_)) | Err(_) => Err(Error::Target(format!(
+            "can't open {}: no answer in {} s; see to its mount",
+            config.to,
+            time_max.as_secs()
+        ))),
+    }
+}
+
+/// # Errors
+/// The file holds no credentials for S3. The caller names it.
+pub fn read_credentials(path: &Path) -> anyhow::Result<Credentials> {
+    credentials::parse(&secrets::read_lines(path)?)
+}
+
+/// `None` if there is no authority to trust. The system's count too: a role's credentials come from a public server.
+fn trust(ca_file: &Path) -> anyhow::Result<Option<Arc<ClientConfig>>> {
+    let mut roots = None;
+    if let Some(path) = given(ca_file) {
+        let own = roots.insert(pem::roots(secrets::read_text(path)?.expose())?);
+        own.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    }
+    Ok(http_client::Credentials::new(roots, None).tls().ok())
 }
 
 /// Equal at nodes that have the same target and key.
@@ -85,7 +132,8 @@ pub fn keys(config: &BackupConfig) -> Result<Keys> {
 /// # Errors
 /// The target can't be listed.
 pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
-    let mut all = archive.list().await?.backups();
+    let listing = archive.list().await?;
+    let mut all = listing.backups();
     all.sort_by_key(|found| Some(&*found.cluster) != own);
     let view = async |(at, found): (usize, Found)| {
         let manifest = match at < MANIFESTS_MAX {
@@ -103,11 +151,19 @@ pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
             error: manifest.err().map(|error| error.to_string()),
         }
     };
-    let backups = stream::iter(all.into_iter().enumerate())
-        .map(view)
-        .buffered(8)
-        .collect()
-        .await;
+    let views = stream::iter(all.into_iter().enumerate()).map(view).buffered(8);
+    let mut backups: Vec<_> = views.collect().await;
+    for (folder, why) in listing.unreadable() {
+        let (cluster, id) = folder.split_once('/').unwrap_or((folder, ""));
+        backups.push(BackupView {
+            own: Some(cluster) == own,
+            id: id.into(),
+            cluster_id: cluster.into(),
+            verified: false,
+            content: None,
+            error: Some(format!("the folder {folder} can't be listed: {why}")),
+        });
+    }
     Ok(BackupsView { backups })
 }
 

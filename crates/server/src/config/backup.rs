@@ -16,6 +16,7 @@ pub struct BackupConfig {
     pub region: String,
     pub credentials: CredentialSource,
     pub credentials_file: PathBuf,
+    pub ca_file: PathBuf,
     pub key_file: PathBuf,
     pub every_hours: u64,
     pub full_every_days: u64,
@@ -39,6 +40,7 @@ impl Default for BackupConfig {
             region: "us-east-1".into(),
             credentials: CredentialSource::File,
             credentials_file: PathBuf::new(),
+            ca_file: PathBuf::new(),
             key_file: PathBuf::new(),
             every_hours: 0,
             full_every_days: 7,
@@ -74,6 +76,7 @@ impl BackupConfig {
         for (field, path) in [
             ("to", &mut to),
             ("credentials_file", &mut self.credentials_file),
+            ("ca_file", &mut self.ca_file),
             ("key_file", &mut self.key_file),
         ] {
             match home::resolve(&*path) {

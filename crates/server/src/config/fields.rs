@@ -289,6 +289,12 @@ pub const FIELDS: &[Field] = &[
         "A file with the lines `aws_access_key_id = …` and `aws_secret_access_key = …`",
     ),
     field(
+        "backup.ca_file",
+        Kind::Text,
+        "",
+        "The certificates, as PEM, of authorities to trust for S3 besides the system's",
+    ),
+    field(
         "backup.key_file",
         Kind::Text,
         "",

@@ -1,0 +1,172 @@
+//! Deletes what a cluster no longer needs at its target: the files of backups that ended without a manifest, and
+//! those that retention gives up. A failure fails no backup. It is noted at the target, where every node can read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use tokio::time::Instant;
+
+use crate::archive::{Archive, Listing, number_in};
+use crate::error::{Error, Result};
+use crate::store::Failure;
+use crate::{names, retention};
+
+const DELETES_AT_ONCE: usize = 16;
+/// A folder that can't be deleted holds up no other, unless it took this long to fail: then the target is down.
+const REFUSAL_TIME_MAX: Duration = Duration::from_secs(30);
+const NOTE_CHARS_MAX: usize = 2_000;
+
+impl Archive {
+    /// Deletes the files of the backup with this ID, which must have ended, and of the cluster's earlier ones, if
+    /// they have no manifest. `cluster` is the name of its folder.
+    pub async fn discard_unfinished(&self, cluster: &str, id: &str) {
+        match self.list_cluster(cluster).await {
+            Ok(listing) => {
+                self.discard_before(&listing, cluster, number_in(id).saturating_add(1))
+                    .await
+            }
+            Err(error) => self.note(cluster, &error).await,
+        }
+    }
+
+    /// Why the cluster's old files could not be deleted; `None` if the last attempt has succeeded. It changes only
+    /// during a backup, and a moment after one has failed.
+    ///
+    /// # Errors
+    /// [`Error::Target`].
+    pub async fn undeleted(&self, cluster: &str) -> Result<Option<String>> {
+        let path = note_of(cluster);
+        let note = match self.store.get(&path).await {
+            Ok(note) => note,
+            Err(Failure::Missing) => return Ok(None),
+            Err(why) => return Err(self.failed("read", &path, &why)),
+        };
+        // Whoever can write to the target may have written it.
+        let note = String::from_utf8_lossy(&note);
+        let note = String::from_iter(note.chars().filter(|c| !c.is_control()).take(NOTE_CHARS_MAX));
+        Ok(Some(note).filter(|note| !note.is_empty()))
+    }
+
+    /// Like `discard_unfinished`, for the backups whose numbers are lower than this.
+    pub(crate) async fn discard_before(&self, listing: &Listing, cluster: &str, number: u64) {
+        let discard = async { self.delete_all(self.unfinished(listing, number).await?).await };
+        if let Err(error) = discard.await {
+            self.note(cluster, &error).await;
+        }
+        self.store.remove_empty_folders(cluster, number).await;
+    }
+
+    /// Deletes all that is unneeded once the backup with this ID is verified. `keep_ms` of 0 keeps every backup.
+    pub(crate) async fn clean_up(&self, cluster: &str, id: &str, keep_ms: u64, now_ms: u64) {
+        let clean = async {
+            let listing = self.list_cluster(cluster).await?;
+            let mut files = self.unfinished(&listing, number_in(id)).await?;
+            files.extend(retention::expired(&listing, cluster, keep_ms, now_ms));
+            self.delete_all(files).await?;
+            match listing.unreadable().next().filter(|_| keep_ms > 0) {
+                Some((folder, why)) => Err(Error::Target(format!("can't list {folder} at {}: {why}", self.name))),
+                None => Ok(()),
+            }
+        };
+        match clean.await {
+            Ok(()) => self.clear_note(cluster).await,
+            Err(error) => self.note(cluster, &error).await,
+        }
+        self.store.remove_empty_folders(cluster, number_in(id)).await;
+    }
+
+    /// The files of backups below this number that no manifest names. Those of later numbers may still be running.
+    async fn unfinished<'a>(&self, listing: &'a Listing, below_number: u64) -> Result<BTreeSet<&'a str>> {
+        let mut by_backup = BTreeMap::<(&str, &str), Vec<&str>>::new();
+        for path in listing.0.keys() {
+            if let Some(id) = names::backup_of(path).filter(|id| number_in(id) < below_number) {
+                by_backup.entry((names::parent(path), id)).or_default().push(path);
+            }
+        }
+        let mut unfinished = BTreeSet::new();
+        for ((folder, id), files) in by_backup {
+            let has_ended = |path: &&str| path.ends_with(".manifest") || path.ends_with(".verified");
+            if !files.iter().any(has_ended) && !self.is_needed(listing, folder, id).await? {
+                unfinished.extend(files);
+            }
+        }
+        Ok(unfinished)
+    }
+
+    /// Whether the files of a backup whose manifest is not listed may be of use all the same.
+    async fn is_needed(&self, listing: &Listing, folder: &str, id: &str) -> Result<bool> {
+        // A listing may lag behind, as on NFS.
+        let own = format!("{folder}/{id}.manifest");
+        match self.store.peek(&own).await {
+            Err(Failure::Missing) => {}
+            Err(why @ Failure::Other(_)) => return Err(self.failed("read", &own, &why)),
+            Ok(()) | Err(_) => return Ok(true),
+        }
+        // Its manifest may have been lost, and the backups that build on it restore without that.
+        let mut later = listing.backups();
+        later.retain(|found| names::parent(&found.path) == folder && number_in(&found.id) > number_in(id));
+        for found in later.iter().rev() {
+            match self.manifest(&found.path, true).await {
+                Ok(manifest) if !manifest.files().any(|file| file.is_of(id)) => {}
+                Err(error @ Error::Target(_)) => return Err(error),
+                Ok(_) | Err(_) => return Ok(true),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Gives the first error.
+    async fn delete_all(&self, files: BTreeSet<&str>) -> Result<()> {
+        let mut by_folder = BTreeMap::<&str, Vec<&str>>::new();
+        for path in files {
+            by_folder.entry(names::parent(path)).or_default().push(path);
+        }
+        let mut outcome = Ok(());
+        for files in by_folder.values() {
+            let began = Instant::now();
+            if let Err(error) = self.delete_in_order(files).await {
+                outcome = outcome.and(Err(error));
+                if began.elapsed() > REFUSAL_TIME_MAX {
+                    break;
+                }
+            }
+        }
+        outcome
+    }
+
+    /// The data go last, so that no manifest names a missing file.
+    async fn delete_in_order(&self, files: &[&str]) -> Result<()> {
+        let rank = |path: &str| [".verified", ".manifest"].iter().position(|end| path.ends_with(end));
+        for turn in [Some(0), Some(1), None] {
+            let due = files.iter().filter(|path| rank(path) == turn);
+            let deletes = Vec::from_iter(due.map(|path| self.delete(path)));
+            let deleted = stream::iter(deletes).buffer_unordered(DELETES_AT_ONCE);
+            deleted.try_collect::<()>().await?;
+        }
+        Ok(())
+    }
+
+    async fn note(&self, cluster: &str, error: &Error) {
+        tracing::warn!(%error, "old backups could not be deleted");
+        if let Err(error) = self.put(&note_of(cluster), format!("{error}\n").into()).await {
+            tracing::warn!(%error, "the target has no note that old backups could not be deleted");
+        }
+    }
+
+    async fn clear_note(&self, cluster: &str) {
+        let path = note_of(cluster);
+        if self.undeleted(cluster).await != Ok(None)
+            && self.delete(&path).await.is_err()
+            // Somebody else has deleted the old files.
+            && let Err(error) = self.put(&path, Bytes::from_static(b"\n")).await
+        {
+            tracing::warn!(%error, "the target still says that old backups could not be deleted");
+        }
+    }
+}
+
+fn note_of(cluster: &str) -> String {
+    format!("{cluster}/undeleted.txt")
+}

@@ -1,0 +1,259 @@
+//! A folder as the target. Its calls block.
+//!
+//! Writing a file never makes a folder: after an unmount, that would put the rest of a backup on the node's own disk.
+//! If the target's group may write to it, all that is made in it is opened to that group, whatever the umask, so that
+//! nodes with different uids can share it.
+
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use rustix::process::{getegid, geteuid, getgroups};
+
+use crate::archive::number_in;
+use crate::names;
+use crate::sealing::{FILE_BYTES_MAX, random};
+use crate::store::{Answer, Entries, Entry, Failure};
+
+const GROUP_WRITES: u32 = 0o020;
+
+pub(crate) struct Folder {
+    root: PathBuf,
+    /// The target's group, if that may write to it.
+    group: Option<u32>,
+}
+
+impl Folder {
+    pub(crate) fn open(root: &Path) -> Answer<Self> {
+        let mut folder = Self {
+            root: root.to_owned(),
+            group: None,
+        };
+        match fs::metadata(root) {
+            Ok(found) if found.is_dir() => folder.group = (found.mode() & GROUP_WRITES != 0).then(|| found.gid()),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(folder.failure(root, &error)),
+            Ok(_) | Err(_) => return Err(Failure::Missing),
+        }
+        Ok(folder)
+    }
+
+    pub(crate) fn clusters(&self) -> Answer<Vec<String>> {
+        let mut all = self.names_in("")?;
+        all.retain(|name| names::is_cluster(name));
+        Ok(all)
+    }
+
+    pub(crate) fn files_of(&self, cluster: &str) -> Answer<Entries> {
+        let mut found = Entries::default();
+        for full in self.names_in(cluster)?.iter().filter(|name| names::is_id(name)) {
+            let folder = format!("{cluster}/{full}");
+            let files = self.names_in(&folder).and_then(|all| {
+                let paths = all.iter().map(|name| format!("{folder}/{name}"));
+                self.entries(paths.filter(|path| names::backup_of(path).is_some()))
+            });
+            match files {
+                Ok(files) => found.files.extend(files),
+                Err(Failure::Denied(why)) => found.unreadable.push((folder, why)),
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(found)
+    }
+
+    pub(crate) fn probes(&self) -> Answer<Vec<Entry>> {
+        self.entries(self.names_in("")?.into_iter().filter(|name| names::is_probe(name)))
+    }
+
+    pub(crate) fn get(&self, path: &str) -> Answer<Bytes> {
+        let (file, bytes) = self.open_file(path)?;
+        if bytes > FILE_BYTES_MAX as u64 {
+            return Err(Failure::TooLarge);
+        }
+        let mut content = Vec::with_capacity(bytes as usize);
+        let read = file.take(bytes).read_to_end(&mut content);
+        read.map_err(|error| self.failure(&self.root.join(path), &error))?;
+        Ok(content.into())
+    }
+
+    pub(crate) fn peek(&self, path: &str) -> Answer<()> {
+        self.open_file(path).map(drop)
+    }
+
+    pub(crate) fn put(&self, path: &str, bytes: &[u8]) -> Answer<()> {
+        // Every release leaves a name that ends in `#` and digits out of its backups.
+        let staged = self.root.join(format!("{path}#{}", u64::from_le_bytes(random())));
+        let folder = self.root.join(names::parent(path));
+        let write = || {
+            let mut file = File::create_new(&staged)?;
+            self.share(&file, 0o060);
+            file.write_all(bytes)?;
+            file.sync_all()?;
+            drop(file);
+            fs::rename(&staged, self.root.join(path))?;
+            sync(&folder)
+        };
+        write().map_err(|error| {
+            drop(fs::remove_file(&staged));
+            match self.failure(&folder, &error) {
+                Failure::Missing => gone(&folder),
+                failure => failure,
+            }
+        })
+    }
+
+    pub(crate) fn delete(&self, path: &str) -> Answer<()> {
+        let folder = self.root.join(names::parent(path));
+        // After a crash, no manifest may be back whose data are gone.
+        let make_durable = |()| if path.ends_with(".data") { Ok(()) } else { sync(&folder) };
+        let deleted = fs::remove_file(self.root.join(path)).and_then(make_durable);
+        deleted.map_err(|error| self.failure(&folder, &error))
+    }
+
+    /// Makes a folder and those above it, but never the target itself.
+    pub(crate) fn make(&self, path: &str) -> Answer<()> {
+        let mut parent = self.root.clone();
+        for part in path.split('/') {
+            let folder = parent.join(part);
+            match fs::create_dir(&folder).and_then(|()| sync(&parent)) {
+                Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(self.failure(&parent, &error)),
+                Ok(()) | Err(_) => {}
+            }
+            // One that was there may be from before the target had a group.
+            if let Ok(opened) = File::open(folder.join(".")) {
+                self.share(&opened, 0o070);
+            }
+            parent = folder;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remove_empty(&self, cluster: &str, below_number: u64) -> Answer<()> {
+        for name in self.names_in(cluster)? {
+            if names::is_id(&name) && number_in(&name) < below_number {
+                // This fails unless it is empty.
+                drop(fs::remove_dir(self.root.join(cluster).join(name)));
+            }
+        }
+        Ok(())
+    }
+
+    /// A folder that is missing has none, and neither has a file.
+    fn names_in(&self, path: &str) -> Answer<Vec<String>> {
+        let folder = self.root.join(path);
+        let names = fs::read_dir(&folder).and_then(|entries| {
+            let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+            names.collect::<io::Result<Vec<_>>>()
+        });
+        match names.map_err(|error| self.failure(&folder, &error)) {
+            Err(Failure::Missing) => Ok(Vec::new()),
+            other => other,
+        }
+    }
+
+    /// Links are followed. What is no file, or was deleted meanwhile, is left out.
+    fn entries(&self, paths: impl Iterator<Item = String>) -> Answer<Vec<Entry>> {
+        let mut entries = Vec::new();
+        for path in paths {
+            match self.metadata(&path) {
+                Ok(found) => entries.push(Entry {
+                    path,
+                    bytes: found.len(),
+                    modified_ms: (found.mtime().max(0) as u64).saturating_mul(1_000),
+                }),
+                Err(Failure::Missing) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(entries)
+    }
+
+    fn metadata(&self, path: &str) -> Answer<Metadata> {
+        let path = self.root.join(path);
+        let found = fs::metadata(&path).map_err(|error| self.failure(&path, &error))?;
+        found.is_file().then_some(found).ok_or(Failure::Missing)
+    }
+
+    /// The file and its size. It looks first, since opening a pipe would wait for ever.
+    fn open_file(&self, path: &str) -> Answer<(File, u64)> {
+        self.metadata(path)?;
+        let path = self.root.join(path);
+        let opened = File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file)));
+        let (bytes, file) = opened.map_err(|error| self.failure(&path, &error))?;
+        Ok((file, bytes))
+    }
+
+    /// Gives the target's group these rights. That may fail on a file system without owners, or if this node is not
+    /// in the group. A node that is then kept out says so.
+    fn share(&self, file: &File, rights: u32) {
+        let (Some(group), Ok(found)) = (self.group, file.metadata()) else {
+            return;
+        };
+        // The set-group-ID bit can't do this: it may be missing, and systemd's `RestrictSUIDSGID` forbids setting it.
+        if found.gid() != group {
+            drop(fchown(file, None, Some(group)));
+        }
+        if found.mode() & rights != rights {
+            let set = |kept: u32| file.set_permissions(Permissions::from_mode(found.mode() & kept | rights));
+            drop(set(0o7777).or_else(|_| set(0o777)));
+        }
+    }
+
+    /// `path` is the file or folder whose rights have counted.
+    fn failure(&self, path: &Path, error: &io::Error) -> Failure {
+        let is_loop = error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error());
+        match error.kind() {
+            ErrorKind::NotFound | ErrorKind::NotADirectory if !self.root.is_dir() => gone(&self.root),
+            ErrorKind::NotFound | ErrorKind::NotADirectory => Failure::Missing,
+            _ if is_loop => Failure::Missing,
+            ErrorKind::PermissionDenied => Failure::Denied(format!("{error}: {}", self.accounts(path))),
+            ErrorKind::ReadOnlyFilesystem => Failure::Other(format!(
+                "{error}; mount it for writing. Under systemd it must be in `ReadWritePaths=`, where `torc setup \
+                 --backup-to` puts it"
+            )),
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+                Failure::Other(format!("{error}; make room there, or lower `backup.keep_days`"))
+            }
+            _ => Failure::Other(error.to_string()),
+        }
+    }
+
+    /// Who this node is, whose file keeps it out, and the remedy.
+    fn accounts(&self, path: &Path) -> String {
+        let mut groups = getgroups().unwrap_or_default();
+        groups.retain(|group| *group != getegid());
+        groups.insert(0, getegid());
+        let groups = Vec::from_iter(groups.iter().map(|group| group.as_raw().to_string())).join(", ");
+        let owner = path.ancestors().find_map(|path| {
+            let found = fs::metadata(path).ok()?;
+            let (uid, gid, mode) = (found.uid(), found.gid(), found.mode() & 0o7777);
+            Some(format!(
+                ", and {} has uid {uid}, gid {gid} and mode {mode:o}",
+                path.display()
+            ))
+        });
+        format!(
+            "this node's account has uid {} and the groups {groups}{}; give the accounts of all nodes the same uid, or \
+             a common group, and run `chgrp -R GROUP {root}; chmod -R g+rwX {root}`",
+            geteuid().as_raw(),
+            owner.unwrap_or_default(),
+            root = self.root.display()
+        )
+    }
+}
+
+fn gone(folder: &Path) -> Failure {
+    Failure::Other(format!(
+        "the folder {} has gone, or is missing at this node; mount the same folder at every node",
+        folder.display()
+    ))
+}
+
+/// Makes a folder's entries durable, where its file system can do that.
+fn sync(folder: &Path) -> io::Result<()> {
+    match File::open(folder)?.sync_all() {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        other => other,
+    }
+}

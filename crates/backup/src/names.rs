@@ -1,0 +1,59 @@
+//! The names that Torc gives at a target. Whatever has another name is somebody else's, and is neither listed nor
+//! deleted.
+//!
+//! ```text
+//! CLUSTER_ID/FULL_ID/ID-RANDOM.data, ID.manifest, ID.verified    the files of a backup
+//! CLUSTER_ID/undeleted.txt                                       why old files could not be deleted
+//! probe-RANDOM.tmp                                               the file of a probe
+//! ```
+//!
+//! In a folder, a name ends in `#` and digits while its file is written.
+
+pub(crate) const PROBE_PREFIX: &str = "probe-";
+
+pub(crate) fn is_cluster(name: &str) -> bool {
+    name.len() == 16 && is_hex(name)
+}
+
+/// An ID is its time, a hyphen, and the number of the job before it.
+pub(crate) fn is_id(name: &str) -> bool {
+    let is_time = |time: &str| time.ends_with('Z') && time.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    (name.split_once('-')).is_some_and(|(time, number)| is_time(time) && is_number(number))
+}
+
+pub(crate) fn is_probe(name: &str) -> bool {
+    let random = finished(name).strip_prefix(PROBE_PREFIX);
+    (random.and_then(|rest| rest.strip_suffix(".tmp"))).is_some_and(|random| random.len() == 16 && is_hex(random))
+}
+
+/// The ID of the backup that has written the file at this path; `None` if it is no file of a backup.
+pub(crate) fn backup_of(path: &str) -> Option<&str> {
+    let [cluster, full, name] = Vec::from_iter(path.split('/')).try_into().ok()?;
+    let id = match finished(name).rsplit_once('.')? {
+        (id, "manifest" | "verified") => id,
+        (stem, "data") => stem.rsplit_once('-').filter(|(_, random)| is_hex(random))?.0,
+        _ => return None,
+    };
+    (is_cluster(cluster) && is_id(full) && is_id(id)).then_some(id)
+}
+
+/// The path without its last part.
+pub(crate) fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+}
+
+/// The name that a file has once it is written.
+fn finished(name: &str) -> &str {
+    match name.split_once('#') {
+        Some((finished, digits)) if is_number(digits) => finished,
+        _ => name,
+    }
+}
+
+fn is_hex(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}

@@ -1,0 +1,247 @@
+//! A bucket of S3 as the target. `object_store` finds credentials and signs the requests. Only ListObjectsV2, GetObject,
+//! PutObject and DeleteObject are used, which every store that imitates S3 has.
+
+mod connector;
+mod listing;
+mod proxy;
+mod retry;
+mod silence;
+mod variables;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
+use object_store::path::Path;
+use object_store::{GetOptions, ListResult, ObjectMeta, ObjectStore, ObjectStoreExt, RetryConfig};
+use torc_core::access::Secret;
+
+pub(crate) use listing::readable_page;
+pub(crate) use variables::Variables;
+
+use crate::names;
+use crate::store::{Answer, Entries, Entry, Failure, within};
+use crate::target::{Credentials, Target};
+use connector::Connector;
+use proxy::Proxies;
+use retry::Retrying;
+
+/// Of what the library and the server say in an error.
+const SAID_CHARS_MAX: usize = 900;
+
+/// S3's error codes, and what cures them.
+const REMEDIES: [(&[&str], &str); 6] = [
+    (&["NoSuchBucket"], "create the bucket, or correct `backup.to`"),
+    (
+        &[
+            "InvalidAccessKeyId",
+            "SignatureDoesNotMatch",
+            "ExpiredToken",
+            "InvalidToken",
+        ],
+        "correct or renew the credentials",
+    ),
+    (
+        &["AccessDenied"],
+        "the credentials need s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject",
+    ),
+    (&["AuthorizationHeaderMalformed"], "set `backup.region` to the bucket's"),
+    (&["RequestTimeTooSkewed"], "set this machine's clock"),
+    (
+        &["NotImplemented", "MethodNotAllowed"],
+        "the server must offer ListObjectsV2, GetObject, PutObject and DeleteObject",
+    ),
+];
+
+pub(crate) struct Bucket {
+    s3: AmazonS3,
+    /// Empty, or with a slash at its end.
+    prefix: String,
+    time_max: Duration,
+}
+
+impl Bucket {
+    /// No connection is made yet.
+    pub(crate) fn open(
+        target: &Target,
+        variables: &Variables,
+        patience: Duration,
+        time_max: Duration,
+    ) -> Result<Self, String> {
+        let Target::S3 {
+            bucket,
+            prefix,
+            endpoint,
+            region,
+            credentials,
+            tls,
+        } = target
+        else {
+            unreachable!("a folder is no bucket")
+        };
+        let text = |secret: &Secret| String::from_utf8_lossy(secret.expose()).into_owned();
+        let mut builder = match credentials {
+            Credentials::Role => variables.builder(bucket, endpoint)?,
+            Credentials::Key { id, secret, token } => {
+                let builder = (AmazonS3Builder::new().with_access_key_id(id)).with_secret_access_key(text(secret));
+                (token.iter()).fold(builder, |builder, token| builder.with_token(text(token)))
+            }
+        };
+        if !endpoint.is_empty() {
+            builder = builder.with_endpoint(endpoint);
+        }
+        let connector = Connector {
+            tls: tls.clone(),
+            proxies: Proxies::new(variables, variables::endpoint_of(&builder).as_deref()),
+        };
+        // The library counts its retries, and skips some failures that pass. `Retrying` goes by time.
+        let no_retries = RetryConfig {
+            max_retries: 0,
+            ..RetryConfig::default()
+        };
+        let builder = (builder.with_bucket_name(bucket).with_region(region))
+            .with_http_connector(Retrying::new(connector, patience))
+            .with_retry(no_retries)
+            // Object Lock takes no file without a checksum.
+            .with_checksum_algorithm(Checksum::SHA256)
+            // Google's and Alibaba's stores lack DeleteObjects.
+            .with_disable_bulk_delete(true);
+        let parts = prefix.split('/').filter(|part| !part.is_empty());
+        Ok(Self {
+            s3: builder.build().map_err(|error| error.to_string())?,
+            prefix: parts.map(|part| format!("{}/", Path::from(part))).collect(),
+            time_max,
+        })
+    }
+
+    pub(crate) async fn clusters(&self) -> Answer<Vec<String>> {
+        let mut clusters = Vec::new();
+        let take = |page: ListResult| {
+            let files = page.objects.into_iter().map(|file| file.location);
+            for path in page.common_prefixes.into_iter().chain(files) {
+                let name = self.relative(&path).split('/').next().unwrap_or_default();
+                if names::is_cluster(name) && !clusters.iter().any(|known| known == name) {
+                    clusters.push(name.to_owned());
+                }
+            }
+        };
+        self.list("", Some("/"), take).await?;
+        Ok(clusters)
+    }
+
+    pub(crate) async fn files_of(&self, cluster: &str) -> Answer<Entries> {
+        let mut found = Entries::default();
+        let take = |page: ListResult| {
+            let files = page.objects.iter().map(|file| self.entry(file));
+            (found.files).extend(files.filter(|file| names::backup_of(&file.path).is_some()));
+        };
+        self.list(&format!("{cluster}/"), None, take).await?;
+        Ok(found)
+    }
+
+    pub(crate) async fn probes(&self) -> Answer<Vec<Entry>> {
+        let page = self.page(names::PROBE_PREFIX, Some("/"), None).await?.result;
+        let files = page.objects.iter().map(|file| self.entry(file));
+        Ok(files.filter(|file| names::is_probe(&file.path)).collect())
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Answer<Bytes> {
+        self.ask(async { self.s3.get(&self.key(path)).await?.bytes().await })
+            .await
+    }
+
+    /// Reads one byte. HEAD would not do: it succeeds for an archived file.
+    pub(crate) async fn peek(&self, path: &str) -> Answer<()> {
+        let first_byte = GetOptions::new().with_range(Some(0..1));
+        match self.ask(self.s3.get_opts(&self.key(path), first_byte)).await {
+            // The server has sent the whole file.
+            Err(Failure::Other(why)) if why.contains("non-partial response") => Ok(()),
+            other => other.map(drop),
+        }
+    }
+
+    pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> Answer<()> {
+        self.ask(self.s3.put(&self.key(path), bytes.into())).await.map(drop)
+    }
+
+    pub(crate) async fn delete(&self, path: &str) -> Answer<()> {
+        self.ask(self.s3.delete(&self.key(path))).await
+    }
+
+    /// Hands over each page. Nothing is assumed of the order of keys.
+    async fn list(&self, below: &str, delimiter: Option<&'static str>, mut take: impl FnMut(ListResult)) -> Answer<()> {
+        let mut token = None;
+        loop {
+            let page = self.page(below, delimiter, token.clone()).await?;
+            take(page.result);
+            match page.page_token {
+                None => return Ok(()),
+                next if next == token => return Err(Failure::Other("the server repeats a page of the list".into())),
+                next => token = next,
+            }
+        }
+    }
+
+    async fn page(
+        &self,
+        below: &str,
+        delimiter: Option<&'static str>,
+        page_token: Option<String>,
+    ) -> Answer<PaginatedListResult> {
+        let prefix = Some(format!("{}{below}", self.prefix)).filter(|prefix| !prefix.is_empty());
+        let options = PaginatedListOptions {
+            delimiter: delimiter.map(Into::into),
+            page_token,
+            ..PaginatedListOptions::default()
+        };
+        match self.ask(self.s3.list_paginated(prefix.as_deref(), options)).await {
+            Err(Failure::Missing) => Err(Failure::Other(
+                "the server says 404 Not Found; check `backup.endpoint`, and the bucket in `backup.to`".into(),
+            )),
+            other => other,
+        }
+    }
+
+    fn key(&self, path: &str) -> Path {
+        let key = format!("{}{path}", self.prefix);
+        Path::parse(&key).unwrap_or_else(|_| Path::from(key))
+    }
+
+    fn relative<'a>(&self, key: &'a Path) -> &'a str {
+        key.as_ref().strip_prefix(&self.prefix).unwrap_or_default()
+    }
+
+    fn entry(&self, file: &ObjectMeta) -> Entry {
+        Entry {
+            path: self.relative(&file.location).to_owned(),
+            bytes: file.size,
+            modified_ms: file.last_modified.timestamp_millis().max(0) as u64,
+        }
+    }
+
+    async fn ask<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> Answer<T> {
+        within(self.time_max, request).await?.map_err(|error| failure(&error))
+    }
+}
+
+fn failure(error: &object_store::Error) -> Failure {
+    // After its message, S3 repeats parts of the request, such as the session token.
+    let text = error.to_string();
+    let end = ["</Message>", "</Code>"]
+        .iter()
+        .find_map(|tag| Some(text.find(tag)? + tag.len()));
+    let said = text[..end.unwrap_or(text.len())].chars().take(SAID_CHARS_MAX);
+    let mut said = String::from_iter(said.map(|c| if c.is_control() { ' ' } else { c }));
+    let has_code = |code: &&str| text.contains(&format!("<Code>{code}</Code>"));
+    if let Some((_, remedy)) = REMEDIES.iter().find(|(codes, _)| codes.iter().any(has_code)) {
+        said = format!("{said}; {remedy}");
+    }
+    match error {
+        _ if has_code(&"InvalidObjectState") => Failure::Archived,
+        object_store::Error::NotFound { .. } if !has_code(&"NoSuchBucket") => Failure::Missing,
+        object_store::Error::PermissionDenied { .. } => Failure::Denied(said),
+        _ if has_code(&"AccessDenied") => Failure::Denied(said),
+        _ => Failure::Other(said),
+    }
+}

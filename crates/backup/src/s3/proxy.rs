@@ -1,0 +1,179 @@
+//! Which proxy a request takes, by `https_proxy`, `http_proxy` and `no_proxy`, or the same in capitals.
+
+use std::net::IpAddr;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
+
+use super::Variables;
+
+#[derive(Clone, Debug)]
+pub(super) struct Proxies {
+    /// An error counts only once a request needs that proxy.
+    for_https: Option<Result<Proxy, String>>,
+    for_http: Option<Result<Proxy, String>>,
+    exceptions: String,
+    endpoint: Option<Uri>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Proxy {
+    /// Without user and password.
+    pub uri: Uri,
+    /// It is marked as sensitive, so `Debug` hides it.
+    pub authorization: Option<HeaderValue>,
+}
+
+impl Proxies {
+    /// `endpoint` is the URL of S3, if that is not AWS.
+    pub(super) fn new(variables: &Variables, endpoint: Option<&str>) -> Self {
+        let get = |name: &str| variables.get(&name.to_ascii_lowercase()).or(variables.get(name));
+        // The value is not shown: it may hold a password.
+        let flaw = |name| format!("{name} is no URL of an HTTP proxy; write http://[USER:PASSWORD@]HOST:PORT");
+        let proxy = |name| get(name).map(|url| Proxy::parse(url).ok_or_else(|| flaw(name)));
+        Self {
+            for_https: proxy("HTTPS_PROXY"),
+            for_http: proxy("HTTP_PROXY"),
+            exceptions: get("NO_PROXY").unwrap_or_default().to_ascii_lowercase(),
+            endpoint: endpoint.and_then(|url| url.parse().ok()),
+        }
+    }
+
+    /// # Errors
+    /// The variable of the proxy that it should take can't be used.
+    pub(super) fn choose(&self, uri: &Uri) -> Result<Option<&Proxy>, String> {
+        let is_for_s3 = (self.endpoint.as_ref()).is_some_and(|endpoint| place_of(endpoint) == place_of(uri));
+        let proxy = match uri.scheme_str() {
+            Some("https") => &self.for_https,
+            _ if is_for_s3 => &self.for_http,
+            // This asks for the credentials of the machine or the container, which a proxy must not see.
+            _ => return Ok(None),
+        };
+        let (host, port) = place_of(uri);
+        let mut exceptions = self.exceptions.split([',', ' ']);
+        match exceptions.any(|exception| covers(exception, &host, port)) {
+            true => Ok(None),
+            false => proxy
+                .as_ref()
+                .map(|proxy| proxy.as_ref().map_err(Clone::clone))
+                .transpose(),
+        }
+    }
+}
+
+impl Proxy {
+    fn parse(url: &str) -> Option<Self> {
+        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+        let (user, place) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let uri: Uri = format!("{}://{place}", scheme.to_ascii_lowercase()).parse().ok()?;
+        // `USER:PASSWORD` alone would pass for a host and a port, and errors name those.
+        let has_bad_port = uri.port().is_none() && uri.authority()?.as_str() != uri.host()?;
+        if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host()?.is_empty() || has_bad_port {
+            return None;
+        }
+        let mut pair = Vec::from_iter(percent_decode_str(user));
+        if !user.contains(':') {
+            pair.push(b':');
+        }
+        let mut basic = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(pair))).ok()?;
+        basic.set_sensitive(true);
+        let authorization = (!user.is_empty()).then_some(basic);
+        Some(Self { uri, authorization })
+    }
+}
+
+/// The host, in lower case and without brackets, and the port.
+pub(super) fn place_of(uri: &Uri) -> (String, u16) {
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let usual_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
+    (host.to_ascii_lowercase(), uri.port_u16().unwrap_or(usual_port))
+}
+
+/// An exception is `*`, a network, or an address or a domain with an optional port.
+fn covers(exception: &str, host: &str, port: u16) -> bool {
+    let name = exception.strip_suffix(&format!(":{port}")).unwrap_or(exception);
+    let name = name.trim_matches(['[', ']']);
+    let Ok(address) = host.parse::<IpAddr>() else {
+        let (domain, host) = (
+            name.trim_start_matches('*').trim_matches('.'),
+            host.trim_end_matches('.'),
+        );
+        let subdomain = host.strip_suffix(domain).filter(|_| !domain.is_empty());
+        return name == "*" || subdomain.is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
+    };
+    let (network, bits) = name.split_once('/').unwrap_or((name, "128"));
+    let equal_bits = match (network.parse(), address) {
+        (Ok(network), _) if network == address => u32::MAX,
+        (Ok(IpAddr::V4(network)), IpAddr::V4(address)) => (network.to_bits() ^ address.to_bits()).leading_zeros(),
+        (Ok(IpAddr::V6(network)), IpAddr::V6(address)) => (network.to_bits() ^ address.to_bits()).leading_zeros(),
+        _ => return name == "*",
+    };
+    bits.parse().is_ok_and(|bits: u32| equal_bits >= bits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen(words: &str, url: &str) -> Result<Option<String>, String> {
+        let proxies = Proxies::new(&Variables::from_words(words), Some("http://s3.test:9000"));
+        let proxy = proxies.choose(&url.parse().expect("a URL"))?;
+        Ok(proxy.map(|proxy| place_of(&proxy.uri).0))
+    }
+
+    #[test]
+    fn each_scheme_has_its_proxy_and_requests_for_credentials_take_none() {
+        let words = "HTTPS_PROXY=capitals:1 https_proxy=http://u:p@secure:1/ HTTP_PROXY=plain:1 http_proxy=";
+        assert_eq!(chosen(words, "https://a.test/b"), Ok(Some("secure".into())));
+        assert_eq!(chosen(words, "http://s3.test:9000/b"), Ok(Some("plain".into())));
+        assert_eq!(chosen(words, "http://metadata.test/latest/api/token"), Ok(None));
+        for url in ["socks5://u:hidden@p:1", "u:hidden", "http://u:hidden@"] {
+            let error = chosen(&format!("HTTPS_PROXY={url}"), "https://a.test").unwrap_err();
+            assert!(error.starts_with("HTTPS_PROXY") && !error.contains("hidden"), "{error}");
+        }
+    }
+
+    #[test]
+    fn exceptions_cover_domains_addresses_and_networks() {
+        for (exceptions, covered, other) in [
+            ("x,Example.test", "s3.example.test", "badexample.test"),
+            (".example.test", "example.test", "example.test.org"),
+            ("*.example.test,", "a.b.example.test", "test"),
+            ("example.test:9000", "example.test:9000", "example.test"),
+            ("10.0.0.0/9", "10.127.0.1", "10.128.0.1"),
+            ("10.0.0.1", "10.0.0.1:9000", "110.0.0.1"),
+            ("::1", "[::1]:9000", "[::2]"),
+            ("fd00::/8", "[fd12::1]", "[fe80::1]"),
+        ] {
+            let words = format!("HTTPS_PROXY=p:1 NO_PROXY={exceptions}");
+            assert_eq!(chosen(&words, &format!("https://{covered}")), Ok(None), "{exceptions}");
+            assert_eq!(
+                chosen(&words, &format!("https://{other}")),
+                Ok(Some("p".into())),
+                "{exceptions}"
+            );
+            assert_eq!(
+                chosen("HTTPS_PROXY=p:1 no_proxy=*", &format!("https://{other}")),
+                Ok(None)
+            );
+        }
+    }
+
+    #[test]
+    fn no_mixture_of_its_words_panics_or_shows_a_password() {
+        let words = Vec::from_iter("http :// : @ / [ ] * . , % 1 999 é ::1 10.0.0.0".split(' '));
+        let mut random = torc_core::base::random::Random::new(1);
+        let mut text = || String::from_iter((0..5).map(|_| words[random.next_u64() as usize % words.len()]));
+        for _ in 0..20_000 {
+            let variables = format!("HTTPS_PROXY=u:hidden@{} NO_PROXY={}", text(), text());
+            for url in ["https://a.test", "https://10.0.0.1", "https://[::1]"] {
+                assert!(
+                    !format!("{:?}", chosen(&variables, url)).contains("hidden"),
+                    "{variables}"
+                );
+            }
+        }
+    }
+}
