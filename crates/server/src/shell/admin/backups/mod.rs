@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
-use torc_backup::restore;
-use torc_core::cluster::backups::{Duty, Job, JobChange, Schedule};
+use torc_backup::{Worker, restore, save};
+use torc_core::cluster::backups::{Duty, Job, JobChange, JobKind, Schedule};
 use torc_core::cluster::{Cluster, Command};
 use torc_frontends::http::api::NewBackup;
 
@@ -19,6 +19,9 @@ pub use requests::answer;
 use crate::archive;
 use crate::shell::Shell;
 use crate::shell::admin::decisions::PROPOSE_EVERY;
+
+/// The nodes need a moment to learn that a job has ended, and write until then.
+const UPLOADS_END_WITHIN: Duration = Duration::from_secs(2);
 
 /// Runs as long as the node.
 pub async fn drive(shell: Rc<Shell>) {
@@ -35,6 +38,7 @@ pub async fn drive(shell: Rc<Shell>) {
         if let Some(job) = &cluster.backups().job {
             follow(&shell, job).await;
             tidy(&shell, job).await;
+            tokio::task::spawn_local(discard_files(Rc::clone(&shell), job.number));
             continue;
         }
         // The node's other groups may still elect their leaders.
@@ -96,6 +100,25 @@ async fn tidy(shell: &Shell, job: &Job) {
         let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
         if let Err(error) = aside::run(shell, patience, 0, Arc::default(), discard).await {
             tracing::warn!(%error, "the tables of the failed restore take space until the next restore of tables");
+        }
+    }
+}
+
+/// The leader deletes what a backup has written that failed or was cancelled. What it misses, the next backup deletes.
+async fn discard_files(shell: Rc<Shell>, number: u64) {
+    let cluster = cluster(&shell);
+    let Some((job, Some(_))) = cluster.backups().last(JobKind::Backup) else {
+        return;
+    };
+    if job.number == number && job.stage() > 0 && is_leading(&shell) {
+        sleep(UPLOADS_END_WITHIN).await;
+        let (folder, id) = (save::folder_of(&cluster), job.backup.clone());
+        let discard = async move |worker: &Worker| {
+            worker.archive.discard_unfinished(&folder, &id).await;
+            Ok(())
+        };
+        if let Err(error) = aside::run(&shell, archive::REQUEST_PATIENCE, 0, Arc::default(), discard).await {
+            tracing::warn!(%error, "the files of the failed backup take space until the next backup");
         }
     }
 }
