@@ -10,6 +10,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use rustix::fs::{Mode, OFlags};
 use rustix::process::{getegid, geteuid, getgroups};
 
 use crate::archive::number_in;
@@ -87,7 +88,7 @@ impl Folder {
         let folder = self.root.join(names::parent(path));
         let write = || {
             let mut file = File::create_new(&staged)?;
-            self.share(&file, 0o060);
+            self.share(&file, 0o040);
             file.write_all(bytes)?;
             file.sync_all()?;
             drop(file);
@@ -120,9 +121,10 @@ impl Folder {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(self.failure(&parent, &error)),
                 Ok(()) | Err(_) => {}
             }
-            // One that was there may be from before the target had a group.
-            if let Ok(opened) = File::open(folder.join(".")) {
-                self.share(&opened, 0o070);
+            // One that was there may be from before the target had a group. A link must open no other folder to it.
+            let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+            if let Ok(opened) = rustix::fs::open(&folder, flags, Mode::empty()) {
+                self.share(&opened.into(), 0o070);
             }
             parent = folder;
         }
