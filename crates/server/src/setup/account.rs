@@ -73,7 +73,9 @@ impl Account {
         chown(path, None, Some(self.gid)).with_context(|| format!("cannot give {} to the group {NAME}", path.display()))
     }
 
-    fn own(self, path: &Path) -> anyhow::Result<()> {
+    /// # Errors
+    /// The file system's.
+    pub fn own(self, path: &Path) -> anyhow::Result<()> {
         chown(path, Some(self.uid), Some(self.gid)).with_context(|| format!("cannot give {} to {NAME}", path.display()))
     }
 }

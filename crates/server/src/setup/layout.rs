@@ -2,7 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -55,6 +55,14 @@ impl Layout {
         }
     }
 
+    /// The same for a path that may be below the root already.
+    pub fn path_once(&self, path: &Path) -> PathBuf {
+        match &self.root {
+            Some(root) if path.starts_with(root) => path.to_owned(),
+            _ => self.path(path),
+        }
+    }
+
     pub fn config(&self) -> PathBuf {
         self.path(CONFIG)
     }
@@ -77,6 +85,27 @@ pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) ->
     };
     write().with_context(|| format!("cannot make {}", path.display()))?;
     made.push(path.display().to_string());
+    Ok(())
+}
+
+/// Gives a file a new content, whole or not at all. Its owner and mode stay, and so does a link to it.
+///
+/// # Errors
+/// The file system's, with the path.
+pub fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow::Result<()> {
+    let write = || {
+        let path = fs::canonicalize(path)?;
+        let (folder, old) = (path.parent().unwrap_or(&path), fs::metadata(&path)?);
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        file.write_all(content)?;
+        fchown(file.as_file(), Some(old.uid()), Some(old.gid()))?;
+        file.as_file().set_permissions(old.permissions())?;
+        file.as_file().sync_all()?;
+        file.persist(&path)?;
+        fs::File::open(folder)?.sync_all()
+    };
+    write().with_context(|| format!("cannot change {}", path.display()))?;
+    changed.push(path.display().to_string());
     Ok(())
 }
 

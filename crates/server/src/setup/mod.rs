@@ -1,7 +1,8 @@
 //! `torc setup`: makes this machine a node under systemd, and starts it. All is checked before anything is changed, and
-//! nothing is overwritten, so it may be repeated.
+//! only the flags of backups change a file that is there, so it may be repeated.
 
 mod account;
+mod backups;
 mod layout;
 mod secret_files;
 mod service;
@@ -9,7 +10,7 @@ mod settings;
 mod unit;
 
 use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
@@ -21,10 +22,11 @@ use crate::cli::print_line;
 use crate::config::{Config, home};
 use crate::serve::ServeArgs;
 use account::Account;
+use backups::BackupArgs;
 use layout::Layout;
 use secret_files::SecretFiles;
 use service::State;
-use settings::Settings;
+use settings::{ConfigFile, Settings};
 use unit::Unit;
 
 /// The flags of `torc serve` that set nothing in a configuration.
@@ -32,8 +34,8 @@ const NO_SETTINGS: [&str; 4] = ["config", "check", "rebuild", "exit_with_parent"
 
 /// Make this machine a node: its account, /etc/torc/torc.toml, its token and its systemd unit; then start it
 ///
-/// The flags of `torc serve` go into the configuration. Give all nodes of a cluster the same --join. Nothing is
-/// overwritten, so the command may be repeated.
+/// The flags of `torc serve` go into the configuration. Give all nodes of a cluster the same --join. Only the
+/// --backup- flags change a file that is there, so the command may be repeated.
 #[derive(Debug, Args)]
 #[command(
     mut_args(|flag| if NO_SETTINGS.contains(&flag.get_id().as_str()) { flag.hide(true) } else { reworded(flag) })
@@ -46,7 +48,10 @@ pub struct SetupArgs {
     #[arg(long, conflicts_with_all = ["token_file", "insecure"])]
     new_token: bool,
 
-    /// Neither enable nor start the service
+    #[command(flatten)]
+    backups: BackupArgs,
+
+    /// Neither enable, start nor restart the service
     #[arg(long)]
     no_start: bool,
 
@@ -83,28 +88,38 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
     let (settings, unit, secrets) = check(args, &layout, will_start).context("nothing was changed")?;
     let config = &settings.config;
 
-    let mut made = Vec::new();
-    let applied = apply(&layout, &settings, &unit, &secrets, &mut made);
+    let (mut made, mut changed) = (Vec::new(), Vec::new());
+    let applied = apply(&layout, &settings, &unit, &secrets, &mut made, &mut changed);
     if !as_json {
         made.iter().for_each(|what| print_line(&format!("Made {what}.")));
+        changed.iter().for_each(|what| print_line(&format!("Changed {what}.")));
     }
     applied?;
+    let backups = settings.backups.as_ref().map(|backups| backups.summary(&config.backup));
     if !as_json {
-        if made.is_empty() {
+        if made.is_empty() && changed.is_empty() {
             print_line("All files are there, and were left as they are.");
         }
         secrets.tell_token(config, std::io::stdout().is_terminal());
+        backups.iter().for_each(|summary| print_line(summary));
     }
-    let state = if will_start {
-        service::start(config)?
-    } else {
-        State::NotStarted
+    // A node reads the files of its backups for each job, but its settings and its unit only when it starts.
+    let has_changed = match settings.file {
+        ConfigFile::New(_) => false,
+        ConfigFile::Changed(_) => true,
+        ConfigFile::Kept => backups.is_some() && !unit.is_in_place(),
+    };
+    let state = match will_start {
+        true if backups.is_some() => service::start_with_backups(config, has_changed)?,
+        true => service::start(config)?,
+        false if has_changed => State::NeedsRestart(None),
+        false => State::NotStarted,
     };
     let (name, message) = outcome(&state, config, &layout);
     if as_json {
         let told = json!({
             "node": config.name, "config": layout.config(), "made": made, "state": name, "message": message,
-            "token_fingerprint": secrets.fingerprint(),
+            "token_fingerprint": secrets.fingerprint(), "changed": changed, "backups": backups,
         });
         print_line(&told.to_string());
     } else {
@@ -125,8 +140,12 @@ fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<
     if layout.is_of_this_machine() {
         account::check_directory(&config.dir, account)?;
     }
-    let unit = Unit::plan(layout, config)?;
-    if will_start && settings.text.is_some() {
+    let unit = Unit::plan(
+        layout,
+        config,
+        settings.backups.as_ref().and_then(|backups| backups.folder()),
+    )?;
+    if will_start && matches!(settings.file, ConfigFile::New(_)) {
         service::check_ports(config)?;
     }
     let secrets = SecretFiles::plan(&settings, args.new_token, layout)?;
@@ -139,6 +158,7 @@ fn apply(
     unit: &Unit,
     secrets: &SecretFiles,
     made: &mut Vec<String>,
+    changed: &mut Vec<String>,
 ) -> anyhow::Result<()> {
     let account = layout.is_of_this_machine().then(|| Account::make(made)).transpose()?;
     secrets.write(account, made)?;
@@ -148,12 +168,32 @@ fn apply(
     if socket.is_some_and(|socket| socket.parent() == Some(&state)) {
         account::make_directory(&state, account, made)?;
     }
-    if let Some(text) = &settings.text {
-        // The operator may add `secret`.
-        layout::create(&layout.config(), text.as_bytes(), 0o640, made)?;
-        account.map_or(Ok(()), |account| account.share(&layout.config()))?;
+    if let Some(backups) = &settings.backups {
+        backups.write(account, made, changed)?;
     }
-    unit.write(made)
+    match &settings.file {
+        ConfigFile::New(text) => {
+            // The operator may add `secret`.
+            layout::create(&layout.config(), text.as_bytes(), 0o640, made)?;
+            account.map_or(Ok(()), |account| account.share(&layout.config()))?;
+        }
+        ConfigFile::Changed(text) => layout::replace(&layout.config(), text.as_bytes(), changed)?,
+        ConfigFile::Kept => {}
+    }
+    unit.write(made, changed)
+}
+
+/// Lets the service read a file of secrets that root has made, if this machine has its account. It gives a sentence
+/// for the operator, or nothing.
+pub fn give_to_service(file: &Path) -> Option<String> {
+    let (layout, account) = (Layout::new(None).ok()?, Account::find().ok()??);
+    let is_in_reach = std::fs::canonicalize(file).is_ok_and(|file| unit::can_reach(&layout, &file));
+    Some(match account.let_read(file) {
+        Ok(()) if is_in_reach => format!("It belongs to the account {}.", account::NAME),
+        Ok(()) | Err(_) => {
+            "The service can't read it there; `torc setup --backup-key-file FILE` copies it to /etc/torc.".into()
+        }
+    })
 }
 
 /// A state's name, and what the operator does next.
@@ -171,6 +211,25 @@ fn outcome(state: &State, config: &Config, layout: &Layout) -> (&'static str, St
             "waiting",
             format!("{name} runs, and is not ready yet: {why}\n`sudo torc cluster wait` returns once all nodes are."),
         ),
+        State::NeedsRestart(why) => {
+            let why = why
+                .as_ref()
+                .map_or(String::new(), |why| format!(", which it can't have now: {why}"));
+            let how = match layout.has_systemd() {
+                true => format!(
+                    "Run: sudo torc cluster may-stop {name} --timeout 600 && sudo systemctl daemon-reload && sudo \
+                     systemctl restart torc"
+                ),
+                false => format!(
+                    "Stop it if it runs, one node at a time, and run: {}",
+                    service::start_command(layout)
+                ),
+            };
+            (
+                "needs_restart",
+                format!("{name} takes the new settings with a restart{why}.\n{how}"),
+            )
+        }
         State::NotStarted => (
             "not_started",
             format!(

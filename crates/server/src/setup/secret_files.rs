@@ -130,7 +130,7 @@ fn find<T: PartialEq>(
     Ok((held, given))
 }
 
-fn joined(lines: impl Iterator<Item = Secret>) -> Secret {
+pub fn joined(lines: impl Iterator<Item = Secret>) -> Secret {
     let lines = Vec::from_iter(lines);
     Secret::new(Vec::from_iter(lines.iter().map(Secret::expose)).concat())
 }

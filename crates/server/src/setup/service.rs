@@ -5,12 +5,12 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::layout::Layout;
 use super::{account, unit};
 use crate::cli::{Client, local_address, shell_word};
-use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT, given};
 use crate::http_client::{Credentials, Endpoint};
 
 /// Enough to found or join a cluster whose nodes run.
@@ -24,6 +24,8 @@ pub enum State {
     /// For what, in the node's words.
     Waiting(String),
     NotStarted,
+    /// It may run with its old settings. Why it was not restarted, if that was tried.
+    NeedsRestart(Option<String>),
 }
 
 /// # Errors
@@ -47,10 +49,61 @@ pub fn start(config: &Config) -> anyhow::Result<State> {
     run("systemctl", &["daemon-reload"])?;
     run("systemctl", &["enable", "torc"])?;
     run("systemctl", &["start", "torc"]).with_context(|| format!("the node does not start; {SEE_LOG}"))?;
-    let endpoint = config
-        .admin_socket()
-        .map_or_else(|| Endpoint::Plain(local_address(config)), Endpoint::Unix);
-    let give_up = Instant::now() + WAIT_TIME_MAX;
+    await_ready(config)
+}
+
+/// Like [`start`], but a node that runs is restarted if its files have changed, or if it has other settings for
+/// backups. That is left to the operator if the cluster needs the node now.
+///
+/// # Errors
+/// It does not start, or ends again.
+pub fn start_with_backups(config: &Config, has_changed: bool) -> anyhow::Result<State> {
+    let ask = |target| {
+        let answer = Client::probe(&endpoint(config), &Credentials::default(), target).ok()?;
+        let document: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        Some((answer.status == 200, document))
+    };
+    let is_active = || output("systemctl", &["is-active", "torc"]).is_ok_and(|it| it.stdout.starts_with(b"activ"));
+    let (backup, running) = (&config.backup, ask("/v1/backup"));
+    let wanted = json!([
+        backup.to,
+        given(&backup.key_file).is_some(),
+        backup.every_hours,
+        backup.keep_days
+    ]);
+    let is_stale = match &running {
+        Some((true, has)) => {
+            has_changed || json!([has["target"], has["encrypted"], has["every_hours"], has["keep_days"]]) != wanted
+        }
+        Some((false, _)) => has_changed,
+        None => has_changed && is_active(),
+    };
+    if !is_stale {
+        return start(config);
+    }
+    run("systemctl", &["daemon-reload"])?;
+    run("systemctl", &["enable", "torc"])?;
+    let is_alone = |(_, cluster): (bool, Value)| cluster["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1);
+    match ask("/v1/cluster/may_stop") {
+        Some((true, _)) => {}
+        _ if ask("/v1/cluster").is_some_and(is_alone) => {}
+        refusal => {
+            let why = refusal.as_ref().and_then(|(_, refusal)| refusal["message"].as_str());
+            return Ok(State::NeedsRestart(Some(
+                why.unwrap_or("it does not answer").to_owned(),
+            )));
+        }
+    }
+    run("systemctl", &["restart", "torc"]).with_context(|| format!("the node does not restart; {SEE_LOG}"))?;
+    await_ready(config)
+}
+
+fn endpoint(config: &Config) -> Endpoint {
+    (config.admin_socket()).map_or_else(|| Endpoint::Plain(local_address(config)), Endpoint::Unix)
+}
+
+fn await_ready(config: &Config) -> anyhow::Result<State> {
+    let (endpoint, give_up) = (endpoint(config), Instant::now() + WAIT_TIME_MAX);
     loop {
         match Client::probe(&endpoint, &Credentials::default(), "/readyz") {
             Ok(answer) if answer.status == 200 => return Ok(State::Ready),

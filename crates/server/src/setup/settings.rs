@@ -1,4 +1,5 @@
 //! The node's configuration: a new one from the flags, or the one that is there, if the flags agree with it.
+//! Only the flags of backups change one that is there.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -8,6 +9,7 @@ use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
 use super::SetupArgs;
+use super::backups::Backups;
 use super::layout::{Layout, PASSWORD, STATE, TOKEN};
 use crate::config::{ADMIN_SOCKET, Config, Layers, Problems, home, memory, split_address};
 use crate::tls::token::Token;
@@ -17,12 +19,21 @@ const HEADING: &str = "# This node's settings. After a change, `torc serve --che
 #[derive(Debug)]
 pub struct Settings {
     pub config: Config,
-    /// The file to write; `None` if there is one.
-    pub text: Option<String>,
+    pub file: ConfigFile,
+    /// `None` without a `--backup-` flag.
+    pub backups: Option<Backups>,
     /// What `--token-file` names, to be copied.
     pub token_source: Option<PathBuf>,
     /// The same for `--password-file`.
     pub password_source: Option<PathBuf>,
+}
+
+/// What becomes of the configuration file, with its new text.
+#[derive(Debug)]
+pub enum ConfigFile {
+    New(String),
+    Changed(String),
+    Kept,
 }
 
 impl Settings {
@@ -46,14 +57,28 @@ impl Settings {
                 .insert("dir".into(), text(&layout.path(std::path::absolute(dir)?)));
         }
         let path = layout.config();
-        let (config, text) = match std::fs::read_to_string(&path) {
-            Ok(held) => (agreeing(&path, &held, &flags.table)?, None),
+        let (config, file, backups) = match std::fs::read_to_string(&path) {
+            Ok(held) => {
+                let mut text = held.clone();
+                let backups = Backups::plan(&args.backups, layout, &mut text)?;
+                let config = agreeing(&path, &text, &flags.table)?;
+                let file = if text == held {
+                    ConfigFile::Kept
+                } else {
+                    ConfigFile::Changed(text)
+                };
+                (config, file, backups)
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 complete(&mut flags.table, layout)?;
-                let text = format!("{HEADING}{}", flags.table);
-                let config = Config::from_layers(flags)?;
+                let mut text = format!("{HEADING}{}", flags.table);
+                let mut config = Config::from_layers(flags)?;
                 check_reach(&config)?;
-                (config, Some(text))
+                let backups = Backups::plan(&args.backups, layout, &mut text)?;
+                if backups.is_some() {
+                    config = agreeing(&path, &text, &Table::new())?;
+                }
+                (config, ConfigFile::New(text), backups)
             }
             Err(error) => bail!("cannot read {}: {error}", path.display()),
         };
@@ -65,7 +90,8 @@ impl Settings {
         }
         Ok(Self {
             config,
-            text,
+            file,
+            backups,
             token_source,
             password_source,
         })

@@ -21,21 +21,40 @@ const UNITS: [&str; 4] = [
     "/lib/systemd/system/torc.service",
 ];
 const DROP_IN: &str = "/etc/systemd/system/torc.service.d/data-directory.conf";
+const BACKUP_DROP_IN: &str = "/etc/systemd/system/torc.service.d/backup-folder.conf";
 /// What `ProtectHome`, `PrivateTmp` and `PrivateDevices` hide from the node.
 const HIDDEN: [&str; 6] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"];
 
-/// The files that are missing: path, content and mode.
+/// The files to write: path, content and mode.
 pub struct Unit(Vec<(PathBuf, Vec<u8>, u32)>);
 
 impl Unit {
     /// # Errors
-    /// The unit could not reach the data directory, or has no program to run.
-    pub fn plan(layout: &Layout, config: &Config) -> anyhow::Result<Self> {
+    /// The unit could not reach the data directory or the folder of backups, or has no program to run.
+    pub fn plan(layout: &Layout, config: &Config, backup_folder: Option<&Path>) -> anyhow::Result<Self> {
         let mut files = Vec::new();
+        if let Some(folder) = backup_folder {
+            ensure!(
+                !is_hidden(layout, folder),
+                "the unit hides {} from the node; choose a --backup-to outside of {}",
+                folder.display(),
+                HIDDEN.join(", ")
+            );
+            // With the hyphen, and without `RequiresMountsFor`, the node also starts while the folder is away.
+            let text = format!(
+                "# `torc setup --backup-to` writes this file.\n[Service]\nReadWritePaths={}\n\n[Unit]\n\
+                 After=remote-fs.target\n",
+                word(Path::new(&format!("-{}", folder.display())))?
+            );
+            let drop_in = layout.path(BACKUP_DROP_IN);
+            if fs::read_to_string(&drop_in).ok().as_ref() != Some(&text) {
+                files.push((drop_in, text.into_bytes(), 0o644));
+            }
+        }
         if !config.dir.starts_with(layout.path(STATE)) {
             let (dir, drop_in) = (config.dir.display(), layout.path(DROP_IN));
             ensure!(
-                !HIDDEN.iter().any(|hidden| config.dir.starts_with(layout.path(hidden))),
+                !is_hidden(layout, &config.dir),
                 "the unit hides {dir} from the node; choose a --dir outside of {}",
                 HIDDEN.join(", ")
             );
@@ -82,13 +101,37 @@ impl Unit {
         Ok(Self(files))
     }
 
+    /// True if it has nothing to write.
+    pub fn is_in_place(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// # Errors
     /// The file system's.
-    pub fn write(&self, made: &mut Vec<String>) -> anyhow::Result<()> {
-        self.0
-            .iter()
-            .try_for_each(|(path, content, mode)| layout::create(path, content, *mode, made))
+    pub fn write(&self, made: &mut Vec<String>, changed: &mut Vec<String>) -> anyhow::Result<()> {
+        for (path, content, mode) in &self.0 {
+            if path.ends_with(BACKUP_DROP_IN.trim_start_matches('/')) && path.exists() {
+                layout::replace(path, content, changed)?;
+            } else {
+                layout::create(path, content, *mode, made)?;
+            }
+        }
+        Ok(())
     }
+}
+
+/// True if no folder above a file keeps the node from it.
+pub fn can_reach(layout: &Layout, file: &Path) -> bool {
+    !is_hidden(layout, file) && (!layout.is_of_this_machine() || file.ancestors().skip(1).all(is_open))
+}
+
+fn is_hidden(layout: &Layout, path: &Path) -> bool {
+    HIDDEN.iter().any(|hidden| path.starts_with(layout.path(hidden)))
+}
+
+/// True if everybody may enter the folder, or run the program.
+fn is_open(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|found| found.permissions().mode() & 0o001 != 0)
 }
 
 /// The program that runs the node where systemd does not: one that the node's account may run.
@@ -105,7 +148,6 @@ pub fn program(layout: &Layout) -> PathBuf {
 }
 
 fn unit_can_run(program: &Path) -> bool {
-    let is_open = |path: &Path| fs::metadata(path).is_ok_and(|found| found.permissions().mode() & 0o001 != 0);
     !HIDDEN.iter().any(|hidden| program.starts_with(hidden))
         && program.ancestors().all(is_open)
         && word(program).is_ok()

@@ -16,7 +16,7 @@ use crate::cli::failure::Failure;
 use crate::cli::progress::Progress;
 use crate::cli::terminal::one_line;
 use crate::config::Config;
-use crate::{archive, secrets};
+use crate::{archive, secrets, setup};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
@@ -78,9 +78,12 @@ pub(super) fn new_key(file: &Path, session: &Session) -> Result<(), Failure> {
         };
         Failure::local("failed", text)
     })?;
-    let words = format!(
+    let mut words = format!(
         "{path} holds a new key. Give it to every node, and keep a copy elsewhere: no backup opens without it."
     );
+    if let Some(more) = setup::give_to_service(file) {
+        words = format!("{words} {more}");
+    }
     session.tell(&json!({ "file": path.to_string() }), &one_line(words));
     Ok(())
 }
