@@ -232,7 +232,7 @@ fn on_a_terminal_the_first_node_shows_the_token_and_the_next_takes_it_without_ec
 }
 
 /// A machine with empty folders, its own loopback, and tools that act as the real ones do. `$1` is torc.
-const MACHINE: &str = r#"
+pub const MACHINE: &str = r#"
 set -eu
 ip link set lo up
 for folder in /etc /run /var/lib /usr/local /usr/lib/systemd; do
@@ -246,12 +246,21 @@ tool getent 'grep "^$2:" "/run/$1"'
 tool groupadd 'echo torc:x:991: >> /run/group'
 tool useradd 'echo torc:x:990:991::/var/lib/torc:/usr/sbin/nologin >> /run/passwd'
 tool systemctl 'echo "systemctl $*" >> /run/calls
-if [ "$1" = start ] && [ ! -e /run/log ]; then
+if [ "$1" = restart ]; then
+    kill "$(cat /run/pid)"
+    while grep -qs "^State:.[^Z]" /proc/"$(cat /run/pid)"/task/*/status; do sleep 0.1; done
+    rm /run/log
+fi
+if [ "${1#re}" = start ] && [ ! -e /run/log ]; then
     setpriv --reuid 990 --regid 991 --clear-groups $(sed -n "s/^ExecStart=//p" /etc/systemd/system/torc.service) \
         > /run/log 2>&1 &
+    echo $! > /run/pid
 fi'
 export PATH="/run/tools:$PATH"
 umask 077
+"#;
+
+const FIRST_SETUP: &str = r#"
 torc setup --name n1 || { cat /run/log; exit 1; }
 torc setup --name n1
 cat /run/calls /run/passwd
@@ -263,8 +272,8 @@ setpriv --reuid 992 --regid 992 --clear-groups torc get default cart 2>&1 || tru
 setpriv --reuid 992 --regid 992 --clear-groups torc --addr unix:/var/lib/torc/admin.sock status 2>&1 || true
 "#;
 
-#[test]
-fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
+/// What a script prints in namespaces of its own; `None` where the test can't have those.
+pub fn on_own_machine(script: &str) -> Option<String> {
     let _turn = Turn::take();
     let within = |script: &str| {
         let mut unshare = Command::new("unshare");
@@ -287,9 +296,17 @@ fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
             .output()
     };
     if !within("ip link set lo up && command -v setpriv").is_ok_and(|tried| tried.status.success()) {
-        return println!("skipped: it takes root, unshare(1), setpriv(1) and ip(8)");
+        println!("skipped: it takes root, unshare(1), setpriv(1) and ip(8)");
+        return None;
     }
-    let told = done(&within(MACHINE).expect("unshare starts"));
+    Some(done(&within(script).expect("unshare starts")))
+}
+
+#[test]
+fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
+    let Some(told) = on_own_machine(&format!("{MACHINE}{FIRST_SETUP}")) else {
+        return;
+    };
     for (words, count) in [
         ("n1 is ready", 2),
         ("torc:x:990", 1),

@@ -3,8 +3,13 @@
 mod contents;
 mod faults;
 mod files;
+mod folders;
+mod mock;
 mod moments;
 mod s3;
+mod s3_access;
+mod s3_faults;
+mod setup;
 mod stored;
 
 use std::collections::BTreeSet;
@@ -42,9 +47,8 @@ impl Target {
     /// Those whose names end so, the largest first.
     fn files(&self, ending: &str) -> Vec<PathBuf> {
         let inside = |folder: &Path| {
-            std::fs::read_dir(folder)
-                .expect("a folder")
-                .map(|entry| entry.expect("an entry").path())
+            let entries = std::fs::read_dir(folder).into_iter().flatten();
+            entries.map(|entry| entry.expect("an entry").path())
         };
         let all = inside(self.0.path())
             .flat_map(|cluster| inside(&cluster))
@@ -100,6 +104,11 @@ fn id_of(job: &Value) -> String {
 /// The newest first.
 fn listed(cluster: &Cluster) -> Vec<Value> {
     serde_json::from_value(run(cluster, "backup list")["backups"].take()).expect("a list")
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.expect("a runtime").block_on(work)
 }
 
 /// Waits until the job that runs has copied something.

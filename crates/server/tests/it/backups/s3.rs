@@ -4,10 +4,9 @@ use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
+use super::mock::CREDENTIALS;
 use super::*;
 use crate::harness::write_secret;
-
-const CREDENTIALS: &str = "[default]\naws_access_key_id = dummy\naws_secret_access_key = dummy-secret\n";
 
 struct Seaweed(Child);
 
