@@ -213,6 +213,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::BatchCheckedOnce => {
             run(access::SEEDS_FROM + seed, 0).violation
         }
+        Mutant::SecretsOnAnyLink => run(access::LATE_RETURN_SEEDS_FROM + seed, 0).violation,
         _ => run(seed, 0).violation,
     }
 }

@@ -288,12 +288,19 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 
 fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
-    for first in ["1000000000", "3000000000", "6000000000", "6500000000", "7000000000"] {
+    for first in [
+        "1000000000",
+        "3000000000",
+        "4500000000",
+        "6000000000",
+        "6500000000",
+        "7000000000",
+    ] {
         let words = ["--from", first, "--seeds", &SEARCH_SEEDS.to_string()].map(str::to_owned);
         simulator::run(root, Job::Sweep, &words, STEP_TIME_MAX)?;
     }
     Ok(format!(
-        ": {SEARCH_SEEDS} seeds, and as many each about moves, whole and split buckets, rescues, and split tables"
+        ": {SEARCH_SEEDS} seeds, and as many each about moves, securing, whole and split buckets, rescues and tables"
     ))
 }
 

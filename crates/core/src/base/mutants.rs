@@ -317,11 +317,23 @@ pub enum Mutant {
     SecuredTooSoon,
     /// Only the first operation of a batch is checked against the client's grants.
     BatchCheckedOnce,
+    /// A proposal, an entry or a snapshot with the cluster's secrets is sent over any link.
+    SecretsOnAnyLink,
+    /// A leader drops the change feed as soon as its own disk is full.
+    OneFullDiskDropsFeed,
+    /// A peer whose clock has stepped back is taken for one whose messages are late.
+    StepBackUnnoticed,
+    /// A hybrid clock ignores readings that are far ahead of the wall clock, even those of a majority.
+    MajorityClockIgnored,
+    /// Hybrid clocks that are ahead of the wall clocks only count events.
+    ClockAheadStandsStill,
+    /// A node that starts forgets its last hybrid clock reading if the wall clock has stepped back meanwhile.
+    StoppedClockForgotten,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 97] = [
+    pub const ALL: [Self; 103] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -419,6 +431,12 @@ impl Mutant {
         Self::RemovedGetsSnapshot,
         Self::SecuredTooSoon,
         Self::BatchCheckedOnce,
+        Self::SecretsOnAnyLink,
+        Self::OneFullDiskDropsFeed,
+        Self::StepBackUnnoticed,
+        Self::MajorityClockIgnored,
+        Self::ClockAheadStandsStill,
+        Self::StoppedClockForgotten,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

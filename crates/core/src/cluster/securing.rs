@@ -1,5 +1,8 @@
 //! Securing a cluster, and changing its users afterwards. From then on the cluster state holds secrets, so it may
 //! travel only over TLS, and only between nodes that take no other links.
+//!
+//! The first secret travels before any node has applied it, and a member may restart with other settings at any time.
+//! So the check before securing is not enough: whatever has a secret is judged by the link that it is to take.
 
 use std::sync::Arc;
 
@@ -15,6 +18,14 @@ pub struct LinkSecurity {
     pub is_tls: bool,
     /// The member has said on this link that it takes no plain one.
     pub is_tls_only: bool,
+}
+
+impl LinkSecurity {
+    /// True if the cluster's secrets may be sent over this link.
+    #[must_use]
+    pub fn is_fit_for_secrets(self) -> bool {
+        (self.is_tls && self.is_tls_only) || active(Mutant::SecretsOnAnyLink)
+    }
 }
 
 /// Why a member keeps its cluster from being secured.
@@ -83,6 +94,23 @@ impl Cluster {
         // It is refused if a node joins meanwhile.
         let expected = self.epoch;
         Ok(Command::Secure { expected, authority })
+    }
+
+    /// True if a command has a secret that this cluster uses, or may come to use. A stale command to secure it has
+    /// none: it will never be accepted, and nodes that have gone back to plain links must get past its entry.
+    pub(crate) fn is_secret(&self, command: &Command) -> bool {
+        match command {
+            Command::Secure { expected, .. } => self.is_secured() || *expected >= self.decided,
+            Command::Access { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// True if this state may be told in the handshake to a caller, which is this member or asks to join.
+    #[must_use]
+    pub fn may_be_told(&self, caller: Option<NodeId>, link: LinkSecurity) -> bool {
+        let was_removed = caller.is_some_and(|id| self.was_removed(id)) && !active(Mutant::RemovedGetsSnapshot);
+        !self.is_secured() || (link.is_fit_for_secrets() && !was_removed)
     }
 
     /// The command that makes a change of users or authorities.
@@ -181,6 +209,31 @@ mod tests {
         assert_eq!(grown.apply(3, command.clone()), Err(Refusal::Stale));
         assert_eq!(cluster.apply(2, command.clone()), Ok(Answer::Done));
         assert_eq!(cluster.apply(3, command), Err(access::Refusal::Secured.into()));
+    }
+
+    #[test]
+    fn the_command_to_secure_is_secret_unless_it_can_never_be_accepted() {
+        let command = three().securing(|_| READY, authority(1)).expect("all are ready");
+        assert!(three().is_secret(&command));
+        let (mut refusing, mut accepting) = (three(), three());
+        accepting.apply(2, command.clone()).expect("secured");
+        for cluster in [&mut refusing, &mut accepting] {
+            cluster.apply(3, Command::Join(NodeId(4), member(4))).expect("joins");
+        }
+        assert!(accepting.is_secret(&command) && !refusing.is_secret(&command));
+        let creation = accepting.changing(create("shop", &[], 1)).expect("new");
+        assert!(three().is_secret(&creation), "also at a node that is behind");
+    }
+
+    /// A caller can claim over a plain link that it takes only TLS.
+    #[test]
+    fn a_secured_state_is_told_only_over_tls_to_a_caller_that_takes_nothing_else() {
+        let secured = three().secured(authority(1), None);
+        for (is_tls, is_tls_only) in [(false, false), (false, true), (true, false), (true, true)] {
+            let link = LinkSecurity { is_tls, is_tls_only };
+            assert!(three().may_be_told(None, link));
+            assert_eq!(secured.may_be_told(None, link), is_tls && is_tls_only);
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub mod message;
 pub(crate) mod metadata;
 pub mod presence;
 pub mod relay;
+mod secrets;
 pub mod tombstone_gc;
 pub mod wire;
 pub mod work;

@@ -27,8 +27,7 @@ use crate::world::{Alarm, Event, Happening, World};
 
 /// All seeds from this one up to those about tables are about access.
 pub const SEEDS_FROM: u64 = 4_000_000_000;
-/// From this one on, nodes go back to plain links even while the cluster is being secured, which operators must not do.
-/// Some of these runs expose a secret.
+/// From this one on, nodes go back to plain links even while the cluster is being secured.
 pub const LATE_RETURN_SEEDS_FROM: u64 = 4_500_000_000;
 
 const STREAM: u64 = 91;
@@ -85,7 +84,7 @@ impl Run {
             let host = self.rng.index(self.world.hosts.len());
             self.machines.advance(host, &mut self.world);
             if !self.world.ring.cluster().is_secured() && self.world.now_us >= self.waits_until_us {
-                self.requests.ask(host, &mut self.world);
+                self.requests.ask(host, &mut self.world)?;
             }
             self.go_on_for(1_000_000)?;
             let verdict = dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world));
@@ -102,7 +101,7 @@ impl Run {
             let is_hostile = self.world.now_us < self.world.setup.hostile_us;
             match alarm {
                 Some(Alarm::Fault) if is_hostile => self.strike(),
-                Some(Alarm::Ring) if is_hostile => self.act(),
+                Some(Alarm::Ring) if is_hostile => self.act()?,
                 Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
                 Some(Alarm::Tend) => self.tend()?,
                 Some(_) | None => {}
@@ -140,7 +139,7 @@ impl Run {
     }
 
     /// The operator's next action.
-    fn act(&mut self) {
+    fn act(&mut self) -> Result<(), Violation> {
         let is_securing = self.is_securing();
         let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);
         match self.rng.below(100) {
@@ -153,10 +152,11 @@ impl Run {
             29..33 => self.machines.remove(host, world),
             33..35 => self.machines.wipe(host, world),
             35..50 => self.requests.duplicate(host, world),
-            50.. if world.now_us >= self.waits_until_us => self.requests.ask(host, world),
+            50.. if world.now_us >= self.waits_until_us => self.requests.ask(host, world)?,
             _ => {}
         }
         self.wake(Alarm::Ring, (1_000, self.plan.gap_us_max));
+        Ok(())
     }
 
     fn tend(&mut self) -> Result<(), Violation> {

@@ -9,6 +9,7 @@ use torc_core::cluster::{Answer, Command, Refusal};
 use torc_core::protocol::effect::Input;
 
 use crate::access::secrets;
+use crate::checkers::{Violation, securing};
 use crate::rng::Rng;
 use crate::world::World;
 
@@ -67,10 +68,10 @@ impl Requests {
     }
 
     /// Asks a host to secure the cluster, or to make a change if it is secured.
-    pub(super) fn ask(&mut self, host: usize, world: &mut World) {
+    pub(super) fn ask(&mut self, host: usize, world: &mut World) -> Result<(), Violation> {
         let is_free = world.is_awake(host) && !self.open.contains_key(&host);
         let Some(cluster) = world.cluster_at(host).filter(|_| is_free) else {
-            return;
+            return Ok(());
         };
         self.drawn += 1;
         let link_to = |node| world.link_security(host, node);
@@ -80,9 +81,13 @@ impl Requests {
                 .draw_change(access)
                 .and_then(|change| cluster.changing(change).ok()),
         };
+        if matches!(command, Some(Command::Secure { .. })) {
+            securing::check(host, world)?;
+        }
         if let Some(command) = command {
             self.begin(host, command, world);
         }
+        Ok(())
     }
 
     fn draw_change(&mut self, access: &Access) -> Option<Change> {

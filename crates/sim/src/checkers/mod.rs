@@ -28,6 +28,7 @@ pub(crate) mod resurrection;
 pub(crate) mod revocation;
 pub(crate) mod scrubbing;
 pub(crate) mod secrecy;
+pub(crate) mod securing;
 pub(crate) mod tombstone_gc;
 pub(crate) mod users;
 

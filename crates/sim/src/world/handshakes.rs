@@ -51,6 +51,15 @@ pub(crate) struct Sent {
     pub frame: Bytes,
 }
 
+impl Remote {
+    fn security(self) -> LinkSecurity {
+        LinkSecurity {
+            is_tls: self.is_tls,
+            is_tls_only: self.transport == Transport::TlsOnly,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Handshakes {
     /// For the driver to look at after each event.
@@ -84,15 +93,11 @@ impl World {
 
     /// What a host knows of its link to a member, or of itself.
     pub(crate) fn link_security(&self, host: usize, node: NodeId) -> Option<LinkSecurity> {
-        let (is_tls, transport) = if self.running_id(host) == Some(node) {
-            let own = self.hosts[host].transport;
-            (own != Transport::Plain, own)
-        } else {
-            let remote = self.link_to(host, node)?;
-            (remote.is_tls, remote.transport)
-        };
-        let is_tls_only = transport == Transport::TlsOnly;
-        Some(LinkSecurity { is_tls, is_tls_only })
+        if self.running_id(host) == Some(node) {
+            let has_token = self.hosts[host].transport != Transport::Plain;
+            return Some(self.remote(host, has_token).security());
+        }
+        self.link_to(host, node).map(Remote::security)
     }
 
     /// A host calls the members to which it has no link. If it `seeks` them, it also asks all other hosts for news.
@@ -133,7 +138,11 @@ impl World {
             JoinDecision::Dismiss => Reply::Removed(answerer),
             JoinDecision::Tell | JoinDecision::Admit => {
                 let node = self.hosts[called].node.as_ref().expect("it has judged");
-                Reply::Snapshot(answerer, Box::new(node.snapshot()))
+                let (snapshot, remote) = (node.snapshot(), self.remote(caller, is_tls));
+                if !snapshot.cluster.may_be_told(remote.id, remote.security()) {
+                    return;
+                }
+                Reply::Snapshot(answerer, Box::new(snapshot))
             }
         };
         let mut frame = BytesMut::new();
@@ -276,8 +285,10 @@ impl World {
         let mut frame = BytesMut::new();
         encode_frame(envelope, &mut frame).expect("what a node sends can be encoded");
         let (frame, sender) = (frame.freeze(), self.running_id(from).expect("it sends"));
+        let has_secrets = envelope.message.has_secrets(self.cluster_at(from).expect("it sends"));
+        let may_carry = |remote: &Remote| !has_secrets || remote.security().is_fit_for_secrets();
         for &node in to {
-            let Some(remote) = self.link_to(from, node) else {
+            let Some(remote) = self.link_to(from, node).filter(may_carry) else {
                 continue;
             };
             self.note_sent(from, remote, frame.clone());

@@ -301,6 +301,13 @@ fn a_peer_with_an_old_memory_takes_no_voter_from_the_cluster_group() {
     is_clean(torc_sim::access::SEEDS_FROM + 655);
 }
 
+/// A node restarted with plain links after the cluster was found ready to be secured, and got the entry with the key of
+/// the clients' CA.
+#[test]
+fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_secret() {
+    is_clean(torc_sim::access::LATE_RETURN_SEEDS_FROM + 6);
+}
+
 /// Other runs never fill a node's backlog.
 #[test]
 fn writes_that_are_refused_or_kept_waiting_break_no_promise() {

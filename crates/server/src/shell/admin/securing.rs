@@ -26,13 +26,7 @@ fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
         let (is_tls, is_tls_only) = (config.is_secured(), config.is_tls_only());
         return Some(LinkSecurity { is_tls, is_tls_only });
     }
-    let is_connected = shell.engine.borrow().links.is_connected(node);
-    shell
-        .link_security
-        .borrow()
-        .get(&node)
-        .copied()
-        .filter(|_| is_connected)
+    shell.engine.borrow().links.security(node)
 }
 
 pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {

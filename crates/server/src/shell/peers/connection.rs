@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 use torc_core::base::id::NodeId;
+use torc_core::cluster::LinkSecurity;
 use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
 
 use crate::shell::Shell;
@@ -26,9 +27,15 @@ const TURN_BYTES: usize = 32 << 10;
 const SILENCE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Runs as long as the connection, and returns why it ended.
-pub async fn run(shell: &Rc<Shell>, node: NodeId, stream: Stream, buffer: BytesMut) -> anyhow::Error {
+pub async fn run(
+    shell: &Rc<Shell>,
+    node: NodeId,
+    security: LinkSecurity,
+    stream: Stream,
+    buffer: BytesMut,
+) -> anyhow::Error {
     let (reader, writer) = tokio::io::split(stream);
-    let Some(outgoing) = connect(shell, node) else {
+    let Some(outgoing) = connect(shell, node, security) else {
         return anyhow::anyhow!("this node takes no connection to it: it is stopping, or the other is no member");
     };
     let heard = Cell::new(Instant::now());
@@ -46,10 +53,11 @@ pub async fn run(shell: &Rc<Shell>, node: NodeId, stream: Stream, buffer: BytesM
     end
 }
 
-fn connect(shell: &Shell, node: NodeId) -> Option<Rc<Outgoing>> {
+fn connect(shell: &Shell, node: NodeId, security: LinkSecurity) -> Option<Rc<Outgoing>> {
     let mut engine = shell.engine.borrow_mut();
     engine.begin_turn();
     let (outgoing, replaced) = engine.links.connect(node)?;
+    engine.links.set_security(node, security);
     if replaced {
         engine.peer(node, false);
     }

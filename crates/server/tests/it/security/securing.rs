@@ -1,11 +1,16 @@
 //! From an unsecured cluster to a secured one, and the same for a node that is alone.
 
 use std::os::unix::net::UnixDatagram;
+use std::path::Path;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{WAIT, small};
+use super::{WAIT, await_log, small};
 use crate::harness::{Cluster, Load, Node, Reply, TOKEN, done, eventually, torc, wire};
+
+/// The identifier of elliptic-curve keys in DER, 1.2.840.10045.2.1.
+const EC_KEY: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01";
 
 fn restart(node: &mut Node, allow: &[&str]) {
     node.stop();
@@ -86,6 +91,57 @@ fn a_running_cluster_is_secured_in_five_steps_and_not_too_early() {
     refuses_to_start(&mut cluster[2], "without `plain_peers`");
     std::fs::remove_dir_all(&cluster[2].dir).expect("wiped");
     refuses_to_start(&mut cluster[2], "still takes plain links");
+}
+
+/// True if a file in this directory has the entry or the state with the CA for clients.
+fn has_authority(path: &Path) -> bool {
+    let Ok(entries) = std::fs::read_dir(path) else {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        return bytes.windows(EC_KEY.len()).any(|window| window == EC_KEY);
+    };
+    entries.flatten().any(|entry| has_authority(&entry.path()))
+}
+
+/// The entry with the CA's key is sent before any node has applied it, and so went over any link.
+#[test]
+fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_secret() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster.stop_all();
+    for node in &cluster.nodes {
+        node.give_token(TOKEN);
+        node.set("allow", r#"["anonymous"]"#);
+    }
+    cluster.start_all();
+    let mut leader = None;
+    eventually("the cluster group has a leader", WAIT, || {
+        let name = cluster[0].json("/v1/cluster")["leader"].take();
+        leader = cluster.nodes.iter().position(|node| name == node.name);
+        leader.is_some()
+    });
+    let [leader, back, other] = [0, 1, 2].map(|at| (leader.expect("it was waited for") + at) % 3);
+    // Their links look sound, and they never read the entry.
+    [back, other]
+        .iter()
+        .for_each(|node| cluster[*node].signal(Signal::STOP));
+    cluster[leader]
+        .at_socket("POST", "/v1/cluster/secure", &Value::Null)
+        .expect(503);
+    assert!(has_authority(&cluster[leader].dir));
+    [back, other].iter().for_each(|node| cluster[*node].kill());
+
+    cluster[back].set("allow", r#"["anonymous", "plain_peers"]"#);
+    cluster[back].start();
+    await_log(
+        &cluster[leader],
+        "secrets are withheld from a peer that takes plain links",
+    );
+    assert!(!has_authority(&cluster[back].dir));
+
+    restart(&mut cluster[back], &["anonymous"]);
+    eventually("the cluster is secured", WAIT, || {
+        cluster[back].json("/v1/security")["cluster_secured"] == true
+    });
+    assert!(has_authority(&cluster[back].dir));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use torc_core::base::id::{NodeId, OpId};
 use torc_core::base::random::Random;
 use torc_core::base::time::Time;
+use torc_core::cluster::{Cluster, LinkSecurity};
 use torc_core::protocol::message::{Envelope, Message, Urgency};
 use torc_core::protocol::wire::encode_frame;
 
@@ -65,6 +66,10 @@ pub struct LinkStats {
 #[derive(Debug, Default)]
 struct Link {
     outgoing: Option<Rc<Outgoing>>,
+    /// Of the current connection.
+    security: Option<LinkSecurity>,
+    /// The log has said that secrets are withheld from this connection.
+    has_warned: bool,
     stats: LinkStats,
 }
 
@@ -150,8 +155,21 @@ impl Links {
         if let Some(old) = &replaced {
             old.give_up();
         }
+        (link.security, link.has_warned) = (None, false);
         link.stats.connections += 1;
         Some((outgoing, replaced.is_some()))
+    }
+
+    /// Notes what the handshake of a peer's new connection has shown.
+    pub fn set_security(&mut self, node: NodeId, security: LinkSecurity) {
+        if let Some(link) = self.links.get_mut(&node) {
+            link.security = Some(security);
+        }
+    }
+
+    /// How the connection to a peer is protected; `None` if there is none.
+    pub fn security(&self, node: NodeId) -> Option<LinkSecurity> {
+        self.links.get(&node)?.security.filter(|_| self.is_connected(node))
     }
 
     /// A connection ended. True if it was the current one, so that the peer is now unreachable.
@@ -192,6 +210,28 @@ impl Links {
     /// True if there is a connection to anybody.
     pub fn is_any_connected(&self) -> bool {
         self.links.values().any(|link| link.outgoing.is_some())
+    }
+
+    /// The same as [`Self::send`], but a message with secrets of the cluster is dropped where a link is not fit for it.
+    #[must_use]
+    pub fn send_guarded(&mut self, to: &[NodeId], envelope: &Envelope, cluster: &Cluster) -> SmallVec<[NodeId; 3]> {
+        if !envelope.message.has_secrets(cluster) {
+            return self.send(to, envelope);
+        }
+        let mut fit = Vec::new();
+        for node in to {
+            let Some(link) = self.links.get_mut(node) else { continue };
+            if link.security.is_some_and(LinkSecurity::is_fit_for_secrets) {
+                fit.push(*node);
+            } else if link.outgoing.is_some() && !std::mem::replace(&mut link.has_warned, true) {
+                tracing::warn!(
+                    peer = cluster.member(*node).map(|member| &*member.name),
+                    "the cluster's secrets are withheld from a peer that takes plain links, so it learns of no further \
+                     decision; give it the `token_file`, remove `plain_peers` from its `allow`, and restart it"
+                );
+            }
+        }
+        self.send(&fit, envelope)
     }
 
     /// Queues a message for each of these nodes, encoding it once. Reports those whose queue is too long for it, or all
@@ -284,6 +324,7 @@ impl Links {
             Some(Link {
                 outgoing: Some(outgoing),
                 stats,
+                ..
             }),
         ) = (&envelope.message, link)
         else {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use torc_core::cluster::handshake::{Hello, JoinDecision, Reply};
-use torc_core::cluster::{Arrival, Command};
+use torc_core::cluster::{Arrival, Command, LinkSecurity};
 
 use crate::config::peer_address;
 use crate::shell::engine::notices::name;
@@ -59,7 +59,8 @@ async fn welcome(membership: &Membership, mut stranger: Stranger, socket: TcpStr
         let ring = caller.standing.map(|standing| standing.ring);
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
     }
-    let call = stranger.reply(call, &reply(membership, &verdict, &caller)).await?;
+    let reply = reply(membership, &verdict, &caller, call.security(&caller));
+    let call = stranger.reply(call, &reply).await?;
     if let JoinDecision::Link(peer) = verdict {
         membership.link(peer, &caller, call).await;
     }
@@ -80,16 +81,19 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     drop(timeout(DECISION_TIME_MAX, decided).await);
 }
 
-fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello) -> Reply {
+fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello, link: LinkSecurity) -> Reply {
     let engine = membership.shell.engine.borrow();
     let (node, own) = (engine.node(), membership.hello(None));
     let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
+    // The gate has judged by the ring, and the snapshot may be newer than that.
+    let may_tell = (node.group().cluster()).may_be_told(caller.standing.map(|its| its.node), link);
     match verdict {
         JoinDecision::Link(_) => Reply::Linked(own),
         JoinDecision::Note | JoinDecision::Ahead => Reply::Noted(own),
         JoinDecision::Tell | JoinDecision::Dismiss if is_cut => Reply::Noted(own),
         JoinDecision::Dismiss => Reply::Removed(own),
-        JoinDecision::Tell | JoinDecision::Admit => Reply::Snapshot(own, Box::new(node.snapshot())),
+        JoinDecision::Tell | JoinDecision::Admit if may_tell => Reply::Snapshot(own, Box::new(node.snapshot())),
+        JoinDecision::Tell | JoinDecision::Admit => Reply::Wait("the cluster has just been secured".into()),
         JoinDecision::Propose(_) => {
             let mut why =
                 "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();

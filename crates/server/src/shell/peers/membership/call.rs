@@ -15,6 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
+use torc_core::cluster::LinkSecurity;
 use torc_core::cluster::handshake::{Hello, Origin, Reply};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 
@@ -89,6 +90,14 @@ impl Call {
             bail!(Distrusted(told.join("; ")));
         }
         bail!("{}", told.join("; "))
+    }
+
+    /// How the connection is protected, if the other end has said this of itself.
+    pub fn security(&self, other: &Hello) -> LinkSecurity {
+        LinkSecurity {
+            is_tls: self.proof.is_some(),
+            is_tls_only: other.is_tls_only,
+        }
     }
 
     async fn say_hello(socket: TcpStream, hello: &[u8], realm: Option<&Arc<Realm>>) -> anyhow::Result<(Reply, Self)> {

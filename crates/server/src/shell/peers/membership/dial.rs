@@ -75,7 +75,6 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
     }
     membership.moved.borrow_mut().remove(&peer);
     membership.linked.borrow_mut().remove(&peer);
-    membership.shell.link_security.borrow_mut().remove(&peer);
 }
 
 /// A peer's name and address in the ring; `None` once either node is no member.

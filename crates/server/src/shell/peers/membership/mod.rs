@@ -19,9 +19,9 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use torc_core::base::id::NodeId;
+use torc_core::cluster::Member;
 use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{LinkSecurity, Member};
 use torc_core::model::seal::Seals;
 
 use crate::config::peer_address;
@@ -227,15 +227,15 @@ impl Membership {
                  every node"
             );
         }
+        let security = call.security(hello);
+        // The cluster may have been secured during the handshake, and `end_unsafe_links` has then missed this link.
+        if self.shell.common.ring().cluster().is_secured() && !security.is_fit_for_secrets() {
+            return;
+        }
         self.linked.borrow_mut().insert(peer, hello.clone());
-        let (is_tls, is_tls_only) = (call.proof.is_some(), hello.is_tls_only);
-        self.shell
-            .link_security
-            .borrow_mut()
-            .insert(peer, LinkSecurity { is_tls, is_tls_only });
         let end = tokio::select! {
             biased;
-            end = crate::shell::peers::connection::run(&self.shell, peer, call.stream, call.buffer) => end,
+            end = crate::shell::peers::connection::run(&self.shell, peer, security, call.stream, call.buffer) => end,
             never = self.renew_when_due(peer, call.proof) => match never {},
         };
         self.unlinked.notify_waiters();

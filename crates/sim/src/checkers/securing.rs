@@ -1,0 +1,18 @@
+//! Securing locks no member out knowingly: a node proposes it only if every member has told it over TLS that it takes
+//! no plain links.
+
+use crate::checkers::Violation;
+use crate::world::World;
+
+/// Judges a host that is about to propose that the cluster be secured.
+pub(crate) fn check(host: usize, world: &World) -> Result<(), Violation> {
+    let members = world.cluster_at(host).into_iter().flat_map(|cluster| cluster.members());
+    for (id, _) in members.filter(|(_, member)| !member.is_gone) {
+        let link = world.link_security(host, id);
+        if !link.is_some_and(|link| link.is_tls && link.is_tls_only) {
+            let what = format!("host {host} secures the cluster, and its link to {id:?} is {link:?}");
+            return Violation::new("securing", what);
+        }
+    }
+    Ok(())
+}
