@@ -22,7 +22,6 @@ mod stream;
 mod systemd;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -42,10 +41,8 @@ use common::{Common, StartFacts};
 use engine::Engine;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
-use torc_core::base::id::NodeId;
 use torc_core::base::random::Random;
 use torc_core::base::time::Time;
-use torc_core::cluster::LinkSecurity;
 use torc_core::cluster::ring::Ring;
 use torc_core::consistent;
 use torc_core::metadata;
@@ -84,8 +81,6 @@ struct Shell {
     join_warning: Option<String>,
     /// When a peer last refused this node's handshake, and its reason.
     turned_away: RefCell<Option<(Time, String)>>,
-    /// Of the last link to each peer.
-    link_security: RefCell<BTreeMap<NodeId, LinkSecurity>>,
     relays: Relays,
 }
 
@@ -205,7 +200,6 @@ fn assemble(
         scaling: RefCell::default(),
         join_warning,
         turned_away: RefCell::default(),
-        link_security: RefCell::default(),
         relays: Relays::new(seed()),
     }))
 }

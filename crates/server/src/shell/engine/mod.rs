@@ -472,7 +472,7 @@ impl Engine {
 
     /// Queues a message. If the queue is full, whoever waits for it is notified, here or at the peer.
     fn send(&mut self, to: &[NodeId], envelope: &Envelope) {
-        for node in self.links.send(to, envelope) {
+        for node in self.links.send_guarded(to, envelope, self.node.group().cluster()) {
             if let Message::ReadReply(reply) = &envelope.message {
                 self.unsent.push_back(Input::Unanswered {
                     node,
