@@ -21,11 +21,13 @@ pub struct KeyEvent {
     pub has_new_expiry: bool,
 }
 
-/// How many keys a job has deleted by itself.
+/// What a job has deleted by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deleted {
     pub expired: u32,
     pub evicted: u32,
+    /// Records of the feed that went before their time, for lack of space.
+    pub dropped_changes: u32,
 }
 
 impl Tx {

@@ -38,6 +38,8 @@ pub struct Moment {
     pub databases: u16,
     /// Operations that add data are refused.
     pub is_full: bool,
+    /// The group can do without this leader's disk, so the feed stays although `is_full` is set.
+    pub majority_has_room: bool,
     /// Some member could not read a stream's consumer groups, or the expiry of a hash's fields.
     pub has_old_members: bool,
     /// Some member would not keep the feed, so no topic may be opened.

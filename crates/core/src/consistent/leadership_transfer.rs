@@ -40,6 +40,11 @@ impl LeadershipTransfer {
         }
     }
 
+    /// True if another member has last reported that it is fit to lead.
+    pub(crate) fn is_fit(&self, node: NodeId) -> bool {
+        self.fit.contains_key(&node)
+    }
+
     /// To be called after each event.
     pub(crate) fn observe(&mut self, journal: &Journal, now: Time) {
         self.timing.observe(&journal.raft, now);

@@ -168,6 +168,8 @@ impl GroupMember {
         }
         if let Some(service) = &mut self.service {
             service.is_sweep_due = true;
+            let is_fit = |node| self.handover.is_fit(node);
+            service.shortage.look(&self.journal, is_fit, site);
             service
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);

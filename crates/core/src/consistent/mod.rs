@@ -27,6 +27,7 @@ pub mod records;
 mod requests;
 mod routines;
 mod service;
+mod shortage;
 mod snapshot_transfer;
 mod splits;
 mod stale_reads;

@@ -60,6 +60,7 @@ pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) ->
         limits,
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
         is_full: site.health.space != DiskSpace::Enough,
+        majority_has_room: true,
         has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
         lacks_feed: !cluster.has_feature(features::FEED),
         may_wait: false,

@@ -22,6 +22,7 @@ use crate::consistent::moment::moment;
 use crate::consistent::overlay::Overlay;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
+use crate::consistent::shortage::Shortage;
 use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
@@ -84,6 +85,7 @@ pub(crate) struct Service {
     pub proposals: u64,
     /// The nodes whose calls it has taken.
     pub askers: BTreeSet<NodeId>,
+    pub shortage: Shortage,
     bucket: BucketId,
     /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
     first: u64,
@@ -113,6 +115,7 @@ impl Service {
             is_sweep_due: true,
             proposals: 0,
             askers: BTreeSet::new(),
+            shortage: Shortage::default(),
             bucket: journal.bucket(),
             first: journal.raft.last().index,
             database,
@@ -246,6 +249,10 @@ impl Service {
             Step::Done(done) => {
                 site.stats.expired_keys += u64::from(done.deleted.expired);
                 site.stats.evicted_keys += u64::from(done.deleted.evicted);
+                if done.deleted.dropped_changes > 0 {
+                    site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
+                    site.stats.dropped_changes_at = Some(site.now.time);
+                }
                 let task = self.running.take().and_then(|running| running.task);
                 self.end(task, done, share, site.now.time);
                 return true;
@@ -285,6 +292,7 @@ impl Service {
         }
         let moment = Moment {
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
+            majority_has_room: !self.shortage.has_lasted(now),
             ..moment(journal, site)?
         };
         match &task {

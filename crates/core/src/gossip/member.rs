@@ -3,6 +3,9 @@
 
 use crate::base::id::NodeId;
 
+/// A store that was full takes writes again once a little space is free. With this much, its disk is not the cause.
+const ROOM_BYTES_MIN: u64 = 32 << 20;
+
 /// A member's incarnation, as in SWIM: its boot, and how often it has refuted its death since.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Incarnation {
@@ -46,6 +49,14 @@ pub struct Load {
     pub slow: bool,
     /// `None` until it has measured that.
     pub usage: Option<Usage>,
+}
+
+impl Load {
+    /// True if it refuses writes for lack of disk space. Memory buckets that are too large make it `full` too.
+    #[must_use]
+    pub(crate) fn lacks_disk_space(&self) -> bool {
+        self.full && self.usage.is_none_or(|usage| usage.free_bytes < ROOM_BYTES_MIN)
+    }
 }
 
 /// What a member measures of itself every second: for plans, for operators, and for the autoscaler.

@@ -52,6 +52,7 @@ impl Node {
             self.gossip.raise_boot(self.boots.incarnation());
             let load = self.load();
             self.gossip.on_tick(load, now);
+            self.site.note_disk(self.site.id, load.lacks_disk_space());
             let peers: Vec<NodeId> = self.site.peers.connected().collect();
             peers.into_iter().for_each(|peer| self.note_load(peer));
         }
@@ -98,8 +99,9 @@ impl Node {
 
     /// A peer's reported load steers which replicas are asked to read and to coordinate.
     pub(super) fn note_load(&mut self, node: NodeId) {
-        let is_slow = self.gossip.state(node).is_some_and(|state| state.load.slow);
-        self.site.circuits.set_slow(node, is_slow);
+        let load = self.gossip.state(node).map(|state| state.load).unwrap_or_default();
+        self.site.circuits.set_slow(node, load.slow);
+        self.site.note_disk(node, load.lacks_disk_space());
     }
 
     /// What the driver has measured. The others hear of it with the next period of gossip.

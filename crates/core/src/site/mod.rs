@@ -21,7 +21,7 @@ pub(crate) mod replica_states;
 pub(crate) mod silence;
 pub(crate) mod stats;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -148,6 +148,8 @@ pub struct Site {
     pub is_unsettled: bool,
     clock_sound: bool,
     clock_error_ms: i64,
+    /// The nodes that have last reported a lack of disk space, this one included.
+    full_disks: BTreeSet<NodeId>,
     attempts: u16,
     next_token: u64,
 }
@@ -199,6 +201,7 @@ impl Site {
             is_unsettled: false,
             clock_sound: true,
             clock_error_ms: 0,
+            full_disks: BTreeSet::new(),
             attempts: 0,
             next_token: 0,
         }
@@ -248,6 +251,20 @@ impl Site {
     #[must_use]
     pub fn is_reachable(&self, node: NodeId) -> bool {
         node == self.id || self.peers.is_up(node)
+    }
+
+    pub(crate) fn note_disk(&mut self, node: NodeId, is_full: bool) {
+        if is_full {
+            self.full_disks.insert(node);
+        } else {
+            self.full_disks.remove(&node);
+        }
+    }
+
+    /// True if a node has last reported a lack of disk space.
+    #[must_use]
+    pub(crate) fn has_full_disk(&self, node: NodeId) -> bool {
+        self.full_disks.contains(&node)
     }
 
     /// A number for the next read of an operation: different from that of its last 65,000 reads, and from those of its

@@ -77,12 +77,14 @@ struct Open {
     floor: u64,
     /// Its last revision, if a split has closed it.
     end: Option<u64>,
+    /// The floor of its topic, which the group's earlier and later shards share.
+    topic_floor: u64,
 }
 
 impl Open {
     /// It must have all records after this revision.
     async fn find(pool: &Pool, id: &StreamId, shard_id: &str, after: Option<u64>) -> Result<Self> {
-        let (stream, floor) = Stream::find(pool, id).await?;
+        let (stream, topic_floor) = Stream::find(pool, id).await?;
         let shard = Shard::of(shard_id, &stream).ok_or_else(|| messages::no_shard(shard_id))?;
         let forks = pool.tx.forks(Some(shard.first)).await?;
         let lineage = shards::all(&stream, forks).remove(&shard);
@@ -91,7 +93,7 @@ impl Open {
             .end
             .map(|fork| fork.revision);
         let last = end.unwrap_or(pool.tx.last_revision());
-        let floor = floor.max(shard.start).min(last);
+        let floor = topic_floor.max(shard.start).min(last);
         match after {
             Some(after) if after < shard.start || after > last => Err(messages::bad_sequence_number()),
             Some(after) if after < floor => Err(messages::trimmed()),
@@ -100,8 +102,18 @@ impl Open {
                 shard,
                 floor,
                 end,
+                topic_floor,
             }),
         }
+    }
+
+    /// A reader that begins at the oldest record relies on getting all of the last 24 hours.
+    async fn check_horizon(&self, pool: &Pool) -> Result<()> {
+        let topic = Topic(self.stream.topic);
+        if self.floor > self.shard.start && pool.tx.has_dropped_records(topic, self.topic_floor).await? {
+            return Err(messages::dropped(&self.shard.sequence_number(self.floor)));
+        }
+        Ok(())
     }
 }
 
@@ -154,12 +166,17 @@ impl Task for GetRecords {
         let (iterator, now_ms) = (&self.iterator, pool.tx.moment().wall_ms);
         iterator.check_age(now_ms)?;
         let after = Some(iterator.after).filter(|after| *after > 0);
+        let open = Open::find(pool, &iterator.stream, &iterator.shard, after).await?;
+        if after.is_none() {
+            open.check_horizon(pool).await?;
+        }
         let Open {
             stream,
             shard,
             floor,
             end,
-        } = Open::find(pool, &iterator.stream, &iterator.shard, after).await?;
+            ..
+        } = open;
         let from = Position::after(after.unwrap_or(floor));
         let page = pool.tx.records(Topic(stream.topic), from, self.limit).await?;
         let own = (page.records.iter()).take_while(|record| end.is_none_or(|end| record.position.revision <= end));

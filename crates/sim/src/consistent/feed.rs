@@ -17,7 +17,6 @@ use crate::checkers::Violation;
 use crate::consistent::BUCKET;
 use crate::consistent::members::Members;
 use crate::rng::Rng;
-use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 /// Their numbers in alarms.
@@ -129,7 +128,7 @@ impl Readers {
             COPIER => self.copy(replies, members)?,
             _ => self.follow(replies, members)?,
         };
-        let may_lapse = self.kept_ms < FOR_EVER_MS || world.setup.faults.contains(&FaultKind::DiskFull);
+        let may_lapse = self.kept_ms < FOR_EVER_MS || world.has_dropped_changes;
         match refusal {
             None | Some(Refusal::Unreadable) => {}
             Some(Refusal::TooOld { .. }) if may_lapse && reader == COPIER => self.backup = Backup::new(self.kept_ms),

@@ -9,6 +9,7 @@ mod model;
 mod order;
 pub(crate) mod plan;
 mod replay;
+mod shortage;
 mod shown;
 mod situations;
 pub mod split;
@@ -29,6 +30,7 @@ use crate::checkers::{Violation, bounds, damage, moving};
 use crate::consistent::call::Call;
 use crate::consistent::members::Members;
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::shortage::Shortages;
 use crate::consistent::workload::Workload;
 use crate::rng::Rng;
 use crate::run::Report;
@@ -56,6 +58,7 @@ struct Run<W> {
     members: Members,
     /// Of its others.
     siblings: BTreeMap<GroupId, Members>,
+    shortages: Shortages,
     faults: Faults,
     operator: Operator,
     rng: Rng,
@@ -101,6 +104,7 @@ fn run_with<W: Workload>(
         idle_until_us: plan.idle_us,
         checks_raft: true,
         siblings: BTreeMap::new(),
+        shortages: Shortages::default(),
         world,
     };
     let ended = catch_unwind(AssertUnwindSafe(|| play(&mut run)));
@@ -215,6 +219,7 @@ impl<W: Workload> Run<W> {
     /// Checks the effects of the last event.
     fn look(&mut self) -> Result<(), Violation> {
         while let Some(host) = self.world.take_stepped() {
+            self.shortages.check(host, &mut self.world)?;
             if !self.checks_raft {
                 continue;
             }

@@ -188,6 +188,7 @@ impl Faults {
                 } else {
                     DiskSpace::Scarce
                 };
+                world.hosts[host].was_full = true;
                 let disk = &mut world.hosts[host].disk;
                 disk.is_full = disk.space == DiskSpace::Gone && self.spaces_rng.percent(50);
                 world.tell_health(host);

@@ -59,6 +59,8 @@ pub(crate) struct Host {
     pub clock: Clock,
     /// How its process is configured. It counts only in runs with handshakes.
     pub transport: Transport,
+    /// Its disk has been full at some time.
+    pub was_full: bool,
     /// What its node has told it for its clients.
     pub told: Told,
     /// Counts starts: news for an earlier one is dropped.
@@ -194,6 +196,8 @@ pub(crate) struct World {
     /// What happened so far.
     pub trace: Trace,
     pub coverage: Coverage,
+    /// A leader has dropped records of a feed for lack of space, and a checker has agreed.
+    pub has_dropped_changes: bool,
     /// For the driver to look at after each event.
     pub happenings: Vec<Happening>,
     /// The buckets that stay, as they were founded.
@@ -246,6 +250,7 @@ impl World {
             handshakes: setup.access.map(|_| Handshakes::default()),
             trace: Trace::new(count, steps_kept),
             coverage: Coverage::default(),
+            has_dropped_changes: false,
             setup,
             hosts,
             happenings: Vec::new(),
@@ -577,6 +582,7 @@ fn host(setup: &Setup, rng: &mut Rng) -> Host {
             booted_us: 0,
         },
         transport: Transport::Plain,
+        was_full: false,
         told: Told::default(),
         boot: 0,
         is_paused: false,

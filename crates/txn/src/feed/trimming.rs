@@ -1,10 +1,16 @@
-//! Deletes the feed's old records, as a part of the expiry sweep. A full disk keeps none, so that deletions free space.
+//! Deletes the feed's old records, as a part of the expiry sweep. While no majority of the group has room on its disks,
+//! it keeps none, so that deletions free space.
+//!
+//! A reader of a language's topic may begin at the oldest record, and the floor does not tell it whether records went
+//! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
 
-use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState};
+use crate::error::Result;
+use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::mutants::{Mutant, active};
-use crate::names;
+use crate::names::{self, Name};
 use crate::page::Range;
+use crate::step::Moment;
 use crate::tx::Tx;
 
 /// The longest rest of the sweep once it has been through all topics, in milliseconds.
@@ -16,7 +22,7 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
     let feed = tx.state().root.feed;
     let (from, rested_from_ms) = tx.state().trimming;
     let kept_ms = if feed.is_on() { feed.kept_ms } else { TOPIC_KEPT_MS };
-    let rest_ms = if tx.moment().is_full {
+    let rest_ms = if must_free_space(&tx.moment()) {
         1_000
     } else {
         REST_MS_MAX.min(kept_ms / 8)
@@ -40,6 +46,10 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
     next.is_some()
 }
 
+fn must_free_space(moment: &Moment) -> bool {
+    moment.is_full && !moment.majority_has_room
+}
+
 async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     let moment = tx.moment();
     let feed = tx.state().root.feed;
@@ -60,24 +70,35 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     } else {
         TOPIC_KEPT_MS
     };
-    let is_old = |record: &Record| moment.is_full || record.time_ms.saturating_add(kept_ms) < moment.time_ms;
+    let is_young = |record: &Record| record.time_ms.saturating_add(kept_ms) >= moment.time_ms;
     let mut range = topic.from(Position::after(state.swept.saturating_sub(1)), 1);
     let mut is_empty = false;
     let mut is_more = true;
+    let mut stub: Option<(Name, Record)> = None;
     // Mostly nothing is old, and one record shows that.
     for _ in 0..2 {
         let page = tx.scan(range.clone()).await;
         for (name, value) in page.records {
             let revision = Position::of(&name).map_or(state.swept, |position| position.revision);
-            if revision > state.floor && Record::from_stored(&name, &value).is_some_and(|record| !is_old(&record)) {
-                is_more = false;
-                break;
+            let young = Record::from_stored(&name, &value).filter(is_young);
+            if revision > state.floor && young.is_some() {
+                if !must_free_space(&moment) {
+                    is_more = false;
+                    break;
+                }
+                tx.state().draft.deleted.dropped_changes += 1;
             }
             state.swept = revision;
             if !active(Mutant::FeedFloorStays) {
                 state.floor = state.floor.max(revision);
             }
-            tx.delete(name);
+            if let Some((earlier, _)) = stub.take() {
+                tx.delete(earlier);
+            }
+            match young.filter(|_| topic != Topic::BUCKET && revision == state.floor) {
+                Some(record) => stub = Some((name, record)),
+                None => tx.delete(name),
+            }
         }
         is_empty = is_more && page.next.is_none();
         if !is_more || is_empty {
@@ -86,11 +107,28 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
         range.advance(page.next);
         range.records_max = PAGE_RECORDS_MAX;
     }
-    if is_empty && (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < moment.time_ms) {
+    let has_ended = (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < moment.time_ms);
+    let is_gone = is_empty && has_ended && stub.is_none();
+    if let Some((name, record)) = stub.filter(|(_, record)| !record.payload.is_empty()) {
+        tx.put(name, header(record.time_ms, record.wall_ms).into());
+    }
+    if is_gone {
         tx.delete(topic.name());
         tx.state().root.feed.topics -= 1;
     } else if Some(state) != stored {
         tx.put(topic.name(), state.encode());
     }
     is_more && !is_empty
+}
+
+impl Tx {
+    /// True if a language's topic with this floor lacks records that are not old yet.
+    pub async fn has_dropped_records(&self, topic: Topic, floor: u64) -> Result<bool> {
+        let at = Position {
+            revision: floor,
+            part: 0,
+        };
+        let page = self.records(topic, at, 1).await?;
+        Ok(page.records.first().is_some_and(|record| record.position == at))
+    }
 }

@@ -76,11 +76,16 @@ fn a_key_that_expires_between_a_read_and_the_first_mark_makes_that_revision_too_
 }
 
 #[test]
-fn a_full_disk_empties_it_and_a_reader_is_told() {
+fn only_a_majority_of_full_disks_empties_it_and_a_reader_is_told() {
     let mut memory = memory();
     let mut watcher = turn_on(&mut memory, 3_600_000);
     ask(&mut memory, "put a 1; put b 1");
-    memory.moment.is_full = true;
+    (memory.moment.is_full, memory.moment.majority_has_room) = (true, true);
+    let before = feed_records(&memory);
+    memory.sweep();
+    assert_eq!(feed_records(&memory), before, "the other members have room");
+    memory.moment.majority_has_room = false;
+    memory.pass(1_000);
     memory.sweep();
     assert_eq!(feed_records(&memory), 1, "only the topic is left");
     assert_eq!(follow(&mut memory, &mut watcher), Err(Refusal::TooOld { floor: 2 }));

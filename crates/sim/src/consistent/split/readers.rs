@@ -20,7 +20,6 @@ use crate::consistent::feed::{COPIER, WATCHER};
 use crate::consistent::plan::GroupPlan;
 use crate::coverage::{self, Situation};
 use crate::rng::Rng;
-use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_046;
@@ -203,7 +202,7 @@ impl Readers {
             Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
         let is_too_late = is_beyond(self.kept_ms, world.now_us - needed_from_us);
-        let may_lapse = is_too_late || world.setup.faults.contains(&FaultKind::DiskFull) || world.setup.has_rescue();
+        let may_lapse = is_too_late || world.has_dropped_changes || world.setup.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
             Err(Refusal::TooOld { .. }) if may_lapse && asked == Asked::Copy => {

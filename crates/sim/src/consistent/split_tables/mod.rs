@@ -22,7 +22,6 @@ use crate::consistent::call::Call;
 use crate::consistent::members::Members;
 use crate::consistent::plan::GroupPlan;
 use crate::consistent::workload::Workload;
-use crate::setup::FaultKind;
 use crate::world::World;
 
 /// All seeds from this one up simulate a split pool.
@@ -92,8 +91,7 @@ impl Workload for Clients {
                 format!("{counts:?} for {} items and {} entries", items.len(), due.len()),
             );
         }
-        // A full disk empties the feed.
-        if run.world.setup.faults.contains(&FaultKind::DiskFull) {
+        if run.world.has_dropped_changes {
             return Ok(());
         }
         run.check_stream(hosts[0], &table["LatestStreamArn"], &items)?;

@@ -1,0 +1,110 @@
+//! What full disks do to the change feed and the tables' streams.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value, json};
+use torc_core::base::time::Wall;
+use torc_frontends::http::rfc3339;
+
+use crate::harness::{Cluster, Node, Settings, done, err, eventually, torc};
+
+const SOON: Duration = Duration::from_secs(60);
+const FULL: &str = r#"{"free_bytes":0}"#;
+
+fn dynamodb(node: &Node, operation: &str, request: &Value) -> Value {
+    let (path, body) = (format!("/v1/dynamodb/{operation}"), request.to_string());
+    let mut answer = Value::Null;
+    eventually(operation, SOON, || {
+        let got = node.ask("POST", &path, &[], body.as_bytes());
+        answer = got.json();
+        got.status < 500
+    });
+    answer
+}
+
+/// Makes a table with three items, and gives the request for an iterator from the beginning of its stream.
+fn streamed_table(node: &Node) -> Value {
+    let table = json!({
+        "TableName": "Orders",
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "S" }],
+        "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
+        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
+    });
+    let arn = dynamodb(node, "CreateTable", &table)["TableDescription"]["LatestStreamArn"].take();
+    for id in ["a", "b", "c"] {
+        dynamodb(
+            node,
+            "PutItem",
+            &json!({ "TableName": "Orders", "Item": { "id": { "S": id } } }),
+        );
+    }
+    let described = dynamodb(node, "DescribeStream", &json!({ "StreamArn": arn }));
+    let shard = &described["StreamDescription"]["Shards"][0]["ShardId"];
+    json!({ "StreamArn": arn, "ShardId": shard, "ShardIteratorType": "TRIM_HORIZON" })
+}
+
+/// The status with which a watch from this revision begins.
+fn watch_status(node: &Node, revision: &str) -> u16 {
+    let answer = node
+        .http()
+        .send("GET", &format!("/v1/watch/strong?from={revision}"), &[], b"");
+    answer.expect("an answer").status
+}
+
+/// A leader whose own disk was full emptied both for all replicas, before it handed over.
+#[test]
+fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
+    let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let cluster = Cluster::start(&Settings {
+        top: &format!("partitions = 16\nbackup.to = {:?}", target.path()),
+        ..Settings::default()
+    });
+    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let start = streamed_table(node);
+    let held = dynamodb(node, "GetShardIterator", &start);
+    redis.insist(&[b"SET", b"k", b"1"]);
+    done(&torc(&cluster, &["backup", "now"]));
+    let revision = node.json("/v1/keys/strong")["revision"].take();
+    let revision = revision.as_str().expect("a revision");
+    redis.insist(&[b"SET", b"k", b"2"]);
+    let moment = rfc3339(Wall(
+        SystemTime::UNIX_EPOCH.elapsed().expect("a clock").as_millis() as u64 + 1,
+    ));
+    let restore = |name: &str| {
+        let line = format!("restore latest --bucket strong --as {name} --until {moment} --yes");
+        torc(&cluster, &Vec::from_iter(line.split(' ')))
+    };
+
+    for full in &cluster.nodes {
+        full.faults(FULL);
+        // The sweep of a leader with a full disk comes to the feed every second.
+        std::thread::sleep(Duration::from_secs(4));
+        full.faults("{}");
+    }
+    eventually("a watch goes on", SOON, || watch_status(node, revision) == 200);
+    let page = dynamodb(node, "GetRecords", &held);
+    assert_eq!(page["Records"].as_array().map(Vec::len), Some(3), "{page}");
+    done(&restore("first"));
+    assert_eq!(node.get("/v1/kv/first/k").expect(200).text(), "2");
+
+    cluster.nodes.iter().for_each(|node| node.faults(FULL));
+    eventually("a watcher is told", SOON, || watch_status(node, revision) == 410);
+    let is_told = |iterator: &Value| {
+        let page = dynamodb(node, "GetRecords", iterator);
+        page.to_string().contains("TrimmedDataAccessException")
+    };
+    eventually("a stream's reader is told", SOON, || is_told(&held));
+    cluster.nodes.iter().for_each(|node| node.faults("{}"));
+    assert!(is_told(&dynamodb(node, "GetShardIterator", &start)));
+
+    eventually("there is room again", SOON, || redis.call("SET k 3").text() == "OK");
+    for name in ["second", "third"] {
+        let refused = restore(name);
+        assert!(
+            !refused.status.success() && err(&refused).contains("feed"),
+            "{refused:?}"
+        );
+        done(&torc(&cluster, &["backup", "now"]));
+    }
+}
