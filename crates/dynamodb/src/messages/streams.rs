@@ -52,6 +52,14 @@ pub(crate) fn number_and_type(kind: &str, has_number: bool) -> Error {
 
 pub(crate) fn trimmed() -> Error {
     let text = "The operation attempted to read past the oldest stream record in a shard: records are kept for 24 \
-        hours, and not on a full disk; Scan the table, and go on from LATEST";
+        hours, and not on full disks; Scan the table, and go on from LATEST";
+    Error::new(ErrorKind::TrimmedDataAccess, text)
+}
+
+pub(crate) fn dropped(sequence_number: &str) -> Error {
+    let text = format!(
+        "Records of the last 24 hours were deleted from this shard, because the disks were full; Scan the table, and \
+         go on from LATEST, or read what is left with AFTER_SEQUENCE_NUMBER {sequence_number}"
+    );
     Error::new(ErrorKind::TrimmedDataAccess, text)
 }

@@ -147,6 +147,40 @@ fn an_expiry_names_the_service_and_records_go_after_a_day_with_an_error() {
     );
 }
 
+/// A reader that began at the oldest record got what was left, and no sign that anything was missing.
+#[test]
+fn after_full_disks_every_reader_is_told_until_the_lost_records_would_have_been_old() {
+    let (mut db, arn) = streamed("KEYS_ONLY");
+    let mut held = Vec::from(["TRIM_HORIZON", "LATEST"].map(|kind| iterator(&mut db, &arn, kind, &Value::Null)));
+    let write_and_sweep = |db: &mut Db, ids: &[&str], is_full: bool| {
+        ids.iter().for_each(|id| drop(db.ok("PutItem", item(id, 1))));
+        db.pool.0.moment.is_full = is_full;
+        db.pool.0.pass(61_000);
+        db.pool.0.sweep();
+        db.pool.0.moment.is_full = false;
+    };
+    db.pool.0.moment.majority_has_room = true;
+    write_and_sweep(&mut db, &["a", "b"], true);
+    assert_eq!(events(&all(&mut db, &arn)).len(), 2);
+
+    db.pool.0.moment.majority_has_room = false;
+    write_and_sweep(&mut db, &["c"], true);
+    write_and_sweep(&mut db, &["d", "e"], true);
+    db.pool.0.pass(61_000);
+    write_and_sweep(&mut db, &["f"], false);
+    held.push(iterator(&mut db, &arn, "TRIM_HORIZON", &Value::Null));
+    let errors = Vec::from_iter(held.into_iter().map(|request| db.error("GetRecords", request)));
+    let is_trimmed = |error: &String| error.starts_with("TrimmedDataAccessException");
+    assert!(errors.iter().all(is_trimmed), "{errors:?}");
+    let named = errors[2].rsplit(' ').next().expect("a sequence number");
+    let rest = iterator(&mut db, &arn, "AFTER_SEQUENCE_NUMBER", &named.into());
+    assert_eq!(events(&db.ok("GetRecords", rest)), ["INSERT f - -"]);
+
+    db.pool.0.pass(24 * HOUR_MS - 150_000);
+    db.pool.0.sweep();
+    assert_eq!(events(&all(&mut db, &arn)), ["INSERT f - -"]);
+}
+
 #[test]
 fn a_stream_that_has_ended_is_read_to_its_end_for_a_day() {
     let (mut db, first) = streamed("NEW_IMAGE");
