@@ -2,8 +2,14 @@
 //! private to one boot of one node; `Wall` is the wall clock; `Hlc`, a hybrid logical clock, orders writes across
 //! nodes.
 
-use crate::base::limits::CLOCK_AHEAD_MS_MAX;
+use crate::base::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_SKEW_MS_MAX};
 use crate::base::mutants::{Mutant, active};
+
+/// A node that starts forgets its last reading if that is further ahead of the wall clock, in milliseconds. Two days
+/// cover every wrong time zone, and a restart of all nodes still ends the lead of clocks that were wrong by years.
+const RESUMED_AHEAD_MS_MAX: u64 = 48 * 3_600_000;
+/// What a hybrid clock gains in a microsecond while it is ahead: about half speed, so the wall clock catches up.
+const AHEAD_STEPS_PER_US: u64 = 32;
 
 /// Monotonic microseconds since an origin that only this boot knows. Never sent to another node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -90,12 +96,21 @@ impl Hlc {
     }
 }
 
-/// This node's hybrid logical clock. No input moves it more than a minute ahead of the wall clock, whether from other
-/// nodes, from clients or from its own disk. Otherwise one broken clock, or one forged number, would infect the whole
-/// cluster for ever.
+/// This node's hybrid logical clock. No single input moves it more than a minute ahead of the wall clock, whether from
+/// another node, from a client or from its own disk. Otherwise one broken clock, or one forged number, would infect the
+/// whole cluster for ever.
+///
+/// When the wall clocks step back together, the hybrid clocks of a majority are ahead. All nodes then follow those, or
+/// a later write could get a lower timestamp than an earlier one.
 #[derive(Clone, Debug, Default)]
 pub struct HlcClock {
     last: Hlc,
+    /// The reading before this boot, if it was too far ahead to be taken. It counts towards a majority.
+    stopped_at: Hlc,
+    /// A reading of a majority that was too far ahead of the wall clock. Readings near it are followed too.
+    agreed: Hlc,
+    /// A majority is further ahead of the wall clock than sound clocks differ.
+    is_ahead: bool,
 }
 
 impl HlcClock {
@@ -104,6 +119,9 @@ impl HlcClock {
     pub fn resume(last: Hlc, wall: Wall) -> Self {
         let mut clock = Self::default();
         clock.observe(wall, last);
+        if last.wall().0 <= wall.0.saturating_add(RESUMED_AHEAD_MS_MAX) && !active(Mutant::StoppedClockForgotten) {
+            clock.stopped_at = last;
+        }
         clock
     }
 
@@ -111,6 +129,12 @@ impl HlcClock {
     #[must_use]
     pub fn last(&self) -> Hlc {
         self.last
+    }
+
+    /// The reading that other nodes are told.
+    #[must_use]
+    pub(crate) fn reported(&self) -> Hlc {
+        self.last.max(self.stopped_at)
     }
 
     /// A reading above the wall clock, every earlier reading and `floor`. A floor that is far ahead concerns one
@@ -126,8 +150,34 @@ impl HlcClock {
 
     /// Merges a reading from elsewhere.
     pub(crate) fn observe(&mut self, wall: Wall, seen: Hlc) {
-        if seen.is_near(wall) {
+        if self.may_follow(wall, seen) {
             self.last = self.last.max(seen);
+        }
+    }
+
+    fn may_follow(&self, wall: Wall, seen: Hlc) -> bool {
+        seen.is_near(wall.max(self.agreed.wall()))
+    }
+
+    /// Merges a reading that a majority of the members has reached, however far ahead it is.
+    pub(crate) fn follow_majority(&mut self, wall: Wall, reached: Hlc) {
+        if reached >= Hlc::IMPOSSIBLE {
+            return;
+        }
+        self.is_ahead = reached.wall().0 > wall.0.saturating_add(CLOCK_SKEW_MS_MAX);
+        if !self.may_follow(wall, reached) && !active(Mutant::MajorityClockIgnored) {
+            self.agreed = reached;
+        }
+        self.observe(wall, reached);
+    }
+
+    /// Time passes. Clocks that are ahead must go on, to order the writes of nodes that don't hear each other.
+    #[inline]
+    pub(crate) fn pass_us(&mut self, us: u64) {
+        if self.is_ahead && !active(Mutant::ClockAheadStandsStill) {
+            let steps = us.saturating_mul(AHEAD_STEPS_PER_US);
+            self.last.0 = self.last.0.saturating_add(steps);
+            self.agreed.0 = self.agreed.0.saturating_add(steps);
         }
     }
 }
@@ -167,6 +217,20 @@ mod tests {
         let first = clock.stamp(Wall(1_000), Hlc(u64::MAX));
         assert!(first < Hlc::IMPOSSIBLE && clock.stamp(Wall(1_000), first) > first);
         assert_eq!(clock.stamp(Wall(1_000), Hlc::ZERO), now.next());
+    }
+
+    #[test]
+    fn a_clock_follows_a_majority_that_is_ahead_until_the_wall_clock_has_caught_up() {
+        let (mut clock, ahead) = (HlcClock::default(), Hlc::at(Wall(3_600_000)));
+        clock.follow_majority(Wall(0), ahead);
+        clock.observe(Wall(0), ahead.next());
+        clock.observe(Wall(0), Hlc::at(Wall(3_700_000)));
+        assert_eq!(clock.last(), ahead.next(), "no single peer moves it much further");
+        for second in 1..=7_200 {
+            clock.pass_us(1_000_000);
+            clock.follow_majority(Wall(second * 1_000), clock.last());
+        }
+        assert_eq!(clock.stamp(Wall(7_200_000), Hlc::ZERO), Hlc::at(Wall(7_200_000)));
     }
 
     #[test]

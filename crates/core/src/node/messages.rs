@@ -46,7 +46,7 @@ impl Node {
         }
         self.on_ring_number(from, epoch.number);
         self.site.observe_hlc(hlc);
-        if self.site.peers.observe(from, session, wall.0, self.site.now) {
+        if self.site.peers.observe(from, session, wall.0, hlc, self.site.now) {
             // A node that starts with a wrong clock is to know it before it stamps by it, not half a second later.
             self.site.judge_clock();
         }

@@ -169,6 +169,7 @@ impl Node {
             pulse_at: now.time.plus_ms(PULSE_MS),
         };
         node.follow_members();
+        node.site.judge_clock();
         node.site.trees.follow(id, node.site.routing.ring());
         node.site.trees.restore(&boot.trees);
         node.take_stock(&boot);
@@ -421,10 +422,11 @@ impl Node {
         self.boots.go_on(&mut self.site);
         self.tombstone_gc.on_tick(&mut self.site);
         self.repair();
-        if now.time >= self.pulse_at {
+        let has_jumped = self.site.has_just_jumped();
+        if now.time >= self.pulse_at || has_jumped {
             self.pulse_at = now.time.plus_ms(PULSE_MS);
             // Digests keep the others fresh.
-            let is_stale = |node: &NodeId| self.gossip.said_at(*node).plus_ms(PULSE_MS / 2) <= now.time;
+            let is_stale = |node: &NodeId| has_jumped || self.gossip.said_at(*node).plus_ms(PULSE_MS / 2) <= now.time;
             let peers: Vec<NodeId> = self.site.peers.connected().filter(is_stale).collect();
             if !peers.is_empty() {
                 self.site.send(&peers, Message::Pulse);

@@ -4,6 +4,7 @@
 use super::Site;
 use crate::base::time::{Hlc, Now, Wall};
 use crate::protocol::effect::Notice;
+use crate::site::clock_offset::STEADY_MS;
 
 /// A wall clock that moves this much more or less than the monotonic one has jumped.
 const CLOCK_JUMP_MS: i64 = 500;
@@ -12,8 +13,10 @@ impl Site {
     /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is stamped by it.
     pub fn enter(&mut self, now: Now) {
         let jumped = self.has_jumped(now);
+        self.clock.pass_us(now.time.0.saturating_sub(self.now.time.0));
         self.now = now;
         if jumped {
+            self.jumped_at = Some(now.time);
             self.judge_clock();
         }
     }
@@ -25,6 +28,12 @@ impl Site {
         (offset(now) - offset(self.now)).abs() > CLOCK_JUMP_MS
     }
 
+    /// True while the peers need frequent samples of this node's wall clock, to learn that it has jumped.
+    #[must_use]
+    pub(crate) fn has_just_jumped(&self) -> bool {
+        (self.jumped_at).is_some_and(|at| self.now.time < at.plus_ms(2 * STEADY_MS))
+    }
+
     /// Compares the clock with those of the peers; an unsound one stamps nothing and lets nothing expire.
     pub(crate) fn judge_clock(&mut self) {
         let sound = self.peers.is_clock_sound(self.now);
@@ -34,6 +43,8 @@ impl Site {
         }
         self.clock_sound = sound;
         self.clock_error_ms = self.peers.clock_error_ms(self.now);
+        let reached = self.peers.majority_hlc(self.clock.reported());
+        self.clock.follow_majority(self.now.wall, reached);
     }
 
     /// True if this node's clock is near enough to its peers'.

@@ -7,6 +7,7 @@ pub mod background;
 pub(crate) mod backlog;
 pub(crate) mod change;
 pub mod circuit;
+mod clock_offset;
 mod clocks;
 pub(crate) mod damage;
 pub(crate) mod event;
@@ -148,6 +149,8 @@ pub struct Site {
     pub is_unsettled: bool,
     clock_sound: bool,
     clock_error_ms: i64,
+    /// When the wall clock last jumped.
+    jumped_at: Option<Time>,
     /// The nodes that have last reported a lack of disk space, this one included.
     full_disks: BTreeSet<NodeId>,
     attempts: u16,
@@ -201,6 +204,7 @@ impl Site {
             is_unsettled: false,
             clock_sound: true,
             clock_error_ms: 0,
+            jumped_at: None,
             full_disks: BTreeSet::new(),
             attempts: 0,
             next_token: 0,
@@ -495,7 +499,7 @@ impl Site {
     pub fn envelope(&self, message: Message) -> Envelope {
         Envelope {
             epoch: self.routing.ring_epoch(),
-            hlc: self.clock.last(),
+            hlc: self.clock.reported(),
             wall: self.now.wall,
             session: self.peers.session(),
             message,

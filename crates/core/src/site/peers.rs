@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use crate::base::id::NodeId;
 use crate::base::limits::{CLOCK_SKEW_MS_MAX, SESSION_ROTATION_MS};
 use crate::base::random::Random;
-use crate::base::time::{Now, Time};
+use crate::base::time::{Hlc, Now, Time};
 use crate::gossip::liveness::Liveness;
+use crate::site::clock_offset::ClockOffset;
 use crate::site::forwards::ForwardsSeen;
 
 /// How long one window of clock samples lasts, in milliseconds.
@@ -36,10 +37,9 @@ struct Peer {
     heard_at: Time,
     /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
-    /// The highest (its wall − our monotonic), in milliseconds, of this window and the one before: the sample with the
-    /// least delay in it.
-    offset: Option<i64>,
-    offset_before: Option<i64>,
+    offset: ClockOffset,
+    /// The hybrid clock reading in its last message.
+    hlc: Hlc,
 }
 
 impl Peer {
@@ -261,8 +261,8 @@ impl Peers {
         self.peers.get(&node).map_or(0, |peer| peer.session)
     }
 
-    /// Records what an envelope says about its sender. True if this is the first sample of its clock.
-    pub(crate) fn observe(&mut self, node: NodeId, session: u64, wall_ms: u64, now: Now) -> bool {
+    /// Records what an envelope says about its sender. True if its clock is new here, or has stepped back.
+    pub(crate) fn observe(&mut self, node: NodeId, session: u64, wall_ms: u64, hlc: Hlc, now: Now) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
         };
@@ -270,9 +270,15 @@ impl Peers {
         peer.heard_at = now.time;
         peer.silent = false;
         let offset = wall_ms.min(WALL_MS_MAX) as i64 - (now.time.0 / 1_000) as i64;
-        let is_first = peer.offset.is_none() && peer.offset_before.is_none();
-        peer.offset = Some(peer.offset.map_or(offset, |known| known.max(offset)));
-        is_first
+        peer.hlc = hlc;
+        peer.offset.observe(offset, now.time)
+    }
+
+    /// The highest hybrid clock reading that a majority of all members has reached, if this node is at `own`.
+    #[must_use]
+    pub(crate) fn majority_hlc(&self, own: Hlc) -> Hlc {
+        let mut readings: Vec<Hlc> = self.peers.values().map(|peer| peer.hlc).chain([own]).collect();
+        *readings.select_nth_unstable(self.peers.len() / 2).1
     }
 
     /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. Of two in
@@ -305,13 +311,16 @@ impl Peers {
     /// heard agrees. A single peer decides nothing: it may be the one that is wrong, and never return.
     fn needs_old_clocks(&self, now: Now) -> bool {
         let agrees = |offset| is_near(ahead_of(offset, now));
-        let has_ally = self.peers.values().any(|peer| peer.offset.is_some_and(agrees));
+        let has_ally = self
+            .peers
+            .values()
+            .any(|peer| peer.offset.current().is_some_and(agrees));
         !has_ally && self.offsets().count() > 1 && !self.offsets().all(agrees)
     }
 
     fn offsets(&self) -> impl Iterator<Item = i64> {
         let peers = self.peers.values();
-        peers.filter_map(|peer| peer.offset.max(peer.offset_before))
+        peers.filter_map(|peer| peer.offset.estimate())
     }
 
     /// True if this node's clock is near enough to its peers' for stamping and expiring.
@@ -333,8 +342,8 @@ impl Peers {
         if now.time >= self.window_ends_at {
             let needs_old = self.needs_old_clocks(now);
             for peer in self.peers.values_mut() {
-                if peer.offset.is_some() || !needs_old {
-                    peer.offset_before = peer.offset.take();
+                if peer.offset.current().is_some() || !needs_old {
+                    peer.offset.begin_window();
                 }
             }
             self.window_ends_at = now.time.plus_ms(CLOCK_WINDOW_MS);
@@ -418,21 +427,30 @@ mod tests {
     #[test]
     fn the_odd_clock_of_three_is_the_one_that_is_unsound() {
         let mut mine_is_off = peers();
-        mine_is_off.observe(NodeId(1), 5, 1_030_000, now(0));
-        mine_is_off.observe(NodeId(2), 5, 1_030_100, now(0));
+        mine_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
+        mine_is_off.observe(NodeId(2), 5, 1_030_100, Hlc::ZERO, now(0));
         assert!(!mine_is_off.is_clock_sound(now(1)));
         let mut theirs_is_off = peers();
-        theirs_is_off.observe(NodeId(1), 5, 1_030_000, now(0));
-        theirs_is_off.observe(NodeId(2), 5, 1_000_000, now(0));
+        theirs_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
+        theirs_is_off.observe(NodeId(2), 5, 1_000_000, Hlc::ZERO, now(0));
         assert!(theirs_is_off.is_clock_sound(now(1)));
+    }
+
+    #[test]
+    fn a_hybrid_clock_reading_counts_once_a_majority_has_reached_it() {
+        let mut peers = peers();
+        peers.observe(NodeId(1), 5, 1_000_000, Hlc(90), now(0));
+        assert_eq!([Hlc(1), Hlc(70)].map(|own| peers.majority_hlc(own)), [Hlc(1), Hlc(70)]);
+        peers.observe(NodeId(2), 5, 1_000_000, Hlc(80), now(0));
+        assert_eq!(peers.majority_hlc(Hlc(1)), Hlc(80));
     }
 
     #[test]
     fn a_delayed_message_does_not_make_the_clock_look_off() {
         let mut peers = peers();
         for node in [NodeId(1), NodeId(2)] {
-            peers.observe(node, 5, 1_000_000, now(0));
-            peers.observe(node, 5, 1_000_001, now(60_000));
+            peers.observe(node, 5, 1_000_000, Hlc::ZERO, now(0));
+            peers.observe(node, 5, 1_000_001, Hlc::ZERO, now(60_000));
         }
         assert!(peers.is_clock_sound(now(60_000)));
     }

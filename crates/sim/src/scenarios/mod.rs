@@ -1,8 +1,10 @@
 //! Scenarios: orders of events that random runs seldom or never make, staged step by step in the simulated world. The
 //! seed draws only the delays. Each scenario asserts what was promised, and fails with its planted bug.
 
+mod clock_steps;
 mod copies;
 mod fences;
+mod full_disks;
 mod members;
 mod redis_port;
 mod set;
@@ -79,6 +81,23 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     ),
     (Mutant::DeadPrimaryNamed, redis_port::the_primary_dies),
     (Mutant::StaleForEver, stale_reads::a_follower_is_cut_off),
+    (
+        Mutant::OneFullDiskDropsFeed,
+        full_disks::disks_fill_in_turn_and_then_together,
+    ),
+    (Mutant::StepBackUnnoticed, clock_steps::all_clocks_step),
+    (
+        Mutant::MajorityClockIgnored,
+        clock_steps::a_node_crashes_after_a_step_back,
+    ),
+    (
+        Mutant::ClockAheadStandsStill,
+        clock_steps::the_network_parts_after_a_step_back,
+    ),
+    (
+        Mutant::StoppedClockForgotten,
+        clock_steps::all_nodes_restart_with_earlier_clocks,
+    ),
 ];
 
 /// The scenario that fails with this bug, if there is one.

@@ -1,0 +1,132 @@
+//! All wall clocks step, as when a time service corrects them. Random runs keep a majority of the clocks right.
+//!
+//! Writes must go on within seconds, and a later write must get a greater timestamp than an earlier one. The scenarios
+//! write a new key each time: there no stored record lifts the timestamp, as none does when a `DEL` of a hash must hide
+//! fields that it has not read.
+
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Hlc;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::ClientContext;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+
+use crate::scenarios::set::{BUCKET, Set};
+
+const HOUR_MS: i64 = 3_600_000;
+/// Every node takes writes this many milliseconds after the last clock has stepped.
+const SETTLED_MS: u64 = 4_000;
+
+/// A cluster, and the timestamp of its last write.
+struct Writes {
+    set: Set,
+    nodes: usize,
+    count: u32,
+    last: Hlc,
+}
+
+/// Back and forth, by little and by much, at once and a few seconds apart, in clusters of one to five nodes.
+pub(crate) fn all_clocks_step(seed: u64) {
+    for nodes in [3, 1, 2, 5] {
+        for apart_ms in [0, 3_000] {
+            let mut writes = Writes::begin(seed, nodes);
+            for by_ms in [-30_000, -HOUR_MS, 2 * HOUR_MS, -24 * HOUR_MS] {
+                writes.step(by_ms, apart_ms);
+                writes.set.pass_ms(SETTLED_MS);
+                writes.write_everywhere();
+            }
+        }
+    }
+}
+
+/// The node has forgotten its hybrid clock, and learns it from the others.
+pub(crate) fn a_node_crashes_after_a_step_back(seed: u64) {
+    let mut writes = Writes::begin(seed, 3);
+    writes.step(-HOUR_MS, 0);
+    for host in 0..3 {
+        writes.set.kill(host);
+        writes.set.start(host);
+        writes.write_everywhere();
+    }
+}
+
+/// A busy node must not outrun one that writes later on the other side of a cut.
+pub(crate) fn the_network_parts_after_a_step_back(seed: u64) {
+    for by_ms in [-50_000, -HOUR_MS] {
+        let mut writes = Writes::begin(seed, 3);
+        writes.step(by_ms, 0);
+        writes.set.pass_ms(SETTLED_MS);
+        for (one, other) in [(0, 1), (1, 0), (0, 2), (2, 0)] {
+            writes.set.world.network.cut(one, other);
+        }
+        (0..10).for_each(|_| writes.write(0, QuorumSize::Count(1)));
+        writes.write(1, QuorumSize::Count(1));
+    }
+}
+
+/// The clocks are set back while the nodes are stopped.
+pub(crate) fn all_nodes_restart_with_earlier_clocks(seed: u64) {
+    for nodes in [3, 1] {
+        let mut writes = Writes::begin(seed, nodes);
+        writes.set.pass_ms(1_000);
+        (0..nodes).for_each(|host| writes.set.world.stop(host));
+        writes.step(-24 * HOUR_MS, 0);
+        writes.set.pass_ms(10_000);
+        writes.write_everywhere();
+    }
+}
+
+impl Writes {
+    fn begin(seed: u64, nodes: usize) -> Self {
+        let bucket = Bucket {
+            n: nodes.min(3) as u8,
+            ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
+        };
+        let mut writes = Self {
+            set: Set::with_bucket(seed, nodes, bucket),
+            nodes,
+            count: 0,
+            last: Hlc::ZERO,
+        };
+        writes.write_everywhere();
+        writes
+    }
+
+    fn step(&mut self, by_ms: i64, apart_ms: u64) {
+        for host in 0..self.nodes {
+            self.set.pass_ms(apart_ms);
+            self.set.world.hosts[host].clock.offset_ms += by_ms;
+        }
+    }
+
+    fn write_everywhere(&mut self) {
+        for host in (0..self.nodes).rev().chain(0..self.nodes) {
+            let node = self.set.world.hosts[host].node.as_ref().expect("it runs");
+            assert_eq!(node.readiness(), Ok(()), "host {host} of {}", self.nodes);
+            self.write(host, QuorumSize::Quorum);
+        }
+    }
+
+    fn write(&mut self, host: usize, w: QuorumSize) {
+        let Command::Put(mut put) = self.set.to_write(Some("v"), w) else {
+            unreachable!("it makes a put")
+        };
+        self.count += 1;
+        put.target.key = self.count.to_string().into();
+        let outcome = self.set.ask(host, Command::Put(put), &[]);
+        let Some(Outcome::Written(written)) = outcome else {
+            panic!("write {} at host {host} of {} gave {outcome:?}", self.count, self.nodes)
+        };
+        let ClientContext::Clock(stamped) = written.context else {
+            unreachable!("the last writer wins")
+        };
+        assert!(
+            stamped > self.last,
+            "write {} at host {host} of {} is stamped before the last one",
+            self.count,
+            self.nodes
+        );
+        self.last = stamped;
+    }
+}
