@@ -14,6 +14,7 @@ use http::{HeaderMap, HeaderValue, Method, Request};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
@@ -75,6 +76,8 @@ pub struct Connection {
     authorization: Option<HeaderValue>,
     /// The body of the last answer if that is a stream of events, and what has come of its next lines.
     events: Option<(Incoming, BytesMut)>,
+    /// The connection itself, if the last answer has switched protocols.
+    upgrade: Option<OnUpgrade>,
 }
 
 impl Connection {
@@ -115,17 +118,23 @@ impl Connection {
         let authorization = key.map(bearer).transpose()?;
         let parts = handshake(TokioIo::new(stream)).await;
         let (sender, connection) = parts.map_err(|error| ConnectError::Socket(io::Error::other(error)))?;
-        tokio::spawn(connection);
+        tokio::spawn(connection.with_upgrades());
         Ok(Self {
             sender,
             host: host.to_owned(),
             authorization,
             events: None,
+            upgrade: None,
         })
     }
 
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed() || self.events.is_some()
+    }
+
+    /// The connection for another protocol; `None` unless the last answer had the status 101.
+    pub async fn upgraded(self) -> Option<TokioIo<Upgraded>> {
+        self.upgrade?.await.ok().map(TokioIo::new)
     }
 
     /// The next line of a stream of events; `None` at its end. Waits for each part of it for up to `silence_max`.
@@ -162,7 +171,8 @@ impl Connection {
             request = request.header(AUTHORIZATION, authorization);
         }
         let request = request.body(Full::new(body))?;
-        let (parts, mut incoming) = self.sender.send_request(request).await?.into_parts();
+        let (mut parts, mut incoming) = self.sender.send_request(request).await?.into_parts();
+        self.upgrade = parts.extensions.remove();
         let is_stream = parts
             .headers
             .get(CONTENT_TYPE)
