@@ -14,9 +14,10 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use torc_core::cluster::scaling::{Order, ordinal};
 
-use super::kubernetes::{MERGE_PATCH, StatefulSet};
+use super::kubernetes::StatefulSet;
 use crate::config::Executor;
 use crate::http_client::{Connection, Credentials, Endpoint};
+use crate::kubernetes::MERGE_PATCH;
 
 /// An executor asks for machines, and need not wait for them.
 pub const TIME_MAX: Duration = Duration::from_secs(60);

@@ -1,50 +1,28 @@
-//! The calls to the API server of Kubernetes, by TLS and with the pod's service account.
+//! The autoscaler's calls to Kubernetes: it scales a StatefulSet, and deletes volume claims.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use anyhow::{Context, bail, ensure};
+use anyhow::Context;
 use http::Method;
 use serde_json::{Value, json};
-use tokio::time::timeout;
-use torc_core::access::Secret;
 use torc_core::cluster::scaling::ordinal;
 
-use crate::config::join_host;
-use crate::http_client::{Connection, Credentials, Endpoint};
-use crate::secrets;
-use crate::tls::pem;
+use crate::kubernetes::Api;
 
-pub const MERGE_PATCH: &str = "application/merge-patch+json";
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// The name of the StatefulSet's volume claim template.
 const CLAIMS: &str = "data";
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
-/// More than etcd keeps of one object.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 /// A StatefulSet in the pod's own namespace.
 pub struct StatefulSet {
     name: String,
-    server: Endpoint,
-    /// The folder with `token`, `ca.crt` and `namespace`.
-    account: PathBuf,
+    api: Api,
 }
 
 impl StatefulSet {
     /// # Errors
     /// This process does not run in a pod.
     pub fn of_this_pod(name: &str) -> anyhow::Result<Self> {
-        let variable = |name| std::env::var(name).ok();
-        let port = variable("KUBERNETES_SERVICE_PORT").and_then(|port| port.parse().ok());
-        let (host, port) = variable("KUBERNETES_SERVICE_HOST").zip(port).context(
-            "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT name no API server; `statefulset/NAME` works only in \
-             a pod",
-        )?;
         Ok(Self {
             name: name.to_owned(),
-            server: Endpoint::Tls(join_host(&host, port)),
-            account: ACCOUNT.into(),
+            api: Api::of_this_pod()?,
         })
     }
 
@@ -69,11 +47,12 @@ impl StatefulSet {
         let number = ordinal(pod).filter(|number| pod == format!("{}-{number}", self.name));
         let Some(number) = number else { return Ok(true) };
         let claim = format!("persistentvolumeclaims/{CLAIMS}-{pod}");
-        let Some(found) = self.call(Method::GET, "api/v1", &claim, None).await? else {
+        let Some(found) = self.api.call(Method::GET, "api/v1", &claim, None).await? else {
             return Ok(true);
         };
         if number < self.replicas().await?.0
             || self
+                .api
                 .call(Method::GET, "api/v1", &format!("pods/{pod}"), None)
                 .await?
                 .is_some()
@@ -81,7 +60,7 @@ impl StatefulSet {
             return Ok(false);
         }
         let options = json!({"preconditions": {"uid": found["metadata"]["uid"]}});
-        self.call(Method::DELETE, "api/v1", &claim, Some(&options)).await?;
+        self.api.call(Method::DELETE, "api/v1", &claim, Some(&options)).await?;
         Ok(true)
     }
 
@@ -100,80 +79,17 @@ impl StatefulSet {
     async fn call_scale(&self, method: Method, body: Option<&Value>) -> anyhow::Result<Value> {
         let name = &self.name;
         let scale = self
+            .api
             .call(method, "apis/apps/v1", &format!("statefulsets/{name}/scale"), body)
             .await?;
         scale.with_context(|| format!("this namespace has no StatefulSet '{name}'; correct `scaling.kubernetes`"))
     }
-
-    /// One request about an object of the namespace. `None`: there is no such object.
-    async fn call(
-        &self,
-        method: Method,
-        api: &str,
-        object: &str,
-        body: Option<&Value>,
-    ) -> anyhow::Result<Option<Value>> {
-        let (server, (credentials, namespace)) = (&self.server, read_account(&self.account)?);
-        let connection = Connection::open(server, &credentials).await;
-        let mut connection = connection.with_context(|| format!("cannot connect to the API server at {server}"))?;
-        let target = format!("/{api}/namespaces/{namespace}/{object}");
-        let content_type = if method == Method::PATCH {
-            MERGE_PATCH
-        } else {
-            "application/json"
-        };
-        let headers = [("accept", "application/json"), ("content-type", content_type)];
-        let body = body.map(Value::to_string).unwrap_or_default().into();
-        let answer = timeout(
-            ANSWER_TIME_MAX,
-            connection.send(method, &target, &headers, body, ANSWER_BYTES_MAX),
-        )
-        .await;
-        let answer = answer
-            .ok()
-            .with_context(|| format!("the API server gave no answer in {ANSWER_TIME_MAX:?}"))??;
-        let document: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        match answer.status {
-            200..300 => {
-                ensure!(
-                    document.is_object(),
-                    "the API server's answer about {object} is no JSON object"
-                );
-                Ok(Some(document))
-            }
-            404 => Ok(None),
-            status => {
-                let message = document["message"].as_str().unwrap_or("no reason is given");
-                let advice = if status == 403 {
-                    "; add that to the Role of the pod's service account"
-                } else {
-                    ""
-                };
-                bail!("the API server answered {status} about {object}: {message}{advice}")
-            }
-        }
-    }
-}
-
-/// The credentials and the namespace. They are read for each call, since the kubelet renews the token.
-fn read_account(dir: &Path) -> anyhow::Result<(Credentials, String)> {
-    let read = |name: &str| {
-        let text = secrets::read_text(&dir.join(name)).with_context(|| {
-            format!(
-                "cannot read {}; the pod needs `automountServiceAccountToken: true`",
-                dir.join(name).display()
-            )
-        });
-        text.map(|text| Secret::new(text.expose().trim_ascii()))
-    };
-    let roots = pem::roots(read("ca.crt")?.expose()).context("the service account's ca.crt")?;
-    let namespace = String::from_utf8_lossy(read("namespace")?.expose()).into_owned();
-    Ok((Credentials::new(Some(roots), Some(read("token")?)), namespace))
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::path::Path;
     use std::sync::{Arc, Mutex};
 
     use http::Request;
@@ -186,7 +102,8 @@ mod tests {
     use tokio_rustls::TlsAcceptor;
 
     use super::*;
-    use crate::tls::clients;
+    use crate::http_client::Endpoint;
+    use crate::tls::{clients, pem};
 
     const SCALE: &str = "/apis/apps/v1/namespaces/shop/statefulsets/t/scale";
     const POD: &str = "/api/v1/namespaces/shop/pods/t-3";
@@ -194,7 +111,7 @@ mod tests {
 
     /// What a stand-in for the API server has, and the changes that it was asked for.
     #[derive(Default)]
-    struct Api {
+    struct StandIn {
         objects: BTreeMap<&'static str, Value>,
         changes: Vec<(String, Value)>,
     }
@@ -203,7 +120,7 @@ mod tests {
         json!({"metadata": {"resourceVersion": "7"}, "spec": {"replicas": replicas}})
     }
 
-    async fn serve(account: &Path) -> (StatefulSet, Arc<Mutex<Api>>) {
+    async fn serve(account: &Path) -> (StatefulSet, Arc<Mutex<StandIn>>) {
         let now = rustls::pki_types::UnixTime::now().as_secs();
         let authority = clients::new_authority(now).expect("made");
         let certificate = clients::issue(&authority, "api", &["127.0.0.1".into()], now).expect("issued");
@@ -217,7 +134,7 @@ mod tests {
         }
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let server = Endpoint::Tls(listener.local_addr().expect("bound").to_string());
-        let api = Arc::new(Mutex::new(Api::default()));
+        let api = Arc::new(Mutex::new(StandIn::default()));
         let shared = Arc::clone(&api);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -229,11 +146,14 @@ mod tests {
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
         });
-        let (name, account) = ("t".to_owned(), account.to_owned());
-        (StatefulSet { name, server, account }, api)
+        let set = StatefulSet {
+            name: "t".to_owned(),
+            api: Api::new(server, account.to_owned()),
+        };
+        (set, api)
     }
 
-    async fn answer(request: Request<Incoming>, api: Arc<Mutex<Api>>) -> http::Result<http::Response<String>> {
+    async fn answer(request: Request<Incoming>, api: Arc<Mutex<StandIn>>) -> http::Result<http::Response<String>> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.expect("a body").to_bytes();
         let mut api = api.lock().expect("sound");
