@@ -7,6 +7,7 @@ mod config;
 mod console;
 mod dev;
 mod http_client;
+mod kubernetes;
 mod logging;
 mod owners;
 mod secrets;
@@ -53,6 +54,8 @@ enum Task {
         /// The shell
         shell: clap_complete::Shell,
     },
+    #[command(hide = true)]
+    Rollout(kubernetes::rollout::RolloutArgs),
     /// Write the man pages into a directory
     #[command(hide = true)]
     Manpages {
@@ -128,6 +131,7 @@ fn main() -> ExitCode {
         Task::Version => Ok(print_version(common.json)),
         Task::Completions { shell } => Ok(cli::manuals::completions(shell, command())),
         Task::Manpages { dir } => cli::manuals::manpages(&dir, command()),
+        Task::Rollout(args) => kubernetes::rollout::run(&args),
     };
     logging::flush();
     result.unwrap_or_else(|error| {
