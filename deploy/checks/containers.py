@@ -1,5 +1,6 @@
 """Runs the image without an engine: unpacked and read-only, as its user, in namespaces of its own."""
 
+import copy
 import itertools
 import json
 import os
@@ -26,6 +27,14 @@ class Image:
         for layer in layers:
             run("tar", "--numeric-owner", "-xf", layer, "-C", self.files)
 
+    def with_program(self, program: Path) -> "Image":
+        """The same image with another `torc`."""
+        other = copy.copy(self)
+        other.files = HERE / "other-image"
+        run("cp", "--archive", "--link", self.files, other.files)
+        run("install", program, other.files / "usr/bin/torc")
+        return other
+
     def volume(self, name: str, first_mounted_at: str) -> Path:
         """A named volume. As with Docker, a new one is like the image's folder, or else root's."""
         folder, model = HERE / "volumes" / name, self.files / first_mounted_at.lstrip("/")
@@ -48,7 +57,7 @@ class Container:
     def __init__(
         self, image: Image, network: Network, name: str, variables: dict[str, str], mounts: list[Mount]
     ) -> None:
-        self.image, self.name = image, name
+        self.image, self.name, self.user = image, name, image.config["User"]
         self.variables = dict(variable.split("=", 1) for variable in image.config["Env"]) | variables
         self.root = HERE / f"{name}.{next(self.numbers)}"
         run("cp", "--archive", "--link", image.files, self.root)
@@ -69,7 +78,7 @@ class Container:
         self.address = network.attach(self.holder.pid)
 
     def command(self, *words: str) -> list[Word]:
-        user, group = self.image.config["User"].split(":")
+        user, group = self.user.split(":")
         enter = [shutil.which("nsenter"), f"--target={self.holder.pid}", "--net", "--uts"]
         isolate = [shutil.which("unshare"), "--pid", "--fork", "--mount-proc", f"--root={self.root}"]
         return [*enter, *isolate, f"--setuid={user}", f"--setgid={group}", *words]

@@ -13,7 +13,10 @@ from harness import HERE, Failure, eventually, run, start
 from network import GATEWAY
 
 PORT = 6443
-CONTROLLERS = "statefulset,disruption,endpointslice,serviceaccount,root-ca-cert-publisher,pvc-protection"
+CONTROLLERS = [
+    *["statefulset", "deployment", "replicaset", "disruption", "endpointslice", "garbagecollector"],
+    *["serviceaccount", "root-ca-cert-publisher", "pvc-protection", "clusterrole-aggregation"],
+]
 
 
 class Refused(Failure):
@@ -59,7 +62,7 @@ class ControlPlane:
         }
         (HERE / "kubeconfig").touch(0o600)
         (HERE / "kubeconfig").write_text(json.dumps(config))
-        manage = [f"--controllers={CONTROLLERS},garbagecollector", f"--root-ca-file={self.authority}"]
+        manage = [f"--controllers={','.join(CONTROLLERS)}", f"--root-ca-file={self.authority}"]
         alone = ["--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0"]
         start("kube-controller-manager", "kube-controller-manager", *manage, *alone)
 

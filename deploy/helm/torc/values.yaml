@@ -34,10 +34,37 @@ secrets:
   tls: ""
   # With `ca.crt`, `tls.crt` and `tls.key`: your own certificates between nodes. Also set `config.tls.peer_name`.
   peerTls: ""
+  # With the key `key`, which `torc backup key` makes: encrypts backups. Also set `config.backup.to`.
+  backupKey: ""
+  # With `credentials`, which has the lines `aws_access_key_id = …` and `aws_secret_access_key = …`: for S3.
+  backupCredentials: ""
+  # With `ca.crt`: the private CA of your S3 server.
+  backupCa: ""
 
 # Any other setting of torc.toml. A change restarts the nodes one by one.
 config:
   redis: consistent
+
+# The pod that replaces outdated nodes as `torc cluster may-stop` allows.
+rollout:
+  # Without it, Kubernetes replaces them, even while another one is down.
+  enabled: true
+  # Empty for `image`. It must be of Torc 0.4.0 or later.
+  image: ""
+  # Empty for a hundredth of a CPU and 64 MiB.
+  resources: {}
+
+# The nodes' account. Annotations give it a cloud's role, for `config.backup.credentials: role`.
+serviceAccount:
+  annotations: {}
+
+# For the nodes' containers, in the shape that Kubernetes takes.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Leave user and group to the platform, as OpenShift demands. Otherwise both are 65532.
+platformUid: false
 
 # For the Prometheus operator.
 serviceMonitor:

@@ -21,12 +21,17 @@
 {{- end }}
 {{- end }}
 
+{{- /* The settings that only the chart may make. */}}
+{{- define "torc.fixed" -}}
+name advertise host base_port dir admin_socket join members insecure
+{{- end }}
+
 {{- /* torc.toml, the same for all nodes. */}}
 {{- define "torc.config" -}}
 {{- $name := .Release.Name }}
 {{- $secrets := .Values.secrets }}
 {{- $config := deepCopy .Values.config }}
-{{- range list "name" "advertise" "host" "base_port" "dir" "admin_socket" "join" "members" "insecure" }}
+{{- range include "torc.fixed" . | splitList " " }}
   {{- if hasKey $config . }}
     {{- fail (printf "config.%s can't be set: the chart names, addresses and secures the nodes" .) }}
   {{- end }}
@@ -61,6 +66,15 @@
   {{- $_ = set $config.tls "peer_ca_file" "/etc/torc/peer-tls/ca.crt" }}
   {{- $_ = set $config.tls "peer_cert_file" "/etc/torc/peer-tls/tls.crt" }}
   {{- $_ = set $config.tls "peer_key_file" "/etc/torc/peer-tls/tls.key" }}
+{{- end }}
+
+{{- $files := dict "backupKey" (list "key_file" "key") "backupCa" (list "ca_file" "ca.crt") }}
+{{- $_ = set $files "backupCredentials" (list "credentials_file" "credentials") }}
+{{- range $value, $file := $files }}
+  {{- if get $secrets $value }}
+    {{- $_ = required (printf "secrets.%s needs config.backup.to, the backups' target" $value) ($config.backup).to }}
+    {{- $_ = set $config.backup (first $file) (printf "/etc/torc/%s/%s" (kebabcase $value) (last $file)) }}
+  {{- end }}
 {{- end }}
 
 {{- with .Values.autoscaling }}

@@ -16,3 +16,16 @@ namespace: {{ .Release.Namespace | quote }}
 labels:
   {{- include "torc.labels" . | nindent 2 }}
 {{- end }}
+
+{{- /* Neither the Services nor the disruption budget may select the rollout's pod. */}}
+{{- define "torc.rollout.selector" -}}
+app.kubernetes.io/name: torc-rollout
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "torc.rollout.metadata" -}}
+name: {{ .Release.Name }}-rollout
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "torc.labels" . | nindent 2 }}
+{{- end }}

@@ -10,6 +10,9 @@ spec:
     - {name: http, port: 7002, targetPort: http}
     - {name: redis, port: 7003, targetPort: redis}
     - {name: dynamodb, port: 7004, targetPort: dynamodb}
+    {{- if (.Values.config.memcached).bucket }}
+    - {name: memcached, port: 7005, targetPort: memcached}
+    {{- end }}
 ---
 # Gives each node its DNS name. No node is ready before it has found the others by theirs.
 apiVersion: v1
@@ -30,3 +33,6 @@ spec:
     - {name: http, port: 7002, targetPort: http}
     - {name: redis, port: 7003, targetPort: redis}
     - {name: dynamodb, port: 7004, targetPort: dynamodb}
+    {{- if (.Values.config.memcached).bucket }}
+    - {name: memcached, port: 7005, targetPort: memcached}
+    {{- end }}
