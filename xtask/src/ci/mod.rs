@@ -6,8 +6,9 @@
 
 mod clients;
 mod migrate;
-mod previous;
+pub mod previous;
 mod programs;
+mod recipe;
 mod scripts;
 mod steps;
 mod test_count;

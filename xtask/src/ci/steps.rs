@@ -255,7 +255,8 @@ fn docs(root: &Path) -> anyhow::Result<String> {
 /// The crates can be packed. Building them from their packages would take as long as everything else.
 fn package(root: &Path) -> anyhow::Result<String> {
     let words = "package --workspace --exclude torc-sim --exclude xtask --locked --allow-dirty --no-verify";
-    cargo_aside(root, "package", cargo(root).args(words.split(' '))).map(|()| String::new())
+    cargo_aside(root, "package", cargo(root).args(words.split(' ')))?;
+    super::recipe::follow(root)
 }
 
 /// Licences and sources of the dependencies. cargo-deny takes minutes to build, so it is never installed here.
