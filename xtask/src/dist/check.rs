@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use clap::builder::PossibleValuesParser;
 
-use super::tools::Tool::{self, Conda, Debian};
+use super::tools::Tool::{self, Conda, Debian, Exact};
 use super::{BUILD_TIME_MAX, Options, read, stage, tools};
 use crate::children;
+use crate::ci::previous;
 
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
@@ -22,9 +23,15 @@ const FOR_ALL: &[Tool] = &[Debian("python3", "python3"), Debian("ip", "iproute2"
 const CURL: Tool = Debian("curl", "curl");
 const REDIS_CLI: Tool = Debian("redis-cli", "redis-tools");
 const SKOPEO: Tool = Debian("skopeo", "skopeo");
+const OPENSSL: Tool = Debian("openssl", "openssl");
 const SHELLCHECK: Tool = Conda("shellcheck", "shellcheck");
+const HELM: Tool = Conda("helm", "kubernetes-helm=4.2");
+const KUBECTL: Tool = Conda("kubectl", "kubernetes-client=1.34");
+const ETCD: Tool = Conda("etcd", "etcd");
+const KUBERNETES_1_33: Tool = Exact("kube-apiserver", "kubernetes-server=1.33");
+const KUBERNETES_1_34: Tool = Exact("kube-apiserver", "kubernetes-server=1.34");
 
-/// The name of each check and of its program, and its tools.
+/// The name of each check, and its tools. A name is that of the check's program; what follows a hyphen is its argument.
 const CHECKS: &[(&str, &[Tool])] = &[
     ("tarball", &[CURL, REDIS_CLI, Debian("objdump", "binutils")]),
     ("source", &[CURL, REDIS_CLI]),
@@ -40,17 +47,11 @@ const CHECKS: &[(&str, &[Tool])] = &[
     ),
     (
         "chart",
-        &[
-            SKOPEO,
-            REDIS_CLI,
-            Debian("openssl", "openssl"),
-            Conda("helm", "kubernetes-helm=4.2"),
-            Conda("kubectl", "kubernetes-client=1.34"),
-            Conda("kube-apiserver", "kubernetes-server=1.34"),
-            Conda("kube-controller-manager", "kubernetes-server=1.34"),
-            Conda("etcd", "etcd"),
-        ],
+        &[SKOPEO, REDIS_CLI, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_34],
     ),
+    // The controllers of these two versions differ in how they replace pods.
+    ("upgrade-1.33", &[SKOPEO, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_33]),
+    ("upgrade-1.34", &[SKOPEO, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_34]),
     ("workflow", &[Conda("actionlint", "actionlint=1.7"), SHELLCHECK]),
 ];
 
@@ -98,17 +99,33 @@ fn prepare(root: &Path, tools: &[Tool]) -> anyhow::Result<OsString> {
 fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow::Result<()> {
     let folder = root.join("target/checks").join(name);
     stage::empty(&folder)?;
-    if name == "source" {
+    let (program, argument) = name
+        .split_once('-')
+        .map_or((name, None), |(left, right)| (left, Some(right)));
+    if program == "upgrade" {
+        stage_previous(root, &folder.join("previous"))?;
+    }
+    if program == "source" {
         // Out here, because cargo may need the network.
         let words = ["install", "--locked", "--path", "crates/server", "--root"];
         children::run(children::cargo(root).args(words).arg(&folder), BUILD_TIME_MAX)?;
     }
     let mut check = Command::new("unshare");
     check.args(NAMESPACES).args(["python3", "-B", "-u"]);
-    check.arg(root.join(format!("deploy/checks/{name}.py"))).arg(artifacts);
+    check.arg(root.join(format!("deploy/checks/{program}.py")));
+    check.arg(artifacts).args(argument);
     // The caller's settings, such as TORC_ADDR, KUBECONFIG or a proxy, must not reach it.
     check.env_clear().env("PATH", path).env("HOME", &folder);
     children::run(check.current_dir(&folder), CHECK_TIME_MAX)
         .with_context(|| format!("its files and logs are in {}", folder.display()))?;
     Ok(std::fs::remove_dir_all(&folder)?)
+}
+
+/// Puts the program and the chart of the previous release into a folder.
+fn stage_previous(root: &Path, folder: &Path) -> anyhow::Result<()> {
+    stage::copy(&previous::build(root)?, &folder.join("torc"))?;
+    let archive = folder.join("chart.tar");
+    let words = ["archive", previous::COMMIT, "deploy/helm", "--output"];
+    read(Command::new("git").current_dir(root).args(words).arg(&archive))?;
+    read(Command::new("tar").current_dir(folder).arg("-xf").arg(&archive)).map(drop)
 }
