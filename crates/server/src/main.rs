@@ -123,7 +123,7 @@ fn main() -> ExitCode {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
         Task::Setup(args) => setup::run(&args, &matches, common.json),
-        Task::Doctor(args) => cli::doctor::run(&args, &common),
+        Task::Doctor(args) => Ok(cli::doctor::run(&args, &common)),
         #[cfg(target_os = "linux")]
         Task::Bench(args) => cli::bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),

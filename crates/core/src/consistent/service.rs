@@ -249,10 +249,7 @@ impl Service {
             Step::Done(done) => {
                 site.stats.expired_keys += u64::from(done.deleted.expired);
                 site.stats.evicted_keys += u64::from(done.deleted.evicted);
-                if done.deleted.dropped_changes > 0 {
-                    site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
-                    site.stats.dropped_changes_at = Some(site.now.time);
-                }
+                site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
                 let task = self.running.take().and_then(|running| running.task);
                 self.end(task, done, share, site.now.time);
                 return true;

@@ -1,7 +1,5 @@
 //! A node's counters, for metrics.
 
-use crate::base::time::Time;
-
 /// Plain counters, read by the shell when it is scraped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
@@ -19,8 +17,6 @@ pub struct Stats {
     pub evicted_keys: u64,
     /// Records of change feeds and streams that this node has deleted early as a leader, because the disks were full.
     pub dropped_changes: u64,
-    /// When it last did so.
-    pub dropped_changes_at: Option<Time>,
     /// Reads given up because their long answers did not fit the memory budget.
     pub over_budget: u64,
     /// Writes of other replicas and repairs that were refused, because too much waited for the store.

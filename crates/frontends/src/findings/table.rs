@@ -143,6 +143,11 @@ table! {
         "predict_linear(torc_store_free_bytes[6h], 24 * 3600) < torc_store_free_bytes_min":
         "the node's disk will soon be too full for writes",
         "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair go on.";
+    HISTORY_DROPPED = "history_dropped", Warning, Node, "guide/watch.md#the-change-feed",
+        alert "TorcHistoryDropped" after "0m":
+        "within the last hour, full disks have cost records of a change feed or a table's stream",
+        "Free space, then run `torc backup now`: a restore can't reach a moment in the gap. Watchers and readers of \
+         streams must read anew.";
     DISK_SLOW = "disk_slow", Warning, Node, "operations/overload.md#slow-disks",
         alert "TorcDiskSlow" after "5m":
         "the node's syncs are slow",
@@ -203,6 +208,10 @@ table! {
         "the node can't use its target, key or credentials for backups",
         "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting \
          changes.";
+    BACKUP_UNDELETED = "backup_undeleted", Warning, Cluster, "operations/backup.md#keeping-backups",
+        alert "TorcBackupUndeleted" after "1h":
+        "old backups, or the files of a failed one, can't be deleted, so the target fills up",
+        "Let the nodes delete at the target. The next backup tries again.";
 
     // Security
     CERTIFICATE_INVALID = "certificate_invalid", Critical, Node, "operations/security.md#tls-for-clients",
@@ -264,7 +273,7 @@ table! {
         "Correct it before the next restart.";
     DIRECTORY_UNUSABLE = "directory_unusable", Critical, Doctor, "operations/recovery.md#a-node-that-cant-start":
         "the node's account can't use the data directory, or files in it",
-        "Give the directory and all in it to the node's account.";
+        "Do what the cause says before the next start. The directory and all in it must belong to the node's account.";
     SECRET_EXPOSED = "secret_exposed", Warning, Doctor, "operations/security.md#files-that-change":
         "everybody on the machine can read a file of secrets",
         "Take that right away, and change the secret if others have accounts there.";

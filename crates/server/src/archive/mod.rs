@@ -75,6 +75,19 @@ pub async fn undeleted(config: &BackupConfig, cluster: &str) -> Result<Option<St
     open_aside(config).await?.undeleted(cluster).await
 }
 
+/// Runs a request to the target for a thread that has no runtime.
+///
+/// # Errors
+/// The request's own.
+pub fn block_on<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Error::Refused(format!("cannot start a runtime: {error}")))?;
+    let result = runtime.block_on(request);
+    // A folder may hang.
+    runtime.shutdown_background();
+    result
+}
+
 /// Opens the target off this thread, since a mount may hang.
 async fn open_aside(config: &BackupConfig) -> Result<Archive> {
     let (own, time_max) = (config.clone(), 3 * REQUEST_PATIENCE);

@@ -6,6 +6,7 @@ use torc_frontends::findings::table;
 use torc_frontends::http::api::Finding;
 
 use crate::config::{Config, Storage};
+use crate::owners;
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
     let (dir, there) = (config.dir.display(), nearest_existing(&config.dir));
@@ -17,10 +18,9 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         );
         Some(table::DIRECTORY_UNUSABLE.found(cause))
     };
-    let problem = config
-        .migration_problem(None, None)
-        .or_else(|| config.directory_problem());
-    let unopened = problem.map(|it| table::DIRECTORY_UNUSABLE.found(format!("{}: {}", it.what, it.why)));
+    let problem = owners::barred_file(config).or_else(|| config.migration_problem(None, None));
+    let problem = problem.or_else(|| config.directory_problem());
+    let unopened = problem.map(|problem| table::DIRECTORY_UNUSABLE.found(problem.to_string()));
     let kind = unsuitable_kind(there).filter(|_| config.storage == Storage::Disk);
     let unsuitable = kind.map(|kind| table::DISK_UNSUITABLE.found(format!("{dir} is on {kind}")));
     unopened.or_else(unwritable).into_iter().chain(unsuitable).collect()

@@ -6,7 +6,6 @@ mod directory;
 
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use torc_frontends::findings::table;
 use torc_frontends::http::api::Finding;
@@ -14,11 +13,8 @@ use torc_frontends::http::api::Finding;
 pub use directory::low_space;
 
 use crate::archive;
-use crate::config::{ByteSize, Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT, memory};
+use crate::config::{Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT, memory};
 use crate::shell::{Files, PeerTrust, exposures};
-
-/// For all steps of the probe together.
-const PROBE_TIME_MAX: Duration = Duration::from_secs(40);
 
 /// What can be checked whether or not the node runs. It may block for long.
 pub fn machine(config: &Config) -> Vec<Finding> {
@@ -66,24 +62,20 @@ pub fn backup_unusable(why: impl AsRef<str>) -> Finding {
 }
 
 fn check_memory(config: &Config) -> Option<Finding> {
-    let limit = memory::cgroup_limit_bytes().or_else(memory::machine_bytes)?;
-    let (wanted, whole_mib) = (config.memory_max, ByteSize(limit >> 20 << 20));
-    let cause = format!("`memory_max` is {wanted}, and the machine or its cgroup has {whole_mib}");
-    (wanted.0 > limit).then(|| table::MEMORY_TOO_HIGH.found(cause))
+    let above_machine = || {
+        let bytes = memory::machine_bytes().filter(|bytes| config.memory_max.0 > *bytes)?;
+        Some(format!(
+            "`memory_max` is {}, and the machine has {} MiB",
+            config.memory_max,
+            bytes >> 20
+        ))
+    };
+    let cause = memory::limit_warning(config).or_else(above_machine)?;
+    Some(table::MEMORY_TOO_HIGH.found(cause))
 }
 
 /// Why a file can't be written to the target of backups, read back and deleted.
 fn probe_target(config: &Config) -> Option<String> {
     let backup = Some(&config.backup).filter(|backup| !backup.to.is_empty())?;
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return Some(error.to_string()),
-    };
-    let probed = runtime.block_on(async { tokio::time::timeout(PROBE_TIME_MAX, archive::probe(backup)).await });
-    // A folder may hang.
-    runtime.shutdown_background();
-    match probed {
-        Ok(probed) => probed.err().map(|error| error.to_string()),
-        Err(_) => Some(format!("{} gives no answer", backup.to)),
-    }
+    Some(archive::block_on(archive::probe(backup)).err()?.to_string())
 }

@@ -45,12 +45,10 @@ pub struct Diagnosis {
     findings: Findings,
 }
 
-/// # Errors
-/// No connection can be prepared.
-pub fn run(args: &DoctorArgs, common: &Common) -> anyhow::Result<ExitCode> {
+pub fn run(args: &DoctorArgs, common: &Common) -> ExitCode {
     let profile = match common.profile() {
         Ok(profile) => profile,
-        Err(failure) => return Ok(failure.report(common.json)),
+        Err(failure) => return failure.report(common.json),
     };
     // A file that this account may not see is there all the same.
     let installed = Some(Path::new(INSTALLED_CONFIG)).filter(|path| path.try_exists().unwrap_or(true));
@@ -64,31 +62,24 @@ pub fn run(args: &DoctorArgs, common: &Common) -> anyhow::Result<ExitCode> {
         None => common.endpoints(&profile),
     };
     if !endpoints.is_empty() {
-        diagnosis.check_cluster(endpoints, &profile.credentials)?;
+        diagnosis.check_cluster(endpoints, &profile.credentials);
     }
     match common.json {
         true => print_line(&diagnosis.json().to_string()),
         false => diagnosis.print(),
     }
-    Ok(if diagnosis.findings.is_healthy() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    ExitCode::from(u8::from(!diagnosis.findings.is_healthy()))
 }
 
 impl Diagnosis {
     /// For the end of `torc setup`. The cluster is checked only once the node is ready: until then the other machines
     /// are not set up yet.
-    ///
-    /// # Errors
-    /// No connection can be prepared.
-    pub fn after_setup(path: &Path, is_ready: bool) -> anyhow::Result<Self> {
+    pub fn after_setup(path: &Path, is_ready: bool) -> Self {
         let mut diagnosis = Self::default();
         if let Some(own) = diagnosis.check_machine(path, false).filter(|_| is_ready) {
-            diagnosis.check_cluster(vec![own], &Credentials::default())?;
+            diagnosis.check_cluster(vec![own], &Credentials::default());
         }
-        Ok(diagnosis)
+        diagnosis
     }
 
     /// Gives the node's endpoint if it runs. With `should_run`, a node that has run before and is down is a finding.
@@ -152,21 +143,22 @@ impl Diagnosis {
         running
     }
 
-    fn check_cluster(&mut self, endpoints: Vec<Endpoint>, credentials: &Credentials) -> anyhow::Result<()> {
-        let mut session = Session {
-            nodes: Nodes::new(endpoints, credentials, true)?,
-            json: true,
+    fn check_cluster(&mut self, endpoints: Vec<Endpoint>, credentials: &Credentials) {
+        let connect = || {
+            let nodes = Nodes::new(endpoints, credentials, true);
+            let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
+            let mut session = Session { nodes, json: true };
+            Ok::<_, Failure>((session.cluster()?, session))
         };
-        let cluster = match session.cluster() {
-            Ok(cluster) => cluster,
+        let (cluster, session) = match connect() {
+            Ok(both) => both,
             Err(why) => {
                 let kind = if is_denied(&why) {
                     &table::NOT_CHECKED
                 } else {
                     &table::NODE_DOWN
                 };
-                self.findings.extend(None, [kind.found(why.message())]);
-                return Ok(());
+                return self.findings.extend(None, [kind.found(why.message())]);
             }
         };
         let members = Members::of(&session);
@@ -201,7 +193,6 @@ impl Diagnosis {
         let nodes = Vec::from_iter(alive(&cluster).map(|node| node.name.clone()));
         self.checked
             .push(format!("cluster {}, at {}", cluster.cluster, some_of(&nodes)));
-        Ok(())
     }
 
     pub fn json(&self) -> serde_json::Value {

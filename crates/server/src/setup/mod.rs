@@ -18,6 +18,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args};
 use serde_json::json;
 
+use crate::cli::doctor::Diagnosis;
 use crate::cli::print_line;
 use crate::config::{Config, home};
 use crate::serve::ServeArgs;
@@ -116,14 +117,18 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
         false => State::NotStarted,
     };
     let (name, message) = outcome(&state, config, &layout);
+    // The machine is set up whatever the doctor finds, so that changes no exit code.
+    let diagnosis = Diagnosis::after_setup(&layout.config(), matches!(state, State::Ready));
     if as_json {
         let told = json!({
             "node": config.name, "config": layout.config(), "made": made, "state": name, "message": message,
             "token_fingerprint": secrets.fingerprint(), "changed": changed, "backups": backups,
+            "doctor": diagnosis.json(),
         });
         print_line(&told.to_string());
     } else {
         print_line(&message);
+        diagnosis.print();
     }
     Ok(ExitCode::SUCCESS)
 }

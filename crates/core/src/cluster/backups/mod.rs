@@ -222,6 +222,15 @@ impl Job {
         }
     }
 
+    /// The node that cleans up after it, if it has failed. One that has worked on it has its target, which the leader
+    /// may lack.
+    pub fn cleaner(&self, is_away: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        self.tasks
+            .iter()
+            .filter_map(|task| task.worker)
+            .find(|worker| !is_away(*worker))
+    }
+
     fn is_sound(&self) -> bool {
         let is_fresh = |task: &Task| task.worker.is_none() && task.result.is_none();
         let ends_alone = self

@@ -45,6 +45,7 @@ struct Reading {
     disk_errors: u64,
     damaged: u64,
     context_entries_pruned: u64,
+    changes_dropped: u64,
     log_lines_dropped: u64,
     /// Since the last one that succeeded.
     handshakes_refused: u64,
@@ -102,6 +103,7 @@ fn read(shell: &Shell) -> Reading {
         disk_errors: store.read_errors + store.damaged_segments,
         damaged: stats.damaged_records + stats.discarded_files,
         context_entries_pruned: stats.context_entries_pruned,
+        changes_dropped: stats.dropped_changes,
         log_lines_dropped: crate::logging::dropped_lines(),
         handshakes_refused: common.security.refusals_in_a_row(),
         doubts_itself: node.patience() > 1.0,
@@ -183,6 +185,8 @@ impl Watch {
         judge_events(&table::DAMAGE_FOUND, HOUR_MS, |it| it.damaged, what);
         let what = "entries were pruned from contexts: overwritten values may come back";
         judge_events(&table::CONTEXT_PRUNED, HOUR_MS, |it| it.context_entries_pruned, what);
+        let what = "records of change feeds and streams were dropped for lack of disk space";
+        judge_events(&table::HISTORY_DROPPED, HOUR_MS, |it| it.changes_dropped, what);
         let what = "lines of the log were dropped";
         judge_events(&table::LOG_DROPS_LINES, 15 * MINUTE_MS, |it| it.log_lines_dropped, what);
 

@@ -25,8 +25,7 @@ use crate::shell::security::{exceptions, now_seconds};
 #[derive(Debug, Default)]
 pub struct Health {
     counters: counters::Watch,
-    /// Why the settings of backups could not be used at the last look.
-    why_target_unusable: Option<String>,
+    target: backups::Target,
     /// Why this node could not begin the backup that is due.
     pub why_no_backup: Option<String>,
     /// Why ports that the settings ask for are not open.
@@ -62,7 +61,7 @@ impl Report {
 /// Starts the tasks that watch, which run as long as the node.
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
-    tokio::task::spawn_local(backups::watch_settings(Rc::clone(shell)));
+    tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }
 
 /// Keys are named only if these rights may read them.

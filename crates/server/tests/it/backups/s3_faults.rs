@@ -2,8 +2,11 @@
 
 use std::time::Instant;
 
+use torc_frontends::findings::table;
+
 use super::mock::{Fault, S3};
 use super::*;
+use crate::health::come;
 
 fn base_of_newest(cluster: &Cluster) -> Value {
     listed(cluster)[0]["content"]["base"].take()
@@ -112,12 +115,14 @@ fn files_that_cannot_be_deleted_fail_no_backup_hold_up_no_others_and_are_told_un
     });
     back_up(&cluster);
     let told = undeleted().expect("a reason");
+    let found = come(&cluster[0], &[&table::BACKUP_UNDELETED]);
     assert!(told.contains(&locked) && told.contains("s3:DeleteObject"), "{told}");
     assert_eq!((s3.keys(&format!("{locked}-")), s3.keys(&free)), (files, vec![]));
 
     s3.set_rule(|_| None);
     back_up(&cluster);
     assert_eq!((undeleted(), s3.keys(&locked)), (None, vec![]));
+    found.go(&cluster[0]);
 }
 
 #[test]

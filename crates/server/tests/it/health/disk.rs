@@ -38,6 +38,20 @@ fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
 }
 
 #[test]
+fn a_change_feed_that_a_full_disk_has_cost_is_found() {
+    let cluster = Cluster::start(&small(1));
+    let node = &cluster[0];
+    let mut watcher = node.http();
+    watcher
+        .send("GET", "/v1/watch/strong", &[], b"")
+        .expect("an answer")
+        .expect(200);
+    node.database(1).insist(&[b"SET", b"k", b"v"]);
+    node.faults(r#"{"free_bytes":0}"#);
+    come(node, &[&table::HISTORY_DROPPED]).go_in_time(node);
+}
+
+#[test]
 fn slow_syncs_are_found_at_their_node_and_at_its_peers() {
     let cluster = Cluster::start(&small(3));
     cluster[1].faults(r#"{"fsync":"slow","fsync_ms":700}"#);

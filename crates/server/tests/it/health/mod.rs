@@ -140,6 +140,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("doctor.rs"),
         include_str!("members.rs"),
         include_str!("security.rs"),
+        include_str!("../backups/s3_faults.rs"),
         include_str!("../damage.rs"),
     ];
     let words = sources.iter().flat_map(|source| source.split("&table::").skip(1));

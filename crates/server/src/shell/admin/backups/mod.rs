@@ -91,11 +91,12 @@ async fn follow(shell: &Shell, begun: &Job) {
     }
 }
 
-/// The end of a restore drops its hidden buckets. Its tables are in the pool, and the leader gives them up.
+/// The end of a restore drops its hidden buckets. Its tables are in the pool, and one node gives them up.
 async fn tidy(shell: &Shell, job: &Job) {
     let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
-    let has_failed = |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some();
-    if has_tables && is_leading(shell) && cluster(shell).backups().ended.iter().any(has_failed) {
+    let has_failed =
+        |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some() && is_cleaner(shell, ended);
+    if has_tables && cluster(shell).backups().ended.iter().any(has_failed) {
         let (number, patience) = (job.number, archive::REQUEST_PATIENCE);
         let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
         if let Err(error) = aside::run(shell, patience, 0, Arc::default(), discard).await {
@@ -104,13 +105,13 @@ async fn tidy(shell: &Shell, job: &Job) {
     }
 }
 
-/// The leader deletes what a backup has written that failed or was cancelled. What it misses, the next backup deletes.
+/// One node deletes what a backup has written that failed or was cancelled. What it misses, the next backup deletes.
 async fn discard_files(shell: Rc<Shell>, number: u64) {
     let cluster = cluster(&shell);
     let Some((job, Some(_))) = cluster.backups().last(JobKind::Backup) else {
         return;
     };
-    if job.number == number && job.stage() > 0 && is_leading(&shell) {
+    if job.number == number && job.stage() > 0 && is_cleaner(&shell, job) {
         sleep(UPLOADS_END_WITHIN).await;
         let (folder, id) = (save::folder_of(&cluster), job.backup.clone());
         let discard = async move |worker: &Worker| {
@@ -129,6 +130,11 @@ fn cluster(shell: &Shell) -> Arc<Cluster> {
 
 fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
     cluster.backups().job.as_ref().filter(|job| job.number == number)
+}
+
+fn is_cleaner(shell: &Shell, ended: &Job) -> bool {
+    let (engine, own) = (shell.engine.borrow(), shell.common.id);
+    ended.cleaner(|node| node != own && !engine.node().is_reachable(node)) == Some(own)
 }
 
 fn is_leading(shell: &Shell) -> bool {
