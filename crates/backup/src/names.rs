@@ -1,13 +1,11 @@
 //! The names that Torc gives at a target. Whatever has another name is somebody else's, and is neither listed nor
-//! deleted.
+//! deleted. In a folder, a name ends in `#` and digits while its file is written.
 //!
 //! ```text
 //! CLUSTER_ID/FULL_ID/ID-RANDOM.data, ID.manifest, ID.verified    the files of a backup
 //! CLUSTER_ID/undeleted.txt                                       why old files could not be deleted
 //! probe-RANDOM.tmp                                               the file of a probe
 //! ```
-//!
-//! In a folder, a name ends in `#` and digits while its file is written.
 
 pub(crate) const PROBE_PREFIX: &str = "probe-";
 

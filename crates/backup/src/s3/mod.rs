@@ -1,5 +1,5 @@
-//! A bucket of S3 as the target. `object_store` finds credentials and signs the requests. Only ListObjectsV2, GetObject,
-//! PutObject and DeleteObject are used, which every store that imitates S3 has.
+//! A bucket of S3 as the target. `object_store` finds credentials and signs the requests. Only ListObjectsV2,
+//! GetObject, PutObject and DeleteObject are used, since other stores imitate no more than a part of S3.
 
 mod connector;
 mod listing;
