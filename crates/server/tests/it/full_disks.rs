@@ -1,6 +1,6 @@
 //! What full disks do to the change feed and the tables' streams.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
 use torc_core::base::time::Wall;
@@ -10,6 +10,7 @@ use crate::harness::{Cluster, Node, Settings, done, err, eventually, torc};
 
 const SOON: Duration = Duration::from_secs(60);
 const FULL: &str = r#"{"free_bytes":0}"#;
+const SLOW: &str = r#"{"fsync":"slow","fsync_ms":1200}"#;
 
 fn dynamodb(node: &Node, operation: &str, request: &Value) -> Value {
     let (path, body) = (format!("/v1/dynamodb/{operation}"), request.to_string());
@@ -76,12 +77,21 @@ fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
         torc(&cluster, &Vec::from_iter(line.split(' ')))
     };
 
-    for full in &cluster.nodes {
-        full.faults(FULL);
-        // The sweep of a leader with a full disk comes to the feed every second.
-        std::thread::sleep(Duration::from_secs(4));
-        full.faults("{}");
+    // The others have room, but while their syncs are slow the first node leads, and can't hand over.
+    cluster.nodes[1..].iter().for_each(|other| other.faults(SLOW));
+    let keep_them_slow = || drop(cluster[1].ask("PUT", "/v1/kv/redis/k?w=all", &[], b"v"));
+    eventually("n1 leads both groups", SOON, || {
+        keep_them_slow();
+        let groups = node.json("/v1/status")["groups"].take();
+        let leads = |group: &&Value| group["leader"] == "n1";
+        groups.as_array().expect("groups").iter().filter(leads).count() == 2
+    });
+    node.faults(FULL);
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(6) {
+        keep_them_slow();
     }
+    cluster.nodes.iter().for_each(|node| node.faults("{}"));
     eventually("a watch goes on", SOON, || watch_status(node, revision) == 200);
     let page = dynamodb(node, "GetRecords", &held);
     assert_eq!(page["Records"].as_array().map(Vec::len), Some(3), "{page}");
