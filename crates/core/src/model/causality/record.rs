@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::base::time::Hlc;
-use crate::model::causality::{LwwRecord, Payload, RequestMarks, SiblingsRecord};
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::request_marks::ReplacedRequest;
+use crate::model::causality::{Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord};
 
 /// A whole record. Replication always sends all of it: a version alone would not say what it had replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -55,6 +56,46 @@ impl Record {
                 .unwrap_or(Hlc::ZERO),
             Self::Lww(record) => record.highest(),
         }
+    }
+
+    /// The latest clock that decides anything in it.
+    #[must_use]
+    pub(crate) fn latest(&self) -> Wall {
+        let marks = self.marks();
+        let replaced = marks.replaced().iter().map(ReplacedRequest::at);
+        let stamped = marks.as_slice().iter();
+        match self {
+            // A repeat is answered with the order of its mark.
+            Self::Lww(record) => stamped
+                .map(|mark| mark.order.wall())
+                .chain(replaced)
+                .fold(record.highest().wall(), Wall::max),
+            Self::Siblings(_) => stamped.map(RequestMark::at).chain(replaced).max().unwrap_or_default(),
+        }
+    }
+
+    /// The same values with the same expiry, as if they had been written no later than `wall`. A record that was
+    /// written later forgets its request ids. It is for backups and exports, which hold no hidden fields.
+    #[must_use]
+    pub fn no_later_than(mut self, wall: Wall) -> Self {
+        let (is_later, ceiling) = (self.latest() > wall, Hlc::at(wall));
+        match &mut self {
+            Self::Siblings(record) if is_later => record.marks = RequestMarks::new(),
+            Self::Siblings(_) => {}
+            Self::Lww(record) => {
+                // The fields of a hash come down to the ceiling, and its head must not hide them there.
+                if record.cleared_at >= ceiling {
+                    record.cleared_at = Hlc::ZERO;
+                }
+                if is_later {
+                    let at = record.expires_at();
+                    record.timestamp.hlc = record.timestamp.hlc.min(ceiling);
+                    let timestamp = record.timestamp;
+                    (record.expiry, record.marks) = (Expiry { timestamp, at }, RequestMarks::new());
+                }
+            }
+        }
+        self
     }
 
     /// Approximate bytes in memory and on the wire, for budgets.
