@@ -56,7 +56,7 @@ fn a_cursor_into_another_bucket_is_refused() {
 }
 
 #[test]
-fn an_import_that_was_written_in_the_future_is_refused() {
+fn an_import_brings_no_clock_from_the_future_and_undoes_no_write() {
     let mut cluster = Cluster::new(3);
     cluster.put(cluster.names[0], REDIS, "k", "v", None);
     let Record::Lww(sound) = exported(&cluster) else {
@@ -72,9 +72,16 @@ fn an_import_that_was_written_in_the_future_is_refused() {
     let mut near = sound;
     near.timestamp.hlc = ahead(CLOCK_AHEAD_MS_MAX / 2);
     for forged in [cleared, expires, written] {
-        let outcome = import(&mut cluster, REDIS, Record::Lww(forged));
-        let is_refused = matches!(&outcome, Outcome::Failed(failure) if matches!(failure.cause, Cause::BadRequest(_)));
-        assert!(is_refused, "{outcome:?}");
+        let mut cluster = Cluster::new(3);
+        for expected in ["v", "later"] {
+            let outcome = import(&mut cluster, REDIS, Record::Lww(forged.clone()));
+            assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+            let found = cluster.get(cluster.names[0], REDIS, "k");
+            assert_eq!(found.siblings[0].value.data, expected);
+            let highest = exported(&cluster).as_lww().expect("its kind").highest();
+            assert!(highest.wall() <= cluster.now.wall, "{highest:?}");
+            cluster.put(cluster.names[1], REDIS, "k", "later", None);
+        }
     }
     let outcome = import(&mut cluster, REDIS, Record::Lww(near));
     assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
@@ -239,4 +246,25 @@ fn an_import_may_have_larger_siblings_than_one_replica_would_stamp() {
     let outcome = import(&mut cluster, DEFAULT, exported(&elsewhere));
     assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
     assert_eq!(cluster.get(cluster.names[0], DEFAULT, "k").siblings.len(), 10);
+}
+
+/// Merges can exceed every limit of a put, and a backup holds what they have made.
+#[test]
+fn a_bucket_that_is_being_restored_takes_a_record_beyond_the_limits_of_a_put() {
+    let mut buckets = Bucket::initial();
+    buckets[0].is_hidden = true;
+    let (mut cluster, mut elsewhere) = (Cluster::with_buckets(3, 16, buckets), Cluster::new(3));
+    elsewhere.put(elsewhere.names[0], DEFAULT, "k", "v", None);
+    let Record::Siblings(mut record) = exported(&elsewhere) else {
+        panic!("a record of a siblings bucket")
+    };
+    let (dot, version) = record.siblings[0].clone();
+    for key_epoch in u64::MAX - 200..u64::MAX {
+        let (actor, counter) = (ActorId { key_epoch, ..dot.actor }, u64::MAX);
+        record.put(&Context::new(), Dot { actor, counter }, version.clone());
+    }
+    refusal(import(&mut elsewhere, DEFAULT, Record::Siblings(record.clone())));
+    let outcome = import(&mut cluster, DEFAULT, Record::Siblings(record));
+    assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+    assert_eq!(cluster.get(cluster.names[0], DEFAULT, "k").siblings.len(), 201);
 }

@@ -1,10 +1,14 @@
 //! Import: merges a whole exported record at w replicas. Its dots, context and expiry are kept, so importing is
 //! idempotent. In last-writer-wins buckets, what was deleted or cleared since is stamped anew, so that a backup
-//! restores what it holds. The record is untrusted input: none of its clocks may be in the future, and merged with the
-//! existing record it may not exceed the limits of a put.
+//! restores what it holds. The record is untrusted input: merged with the existing record it may not exceed the limits
+//! of a put, and a clock in the future is not taken over, since a later `DEL` of a hash would not hide such a field.
+//!
+//! A hidden bucket takes every record of its kind as it is. Only a restore can reach such a bucket, and a backup holds
+//! what merges at the replicas have made, which may exceed any limit of a put.
 
 use std::sync::Arc;
 
+use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -14,10 +18,7 @@ use crate::base::limits::{
 };
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Bucket, Conflict};
-use crate::model::causality::request_marks::ReplacedRequest;
-use crate::model::causality::{
-    ClientContext, Expiry, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord, token,
-};
+use crate::model::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, token};
 use crate::model::command;
 use crate::model::outcome::{Cause, Failure, Outcome, Written};
 use crate::model::quorum::QuorumSize;
@@ -54,7 +55,7 @@ impl Importing {
             options,
         } = command;
         let checked = validate::plan(&target, site).and_then(|plan| {
-            fits(&plan.bucket, &record, site.now.wall)?;
+            fits(&plan.bucket, &record)?;
             plan.write_need(&options, site)?;
             let size = plan.write_size(&options);
             validate::writable(&plan, size, true, site)?;
@@ -103,31 +104,51 @@ impl Importing {
             RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
             RoundState::Ready => round.merged(),
         };
-        // The clock decides what has expired, and may have to stamp.
-        if !site.is_clock_sound() {
-            let text = "this node's clock is too far off its peers'; set it right, or import at another node";
-            return self.finish(Outcome::Failed(Failure::refused(Cause::Unavailable(text.into()))), site);
-        }
-        let held = merged.record(&self.plan.key);
-        if let Some(held) = held
-            && let mut both = Record::clone(&self.record)
-            && both.merge(held).is_ok()
-            && let Err(failure) = check_limits(&self.plan.bucket, &both, Some(held))
+        if !self.plan.bucket.is_hidden
+            && let Err(failure) = self.reconcile(&merged, site)
         {
             return self.finish(Outcome::Failed(failure), site);
-        }
-        if let Record::Lww(brought) = &*self.record {
-            let head = merged.record(&self.plan.key.with_sort_key(&[]));
-            let head = head.filter(|_| self.plan.key.is_field()).and_then(|head| head.as_lww());
-            let cleared_at = merged.cleared_at(&self.plan.key);
-            let held = held.and_then(|held| held.as_lww());
-            if let Some(floor) = deleted_at(brought, held, head, cleared_at, site.now.wall) {
-                self.record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
-            }
         }
         let replication = replication(self.meta, &self.plan, self.size, &self.record, site);
         self.stage = Stage::Spreading(replication);
         Progress::Continue
+    }
+
+    /// Decides what to write, given what the replicas hold.
+    fn reconcile(&mut self, merged: &Merged, site: &mut Site) -> Result<(), Failure> {
+        // The clock decides what has expired, and may have to stamp.
+        if !site.is_clock_sound() {
+            let text = "this node's clock is too far off its peers'; set it right, or import at another node";
+            return Err(Failure::refused(Cause::Unavailable(text.into())));
+        }
+        let (key, wall) = (&self.plan.key, site.now.wall);
+        let held = merged.record(key);
+        if let Some(held) = held
+            && let mut both = Record::clone(&self.record)
+            && both.merge(held).is_ok()
+        {
+            check_limits(&self.plan.bucket, &both, Some(held))?;
+        }
+        let head = merged.record(&key.with_sort_key(&[])).filter(|_| key.is_field());
+        let head = head.and_then(|head| head.as_lww());
+        let cleared_at = merged.cleared_at(key);
+        let cleared_at = cleared_at.max(head.map_or(Hlc::ZERO, |head| head.cleared_at));
+        // If the replicas' own record is in the future too, the two clocks can be compared.
+        let is_ahead = |record: &Record| record.latest().0 > wall.0.saturating_add(CLOCK_AHEAD_MS_MAX);
+        if is_ahead(&self.record) && !held.is_some_and(|held| is_ahead(held)) {
+            let is_visible = |held: &&Arc<Record>| held.as_lww().is_some_and(|held| held.is_visible(wall, cleared_at));
+            // Nothing tells which value is newer. The existing one stays, so a second import undoes no later write.
+            self.record = match held.filter(is_visible) {
+                Some(held) => Arc::clone(held),
+                None => Arc::new(Record::clone(&self.record).no_later_than(wall)),
+            };
+        }
+        if let Record::Lww(brought) = &*self.record
+            && let Some(floor) = deleted_at(brought, held.and_then(|held| held.as_lww()), cleared_at, wall)
+        {
+            self.record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
+        }
+        Ok(())
     }
 
     fn on_spread(&mut self, state: ReplicationState, site: &mut Site) -> Progress {
@@ -171,14 +192,7 @@ impl Importing {
 }
 
 /// The clock of the key's deletion, if that hides the imported record and nothing newer is there.
-fn deleted_at(
-    brought: &LwwRecord,
-    held: Option<&LwwRecord>,
-    head: Option<&LwwRecord>,
-    cleared_at: Hlc,
-    wall: Wall,
-) -> Option<Hlc> {
-    let cleared_at = cleared_at.max(head.map_or(Hlc::ZERO, |head| head.cleared_at));
+fn deleted_at(brought: &LwwRecord, held: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> Option<Hlc> {
     let mut merged = brought.clone();
     held.into_iter().for_each(|held| merged.merge(held));
     let is_hidden = brought.is_visible(wall, Hlc::ZERO) && !merged.is_visible(wall, cleared_at);
@@ -216,14 +230,16 @@ fn replication(
     replication
 }
 
-/// The record is of the bucket's kind, its values are no longer than the bucket allows, and it was not written in the
-/// future.
-fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
+/// The record is of the bucket's kind, and within its limits.
+fn fits(bucket: &Bucket, record: &Record) -> Result<(), Failure> {
     let check = |payload: &Payload| match payload {
         Payload::Value(value) => validate::value(value, bucket),
         Payload::Tombstone | Payload::HashHead => Ok(()),
     };
     match (bucket.conflict, record) {
+        (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
+        (Conflict::Lww, Record::Siblings(_)) => return Err(other_kind(bucket, "is last-writer-wins", "siblings")),
+        _ if bucket.is_hidden => return Ok(()),
         (Conflict::Siblings, Record::Siblings(record)) => {
             record
                 .siblings
@@ -231,34 +247,8 @@ fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
                 .try_for_each(|(_, version)| check(&version.payload))?;
         }
         (Conflict::Lww, Record::Lww(record)) => check(&record.payload)?,
-        (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
-        (Conflict::Lww, Record::Siblings(_)) => return Err(other_kind(bucket, "is last-writer-wins", "siblings")),
     }
-    check_limits(bucket, record, None)?;
-    let ahead_ms = latest(record).0.saturating_sub(now.0);
-    if ahead_ms > CLOCK_AHEAD_MS_MAX {
-        let (ahead, most) = (ahead_ms / 1_000, CLOCK_AHEAD_MS_MAX / 1_000);
-        return Err(Failure::refused(Cause::BadRequest(format!(
-            "the record was written {ahead} s from now by this node's clock, and may be {most} s ahead of it; set the \
-             clocks right, or import it after that moment"
-        ))));
-    }
-    Ok(())
-}
-
-/// The latest clock that decides anything in a record.
-fn latest(record: &Record) -> Wall {
-    let marks = record.marks();
-    let replaced = marks.replaced().iter().map(ReplacedRequest::at);
-    let stamped = marks.as_slice().iter();
-    match record {
-        // A repeat is answered with the order of its mark.
-        Record::Lww(record) => stamped
-            .map(|mark| mark.order.wall())
-            .chain(replaced)
-            .fold(record.highest().wall(), Wall::max),
-        Record::Siblings(_) => stamped.map(RequestMark::at).chain(replaced).max().unwrap_or_default(),
-    }
+    check_limits(bucket, record, None)
 }
 
 /// Checks that the merged record is within the limits of a put, unless the existing one exceeds them as much.
