@@ -14,7 +14,7 @@ use bytes::Bytes;
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::features;
 use crate::base::id::{BucketId, NodeId};
-use crate::base::limits::BUCKETS_MAX;
+use crate::base::limits::{BUCKETS_MAX, CLOCK_AHEAD_MS_MAX};
 use crate::base::packed::{Packed, enums, structs};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Refusal};
@@ -172,12 +172,15 @@ impl Backups {
         self.ended.iter().find(|(job, _)| job.kind == kind)
     }
 
-    /// True if a backup is to begin. One that began in the future was dated by a wrong clock.
+    /// True if a backup is to begin. If the last one lies in the future, a clock was wrong, and nobody knows its age.
     #[must_use]
     pub fn is_due(&self, every_ms: u64, now_ms: u64) -> bool {
+        let is_over = |since_ms: u64, wait_ms: u64| {
+            since_ms > now_ms.saturating_add(CLOCK_AHEAD_MS_MAX) || now_ms.saturating_sub(since_ms) >= wait_ms
+        };
         let is_due = |(job, error): &(Job, Option<Arc<str>>)| match error {
-            Some(_) => job.changed_ms.abs_diff(now_ms) >= every_ms.min(RETRY_MS),
-            None => job.began_ms.abs_diff(now_ms) >= every_ms,
+            Some(_) => is_over(job.changed_ms, every_ms.min(RETRY_MS)),
+            None => is_over(job.began_ms, every_ms),
         };
         every_ms > 0 && self.job.is_none() && self.last(JobKind::Backup).is_none_or(is_due)
     }
@@ -271,6 +274,12 @@ impl Cluster {
     pub fn hidden(&self, name: &str) -> Option<&Bucket> {
         let mut buckets = self.buckets().map(|(bucket, _)| bucket);
         buckets.find(|bucket| bucket.is_hidden && *bucket.name == *name)
+    }
+
+    /// How many of these copies the members could hold.
+    #[must_use]
+    pub fn copies_placed(&self, wanted: &Wanted) -> u8 {
+        wanted.placed(&self.holders())
     }
 
     /// The change that creates a hidden bucket. It may have to place all partitions.
