@@ -170,6 +170,18 @@ impl Mark {
         answer(replies, Self::decode)
     }
 
+    /// The first slot and the time of each group, which follow the mark in the replies of a split bucket.
+    pub fn group_times_of(replies: &Replies) -> Result<Vec<(u16, u64)>, Refusal> {
+        answer(replies, |reader| {
+            Self::decode(reader)?;
+            let mut times = Vec::new();
+            while !reader.is_empty() {
+                times.push((reader.number()?.try_into().ok()?, reader.number()?));
+            }
+            Some(times)
+        })
+    }
+
     /// How many keys the bucket had.
     pub fn keys(&self) -> u64 {
         Root::decode(&self.root).map_or(0, |root| root.keys)

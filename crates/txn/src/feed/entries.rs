@@ -10,7 +10,8 @@
 use bytes::Bytes;
 
 use crate::codec::{Reader, put_bytes, put_number};
-use crate::names::Name;
+use crate::feed::Record;
+use crate::names::{self, Home, Name};
 
 /// The next record has more writes of the entry.
 pub(super) const CONTINUES: u8 = 1;
@@ -51,6 +52,33 @@ impl Payload {
         }
         let root = reader.rest();
         Some(Self { entries, root })
+    }
+}
+
+/// Where in a split bucket a record of the feed has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Written {
+    /// One for each write that has a slot.
+    pub slots: Vec<u16>,
+    /// It has flushed the bucket, or changed what all groups share.
+    pub is_everywhere: bool,
+}
+
+impl Record {
+    /// `None` if it is damaged.
+    pub fn written(&self) -> Option<Written> {
+        let mut written = Written::default();
+        for entry in Payload::decode(&self.payload)?.entries {
+            written.is_everywhere |= entry.flags & FLUSHES != 0;
+            for (name, _) in &entry.writes {
+                match names::home_of(name) {
+                    Home::Slot(slot) => written.slots.push(slot),
+                    Home::Everywhere => written.is_everywhere = true,
+                    Home::Group => {}
+                }
+            }
+        }
+        Some(written)
     }
 }
 

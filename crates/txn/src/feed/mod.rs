@@ -22,7 +22,7 @@ pub(crate) use calls::encode_page;
 pub use calls::{Call, Mark, Refusal};
 pub use copier::{Copied, Copier};
 pub(crate) use entries::continued;
-pub use entries::{Write, put_write, take_write, writes_in};
+pub use entries::{Write, Written, put_write, take_write, writes_in};
 pub use language::FEED_LANGUAGE;
 pub(crate) use language::{FeedLanguage, RESTORE_STEP, is_due, page};
 pub use loader::Loader;
@@ -111,6 +111,13 @@ impl Topic {
 }
 
 impl Position {
+    /// The bit of `part` that the records of a transaction of several groups have.
+    pub const OF_TRANSACTION: u32 = 1 << 31;
+
+    pub fn is_of_transaction(self) -> bool {
+        self.part & Self::OF_TRANSACTION != 0
+    }
+
     /// Where all begins that has a higher revision.
     pub fn after(revision: u64) -> Self {
         Self {

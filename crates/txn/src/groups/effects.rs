@@ -43,7 +43,7 @@ impl Effects {
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
-            let (revision, part) = (self.revision, (1 << 31) | (u32::from(first_slot) << 16));
+            let (revision, part) = (self.revision, Position::OF_TRANSACTION | (u32::from(first_slot) << 16));
             state.draft.fed.fixed = Some((Position { revision, part }, self.wall_ms));
             if (state.root.feed.is_on() || self.feed_kept_ms > 0) && !active(Mutant::DateNotRaised) {
                 state.root.feed.wall_ms = state.root.feed.wall_ms.max(self.wall_ms);

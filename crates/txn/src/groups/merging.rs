@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
+use crate::codec::put_number;
 use crate::feed::{Call, Mark, Position, Record, Records, Refusal, continued, encode_page, writes_in};
 use crate::groups::coordinator::{Coordinator, Verdict};
 use crate::groups::locks::Mode;
@@ -90,7 +91,13 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
         wall_ms,
         root: root.encode(),
     };
-    encoded(|out| mark.encode(out))
+    encoded(|out| {
+        mark.encode(out);
+        for (_, grant) in &granted.grants {
+            put_number(out, grant.slots.bounds().first.into());
+            put_number(out, grant.time_ms);
+        }
+    })
 }
 
 /// What all groups have after a revision.
@@ -180,11 +187,11 @@ async fn tails(link: &Link, after: u64, revision_min: u64) -> Result<Option<Tail
 
 /// Makes one entry of all that have one revision. Unrelated jobs of two groups may share it.
 fn merged(mut records: Vec<Record>) -> Option<Vec<Record>> {
-    records.sort_by_key(|record| record.position.revision);
+    records.sort_by_key(|record| (record.position.revision, record.position.is_of_transaction()));
     for equal in records.chunk_by_mut(|a, b| a.position.revision == b.position.revision) {
         let count = equal.len() as u32;
         for (part, record) in (0..).zip(equal) {
-            record.position.part = part;
+            record.position.part = part | (record.position.part & Position::OF_TRANSACTION);
             if part + 1 < count {
                 record.payload = continued(&record.payload)?;
             }
