@@ -7,6 +7,7 @@
 
 mod archive;
 mod cleanup;
+mod clock;
 mod error;
 mod files;
 mod folder;
@@ -27,6 +28,7 @@ mod worker;
 mod tests;
 
 pub use archive::{Archive, Found, Listing};
+pub use clock::Clock;
 pub use error::{Error, Result};
 pub use manifest::{Content, Manifest, SavedBucket};
 pub use sealing::{Keys, read_untrusted};

@@ -13,6 +13,7 @@ use torc_txn::feed::Refusal;
 use torc_txn::{Job, Replies};
 
 use crate::archive::Archive;
+use crate::clock::Clock;
 use crate::error::{Error, Result};
 
 /// What a record counts towards the pace beside its bytes, for the work of finding it.
@@ -27,6 +28,8 @@ pub type Ask = (Command, oneshot::Sender<Outcome>);
 
 pub struct Worker {
     pub archive: Archive,
+    /// The machine's, until a node sets its own.
+    pub clock: Clock,
     progress: Arc<Mutex<Progress>>,
     /// A task bounds what it has under way.
     node: mpsc::UnboundedSender<Ask>,
@@ -46,6 +49,7 @@ impl Worker {
     ) -> Self {
         Self {
             archive,
+            clock: Clock::default(),
             progress,
             node,
             bytes_per_second,
