@@ -82,6 +82,12 @@ pub(crate) struct SavedMark {
     pub time_ms: u64,
     pub wall_ms: u64,
     pub root: Binary,
+    /// The date by the node that saved it, if `wall_ms` was far ahead of that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_ms: Option<u64>,
+    /// Of a split bucket: the first slot and the time of each group, in order. Release 0.3.0 saved none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub group_times: Vec<(u16, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -177,6 +183,32 @@ impl Content {
         }
     }
 
+    /// Those of its files that a restore loads.
+    pub(crate) fn records(&self) -> u64 {
+        let files: Vec<&File> = match self {
+            Self::Available(ranges) => (ranges
+                .iter()
+                .flat_map(|range| range.records.iter().chain(&range.changes)))
+            .collect(),
+            Self::Consistent(_) => self.files(),
+        };
+        sum(files.iter().map(|file| file.records))
+    }
+
+    /// The least that a copy takes on disk. A later change may delete a record, and the feed may only overwrite.
+    pub(crate) fn bytes_min(&self) -> u64 {
+        let total = |files: &[File], part: fn(&File) -> u64| sum(files.iter().map(part));
+        let left = |range: &SavedRange| {
+            let records = total(&range.records, |file| file.records);
+            let unchanged = records.saturating_sub(total(&range.changes, |file| file.records));
+            (total(&range.records, |file| file.bytes) / records.max(1)).saturating_mul(unchanged)
+        };
+        match self {
+            Self::Available(ranges) => sum(ranges.iter().map(left)),
+            Self::Consistent(group) => total(&group.pages, |file| file.bytes),
+        }
+    }
+
     pub(crate) fn range(&self, range: usize) -> Option<&SavedRange> {
         let Self::Available(ranges) = self else { return None };
         ranges.get(range)
@@ -186,6 +218,18 @@ impl Content {
     pub fn group(&self) -> Option<&SavedGroup> {
         let Self::Consistent(group) = self else { return None };
         Some(group)
+    }
+}
+
+impl SavedMark {
+    pub(crate) fn date_ms(&self) -> u64 {
+        self.clock_ms.unwrap_or(self.wall_ms)
+    }
+
+    /// The time of the group that had this slot.
+    pub(crate) fn time_at(&self, slot: u16) -> Option<u64> {
+        let after = self.group_times.partition_point(|(first, _)| *first <= slot);
+        self.group_times.get(after.checked_sub(1)?).map(|(_, time_ms)| *time_ms)
     }
 }
 
@@ -208,6 +252,8 @@ impl From<Mark> for SavedMark {
             time_ms: mark.time_ms,
             wall_ms: mark.wall_ms,
             root: Binary(mark.root),
+            clock_ms: None,
+            group_times: Vec::new(),
         }
     }
 }
@@ -217,7 +263,7 @@ impl From<&SavedMark> for Mark {
         Self {
             revision: mark.revision,
             time_ms: mark.time_ms,
-            wall_ms: mark.wall_ms,
+            wall_ms: mark.date_ms(),
             root: mark.root.0.clone(),
         }
     }

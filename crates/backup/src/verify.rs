@@ -1,17 +1,26 @@
-//! Verification: reads, decrypts and decodes the files of a backup, and compares them with its manifest.
+//! Verification: reads, decrypts and decodes the files of a backup, and checks all that a restore would check of them.
 
-use torc_core::model::causality::codec;
-use torc_txn::feed::{Loader, Mark, Record};
+use bytes::Bytes;
+use torc_core::base::limits::FRAME_BYTES_MAX;
+use torc_core::model::bucket::Bucket;
+use torc_txn::feed::Record;
 use torc_txn::names::is_data;
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::files::Reader;
 use crate::manifest::{Content, File, Manifest, sum};
+use crate::restore::{decode, saved_users};
+use crate::sealing::random;
 use crate::worker::Worker;
 
-type Check = fn(&[u8], Option<&bytes::Bytes>) -> bool;
+/// A new backup reads about so much of the earlier files that it needs, which are all of them if they are small.
+const SAMPLE_BYTES: u64 = 64 << 20;
+/// A restore sends a record to its replicas in one frame, with its name.
+const RECORD_BYTES_MAX: usize = FRAME_BYTES_MAX - (64 << 10);
 
-/// With `only_own`, the files of earlier backups are left out.
+type Check = fn(&Bucket, &[u8], Option<&Bytes>) -> bool;
+
+/// With `only_own`, the files of earlier backups are only sampled.
 ///
 /// # Errors
 /// The first flaw, with the name of its file.
@@ -19,32 +28,76 @@ pub async fn verify(worker: &Worker, manifest: &Manifest, only_own: bool) -> Res
     let is_wanted = |file: &&File| !only_own || file.is_of(manifest.id());
     let expected = sum(manifest.files().filter(is_wanted).map(|file| file.records));
     worker.progress().records_expected = Some(expected);
-    for (files, is_sound) in manifest.buckets.iter().flat_map(|bucket| lists(&bucket.content)) {
-        let files = Vec::from_iter(files.iter().filter(is_wanted).cloned());
-        let (mut reader, mut records, mut bytes) = (Reader::new(worker, manifest.folder(), &files), 0, 0);
-        while let Some((name, value)) = reader.next().await? {
-            if !is_sound(&name, value.as_ref()) {
-                return Err(reader.unreadable());
-            }
-            (records, bytes) = (records + 1, bytes + value.map_or(0, |value| value.len()));
-            if records == 1_000 {
-                worker
-                    .count(std::mem::take(&mut records), std::mem::take(&mut bytes))
-                    .await;
-            }
-        }
-        worker.count(records, bytes).await;
+    if manifest.users.is_some() {
+        saved_users(manifest)?;
     }
+    for saved in &manifest.buckets {
+        let unknown = || Error::damaged(&manifest.path, "has settings that this release can't read");
+        let (bucket, _) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
+        for (files, is_sound) in lists(&saved.content) {
+            let files = Vec::from_iter(files.iter().filter(is_wanted).cloned());
+            check(
+                Reader::new(worker, manifest.folder(), &files),
+                &bucket,
+                is_sound,
+                worker,
+            )
+            .await?;
+        }
+    }
+    let earlier = sample(manifest.files().filter(|file| !is_wanted(file)).collect());
+    let mut reader = Reader::new(worker, manifest.folder(), &earlier);
+    while reader.next().await?.is_some() {}
     Ok(())
 }
 
+async fn check(mut reader: Reader<'_>, bucket: &Bucket, is_sound: Check, worker: &Worker) -> Result<()> {
+    let (mut records, mut bytes) = (0, 0);
+    while let Some((name, value)) = reader.next().await? {
+        if !is_sound(bucket, &name, value.as_ref()) {
+            return Err(reader.unreadable());
+        }
+        let value = value.unwrap_or_default();
+        if value.len() > RECORD_BYTES_MAX
+            && let Some((target, _)) = decode(bucket, &name, &value)
+        {
+            let (key, bucket) = (target.key.escape_ascii().to_string(), &bucket.name);
+            return Err(Error::Refused(format!(
+                "the siblings of '{key:.200}' in bucket '{bucket}' are too large to be restored; replace them by one \
+                 value, and make a new backup"
+            )));
+        }
+        (records, bytes) = (records + 1, bytes + value.len());
+        if records == 1_000 {
+            worker
+                .count(std::mem::take(&mut records), std::mem::take(&mut bytes))
+                .await;
+        }
+    }
+    worker.count(records, bytes).await;
+    Ok(())
+}
+
+/// Files in a row, from a random one on.
+fn sample(mut files: Vec<&File>) -> Vec<File> {
+    let start = usize::from_le_bytes(random()) % files.len().max(1);
+    files.rotate_left(start);
+    let mut bytes = 0;
+    let has_room = |file: &&File| {
+        let before = bytes;
+        bytes = sum([before, file.bytes]);
+        before < SAMPLE_BYTES
+    };
+    files.into_iter().take_while(has_room).cloned().collect()
+}
+
 fn lists(content: &Content) -> Vec<(&Vec<File>, Check)> {
-    let record: Check = |_, value| value.is_none_or(|value| codec::decode(value).is_ok());
-    let hash: Check = |_, value| value.is_some();
-    let page: Check = |name, value| is_data(name) && value.is_some();
-    let feed: Check = |name, value| {
+    let record: Check = |bucket, name, value| value.is_none_or(|value| decode(bucket, name, value).is_some());
+    let hash: Check = |_, _, value| value.is_some();
+    let page: Check = |_, name, value| is_data(name) && value.is_some();
+    let feed: Check = |_, name, value| {
         let record = value.and_then(|value| Record::from_stored(name, value));
-        record.is_some_and(|record| Loader::new(Mark::default(), None).push_feed(&record).is_ok())
+        record.is_some_and(|record| record.written().is_some())
     };
     match content {
         Content::Consistent(group) => vec![(&group.pages, page), (&group.feed, feed)],

@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
-use torc_core::base::id::BucketId;
-use torc_core::model::causality::codec;
+use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::command::{Command, Import, Options, Target};
 use torc_core::model::key::RecordKey;
 use torc_core::model::quorum::QuorumSize;
@@ -25,7 +27,14 @@ struct Merged<'a> {
     change: Option<Write>,
 }
 
-pub(super) async fn load(worker: &Worker, folder: &str, saved: &SavedRange, bucket: BucketId) -> Result<()> {
+/// No record is loaded with a clock after `latest`, so that every later write wins over it.
+pub(super) async fn load(
+    worker: &Worker,
+    folder: &str,
+    saved: &SavedRange,
+    bucket: &Bucket,
+    latest: Wall,
+) -> Result<()> {
     let mut merged = Merged {
         records: Reader::new(worker, folder, &saved.records),
         changes: Reader::new(worker, folder, &saved.changes),
@@ -39,7 +48,10 @@ pub(super) async fn load(worker: &Worker, folder: &str, saved: &SavedRange, buck
         {
             if let Some(value) = value {
                 bytes += value.len();
-                round.push(import(bucket, &name, &value).ok_or_else(|| merged.records.unreadable())?);
+                // A copy, or the store's cache would keep the whole file alive.
+                let decoded = decode(bucket, &name, &Bytes::copy_from_slice(&value));
+                let (target, record) = decoded.ok_or_else(|| merged.records.unreadable())?;
+                round.push(import(target, record.no_later_than(latest)));
             }
         }
         if round.is_empty() {
@@ -67,21 +79,28 @@ impl Merged<'_> {
     }
 }
 
-fn import(bucket: BucketId, name: &[u8], record: &Bytes) -> Option<Command> {
-    let name = RecordKey::from_bytes(&[&bucket.0.to_be_bytes(), name].concat())?;
-    Some(Command::Import(Import {
-        target: Target {
-            bucket,
-            key: Bytes::copy_from_slice(&name.partition_key()),
-            sort: Bytes::copy_from_slice(name.sort_key()),
-        },
-        // A copy, or the store's cache would keep the whole file alive.
-        record: Box::new(codec::decode(&Bytes::copy_from_slice(record)).ok()?),
+/// A record of a file with its key; `None` if the bucket would refuse it.
+pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
+    let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
+    let target = Target {
+        bucket: bucket.id,
+        key: Bytes::copy_from_slice(&name.partition_key()),
+        sort: Bytes::copy_from_slice(name.sort_key()),
+    };
+    let record = codec::read(record).ok()?;
+    let is_key = (1..=PARTITION_KEY_BYTES_MAX).contains(&target.key.len()) && target.sort.len() <= SORT_KEY_BYTES_MAX;
+    (is_key && record.as_lww().is_some() == (bucket.conflict == Conflict::Lww)).then_some((target, record))
+}
+
+fn import(target: Target, record: Record) -> Command {
+    Command::Import(Import {
+        target,
+        record: Box::new(record),
         options: Options {
             read: Some(QuorumSize::One),
             write: Some(QuorumSize::Quorum),
             strict: true,
             ..options()
         },
-    }))
+    })
 }

@@ -1,16 +1,18 @@
 //! The writes that make a consistent bucket of a backup: its pages, its feed, and beyond the backup the feed that the
 //! bucket itself still has.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
-use torc_core::base::id::BucketId;
-use torc_txn::feed::{Copied, Copier, Loader, Mark, Record};
+use torc_txn::feed::{Loader, Mark, Record};
 
 use crate::error::Result;
 use crate::files::Reader;
-use crate::manifest::Manifest;
+use crate::manifest::{Manifest, SavedMark};
 use crate::restore::Source;
-use crate::save::unknown_job;
+use crate::restore::feed::{LiveFeed, SavedFeed};
+use crate::restore::until::Cut;
 use crate::worker::{Worker, refused};
 
 /// Keeps the leader busy while the answers travel.
@@ -23,26 +25,32 @@ pub(super) struct Batches<'a> {
     pub loader: Loader,
     pub pages: Reader<'a>,
     worker: &'a Worker,
-    feed: Reader<'a>,
+    feed: SavedFeed<'a>,
     /// Of the files, until they have been read.
     last: Option<Mark>,
-    live: Option<(BucketId, Copier)>,
+    live: Option<LiveFeed>,
+    cut: Option<Cut>,
+    /// Read and dated, but not yet in a batch.
+    waiting: VecDeque<Record>,
 }
 
 impl<'a> Batches<'a> {
-    pub(super) fn new(worker: &'a Worker, (manifest, source, until_ms): Wanted<'a>) -> Result<Self> {
-        let saved = manifest.bucket(source.id).and_then(|content| content.group());
-        let saved = saved.ok_or_else(unknown_job)?;
+    /// `cut` is that of the wanted moment.
+    pub(super) fn new(worker: &'a Worker, (manifest, source, until_ms): Wanted<'a>, cut: Option<Cut>) -> Result<Self> {
+        let saved = source.saved(manifest)?;
+        let dated = |mark: &SavedMark| cut.as_ref().map_or_else(|| mark.into(), |cut| cut.dated(mark));
         let live = source.live().filter(|_| until_ms.is_some());
-        let mut loader = Loader::new((&saved.first).into(), until_ms);
+        let mut loader = Loader::new(dated(&saved.first), until_ms);
         loader.is_split = source.is_split;
         Ok(Self {
             loader,
             pages: Reader::new(worker, manifest.folder(), &saved.pages),
             worker,
-            feed: Reader::new(worker, manifest.folder(), &saved.feed),
-            last: Some((&saved.last).into()),
-            live: live.map(|bucket| (bucket, Copier::after(saved.last.revision, 0))),
+            feed: SavedFeed::new(worker, manifest.folder(), saved),
+            last: Some(dated(&saved.last)),
+            live: live.map(|bucket| LiveFeed::after(saved, bucket)),
+            cut,
+            waiting: VecDeque::new(),
         })
     }
 
@@ -62,25 +70,29 @@ impl<'a> Batches<'a> {
     pub(super) async fn next_feed(&mut self) -> Result<Option<(u64, Bytes)>> {
         let mut records = 0;
         while !self.loader.is_full() && !self.loader.is_past_until() {
-            if let Some((name, value)) = self.feed.next().await? {
-                let record = value.and_then(|value| Record::from_stored(&name, &value));
-                let pushed = record.and_then(|record| self.loader.push_feed(&record).ok());
-                pushed.ok_or_else(|| self.feed.unreadable())?;
+            if let Some(record) = self.waiting.pop_front() {
+                self.loader.push_feed(&record).map_err(refused)?;
                 records += 1;
+            } else if let Some(read) = self.feed.next().await? {
+                self.date(read);
             } else if let Some(last) = self.last.take() {
                 self.loader.pass(&last);
-            } else if let Some((bucket, copier)) = &mut self.live {
-                let replies = self.worker.call_feed(*bucket, copier.job()).await?;
-                if let Copied::Feed(page, mark) = copier.on_replies(&replies).map_err(refused)? {
-                    (page.iter().try_for_each(|record| self.loader.push_feed(record))).map_err(refused)?;
-                    records += page.len();
-                    self.live.take_if(|_| mark.is_some());
-                }
+            } else if let Some(live) = &mut self.live
+                && let Some(read) = live.next(self.worker).await?
+            {
+                self.date(read);
             } else {
                 break;
             }
         }
         Ok(self.take(records).await)
+    }
+
+    fn date(&mut self, mut records: Vec<Record>) {
+        if let Some(cut) = &mut self.cut {
+            cut.date(&mut records);
+        }
+        self.waiting = records.into();
     }
 
     async fn take(&mut self, records: usize) -> Option<(u64, Bytes)> {

@@ -9,6 +9,7 @@ use torc_txn::feed::{Call, Mark};
 
 use crate::error::Result;
 use crate::restore::batches::{Batches, Wanted};
+use crate::restore::until::Cut;
 use crate::worker::Worker;
 
 /// A bucket may be replaced because it has lost its majority.
@@ -16,7 +17,7 @@ const OLD_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn load(worker: &Worker, wanted: Wanted<'_>, bucket: &Bucket, cluster: &Cluster) -> Result<()> {
     let call = async |call: Call| worker.call_feed(bucket.id, call.job()).await.map(drop);
-    let mut batches = Batches::new(worker, wanted)?;
+    let mut batches = Batches::new(worker, wanted, Cut::find(worker, wanted).await?)?;
     batches.load(|stage, writes| call(Call::Load { stage, writes })).await?;
     let replaced = cluster
         .bucket_named(&bucket.name)

@@ -3,24 +3,32 @@
 
 mod available;
 mod batches;
+mod choice;
 mod consistent;
+mod feed;
 mod plan;
+mod settings;
 mod tables;
+mod until;
 mod users;
 
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::BucketId;
-use torc_core::base::limits::{SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
-use torc_core::cluster::Cluster;
+use torc_core::base::limits::{CLOCK_AHEAD_MS_MAX, SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
+use torc_core::base::time::Wall;
 use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Wanted;
-use torc_core::model::bucket::{Bucket, Databases, Mode};
+use torc_core::cluster::{Cluster, Command};
+use torc_core::model::bucket::{Bucket, Mode, POOL};
 
+pub(crate) use available::decode;
+pub use choice::Backups;
 pub use plan::{Planned, Request, plan};
 pub use tables::{discard_tables, install_tables};
+pub(crate) use users::saved as saved_users;
 
 use crate::error::{Error, Result};
-use crate::manifest::{Binary, Manifest, RANGES};
+use crate::manifest::{Binary, Manifest, RANGES, SavedGroup};
 use crate::save::unknown_job;
 use crate::worker::Worker;
 
@@ -66,6 +74,9 @@ struct Tables {
     source: Source,
     /// Former and new names; `None` for all under their own.
     names: Option<Vec<(String, String)>>,
+    /// The replication and the groups that the pool gets, as in `Bucket::to_saved`. Release 0.3.0 ignores them.
+    #[serde(default)]
+    pool: Option<Binary>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +113,7 @@ impl Plan {
         (self.buckets.iter()).filter_map(|bucket| Bucket::from_saved(&bucket.settings.0))
     }
 
-    /// While it is loaded a bucket has the widest limits, since its own may have been lowered after a write.
+    /// While it is loaded a bucket has the widest limits, which nodes of release 0.3.0 apply to its records.
     #[must_use]
     pub fn to_hide(cluster: &Cluster, (bucket, wanted): (Bucket, Wanted)) -> JobChange {
         let bucket = match bucket.mode {
@@ -122,33 +133,39 @@ impl Plan {
     /// Why the cluster would refuse one.
     pub fn check_placement(&self, cluster: &Cluster) -> Result<()> {
         let mut trial = cluster.clone();
+        let apply = |trial: &mut Cluster, command, name: &str| {
+            trial.apply(trial.epoch() + 1, command).map(drop).map_err(|why| {
+                let advice = "--n and --placement replace the backup's settings";
+                Error::Refused(format!("bucket '{name}' can't be created: {why}; {advice}"))
+            })
+        };
         for (bucket, wanted) in self.settings() {
             let (name, is_hidden) = (bucket.name.clone(), true);
             let command = trial.to_create(Bucket { is_hidden, ..bucket }, wanted);
-            trial.apply(trial.epoch() + 1, command).map_err(|why| {
-                let advice = "--n and --placement replace the backup's settings";
-                Error::Refused(format!("bucket '{name}' can't be created: {why}; {advice}"))
-            })?;
+            apply(&mut trial, command, &name)?;
+        }
+        if let Some(command) = self.to_create_pool(&trial) {
+            apply(&mut trial, command, POOL)?;
+        }
+        // A hidden bucket does not count towards the most that a cluster can have.
+        for (bucket, wanted) in self.settings() {
+            let name = bucket.name.clone();
+            if let Some(old) = trial.bucket_named(&name).map(|old| old.id) {
+                apply(&mut trial, Command::Drop(old), &name)?;
+            }
+            let command = trial.to_create(bucket, wanted);
+            apply(&mut trial, command, &name)?;
         }
         Ok(())
     }
 
     #[must_use]
     pub fn to_publish(&self, cluster: &Cluster, manifest: &Manifest) -> JobChange {
-        let (limits, catalog) = (
-            Vec::from_iter(self.settings().map(|(bucket, _)| bucket)),
-            cluster.catalog(),
-        );
-        let is_restored = |name: &str| self.is_all && limits.iter().any(|bucket| *bucket.name == *name);
-        let is_new = |number: u8, name: &str| catalog.database(number.into()).is_none_or(|now| **now != *name);
-        let databases = manifest
-            .databases
-            .iter()
-            .filter(|(number, name)| is_restored(name) && is_new(**number, name));
+        let (databases, _) = self.databases(cluster, manifest);
         JobChange::Publish {
-            databases: Databases::from_iter(databases.map(|(number, name)| (*number, name.as_str().into()))),
+            databases,
             replaces: self.replaces,
-            limits,
+            limits: self.settings().map(|(bucket, _)| bucket).collect(),
         }
     }
 
@@ -173,9 +190,13 @@ impl Plan {
             }
             (Step::Range(range), _) => {
                 let manifest = worker.archive.manifest(&self.manifest, self.takes_plain).await?;
+                // A record that is later than its backup, or than the present, was stamped by a wrong clock.
+                let began_ms = cluster.backups().job.as_ref().map_or(u64::MAX, |job| job.began_ms);
+                let saved_ms = manifest.ended_ms.saturating_add(CLOCK_AHEAD_MS_MAX);
+                let latest = Wall(saved_ms.min(began_ms).min(worker.clock.now_ms()));
                 for new in &self.buckets {
                     if let Some(saved) = manifest.bucket(new.source.id).and_then(|content| content.range(range)) {
-                        available::load(worker, manifest.folder(), saved, hidden(new)?.id).await?;
+                        available::load(worker, manifest.folder(), saved, hidden(new)?, latest).await?;
                     }
                 }
                 Ok(())
@@ -186,6 +207,10 @@ impl Plan {
 }
 
 impl Source {
+    fn saved<'a>(&self, manifest: &'a Manifest) -> Result<&'a SavedGroup> {
+        (manifest.bucket(self.id).and_then(|content| content.group())).ok_or_else(unknown_job)
+    }
+
     fn live(&self) -> Option<BucketId> {
         self.is_live.then_some(BucketId(self.id))
     }

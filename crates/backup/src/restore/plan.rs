@@ -1,22 +1,24 @@
-//! Plans a restore: finds the backup, and refuses what can't work before anything is loaded.
+//! Plans a restore, and refuses what can't work before anything is loaded.
 
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Progress, Task};
 use torc_core::cluster::ring::Wanted;
-use torc_core::model::bucket::{Bucket, POOL, POOL_ID};
+use torc_core::model::bucket::{Bucket, POOL, POOL_ID, StorageClass};
 
-use crate::archive::{Archive, Found};
+use crate::archive::Archive;
+use crate::clock::{Clock, SKEW_MS_MAX};
 use crate::error::{Error, Result};
 use crate::manifest::{Binary, Content, Manifest, SavedBucket, sum};
-use crate::restore::{NewBucket, Plan, Source, Step, Tables, users};
+use crate::restore::choice::{Backups, Chosen};
+use crate::restore::{NewBucket, Plan, Source, Step, Tables, settings, users};
 use crate::save::folder_of;
 use crate::sealing::random;
 
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// An ID, or `latest`.
+    /// An ID, `CLUSTER_ID/ID`, or `latest`.
     pub backup: String,
     /// A bucket, `ddb.NAME` for a table or `ddb.` for all of those; `None` for everything.
     pub bucket: Option<String>,
@@ -39,14 +41,53 @@ pub struct Planned {
     pub names: Vec<(String, String)>,
     /// What all copies take together, at least and at most.
     pub bytes: (u64, u64),
+    /// Sentences for the operator: what will differ from the backup, and which other backups may be meant.
+    pub notes: Vec<String>,
 }
 
-/// `date` writes a time for an error.
+impl Request {
+    /// The command that does the same with another backup.
+    pub(super) fn command(&self, id: &str) -> String {
+        let mut words = vec![format!("torc restore {id}")];
+        words.push((self.bucket.as_ref()).map_or("--all".into(), |name| format!("--bucket {name:.300}")));
+        words.extend(self.new_name.iter().map(|name| format!("--as {name:.300}")));
+        let flags = [
+            (self.replaces, "--replace"),
+            (self.adds_users, "--users"),
+            (self.takes_plain, "--unencrypted"),
+        ];
+        words.extend(
+            flags
+                .into_iter()
+                .filter(|(is_given, _)| *is_given)
+                .map(|(_, flag)| flag.into()),
+        );
+        words.join(" ")
+    }
+}
+
+/// Plans by this machine's clock. `date` writes a time in RFC 3339.
 ///
 /// # Errors
 /// Why it can't be done.
 pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
-    let (manifest, later) = choose(archive, cluster, request, date).await?;
+    let backups = Backups::list(archive, cluster, Clock::default().now_ms(), date).await?;
+    backups.plan(request).await
+}
+
+impl Backups<'_> {
+    /// # Errors
+    /// Why the restore can't be done.
+    pub async fn plan(&self, request: &Request) -> Result<Planned> {
+        let (chosen, note) = self.to_restore(request).await?;
+        let mut planned = plan_of(&chosen, self.cluster, request, self.date)?;
+        planned.notes.extend(note);
+        Ok(planned)
+    }
+}
+
+fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<Planned> {
+    let manifest = &chosen.manifest;
     let mut planned = Planned {
         plan: Plan {
             manifest: manifest.path.clone(),
@@ -54,7 +95,7 @@ pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date:
             until_ms: request.until_ms,
             replaces: request.replaces,
             users: if request.adds_users {
-                users::missing(&manifest, cluster)?
+                users::missing(manifest, cluster)?
             } else {
                 Vec::new()
             },
@@ -66,13 +107,17 @@ pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date:
         manifest: manifest.clone(),
         names: Vec::new(),
         bytes: (0, 0),
+        notes: Vec::new(),
     };
     let mut contents = Vec::new();
-    for saved in selected(&manifest, request)? {
-        let (source, content) = source(saved, &manifest, later.as_ref(), cluster, request, date)?;
+    for saved in selected(manifest, request)? {
+        let (source, content) = source(saved, chosen, cluster, request, date)?;
         planned.add(saved, source, content, cluster, request)?;
         contents.push((saved.id, content));
     }
+    let (_, lost) = planned.plan.databases(cluster, manifest);
+    let note = |(number, name)| format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
+    planned.notes.extend(lost.into_iter().map(note));
     let task = |step| Task {
         stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
         progress: Progress {
@@ -85,39 +130,7 @@ pub async fn plan(archive: &Archive, cluster: &Cluster, request: &Request, date:
     Ok(planned)
 }
 
-/// The backup to restore. For `latest` with a time, that is the last one before it, and the next one comes along.
-async fn choose(
-    archive: &Archive,
-    cluster: &Cluster,
-    request: &Request,
-    date: fn(u64) -> String,
-) -> Result<(Manifest, Option<Manifest>)> {
-    let (listing, own) = (archive.list().await?, folder_of(cluster));
-    let found = listing.find_for(&request.backup, cluster)?;
-    let Some(until_ms) = request.until_ms.filter(|_| request.backup == "latest") else {
-        return Ok((archive.manifest(&found.path, request.takes_plain).await?, None));
-    };
-    let is_candidate = |other: &Found| other.cluster == own && other.is_verified;
-    let mut later = None;
-    for other in listing
-        .backups()
-        .into_iter()
-        .filter(is_candidate)
-        .skip_while(|other| *other != found)
-    {
-        let manifest = archive.manifest(&other.path, request.takes_plain).await?;
-        if manifest.ended_ms <= until_ms {
-            return Ok((manifest, later));
-        }
-        later = Some(manifest);
-    }
-    let oldest = date(later.map_or(0, |oldest| oldest.ended_ms));
-    Err(Error::Refused(format!(
-        "no backup is that old; the oldest is from {oldest}"
-    )))
-}
-
-fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
+pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
     let Some(name) = &request.bucket else {
         return Ok(manifest.buckets.iter().collect());
     };
@@ -141,31 +154,32 @@ fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a Sav
 
 fn source<'a>(
     saved: &'a SavedBucket,
-    manifest: &'a Manifest,
-    later: Option<&'a Manifest>,
+    chosen: &'a Chosen,
     cluster: &Cluster,
     request: &Request,
     date: fn(u64) -> String,
 ) -> Result<(Source, &'a Content)> {
-    let (id, name) = (saved.id, &saved.name);
+    let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
     let first = |content: &Content| content.group().map(|group| group.first.clone());
     let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
     let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
     let (manifest, content) = later.unwrap_or((manifest, &saved.content));
     let refused = |text: String| Err(Error::Refused(text));
+    // Other dates are judged while the bucket is loaded, by the times in its feed.
+    let is_sound = |date_ms: u64| chosen.are_dates_sound && date_ms <= manifest.ended_ms.saturating_add(SKEW_MS_MAX);
     match (request.until_ms, content.group()) {
         (Some(_), None) if request.bucket.is_some() => refused(format!(
             "bucket '{name}' is available, and has no change feed; name a backup instead of --until"
         )),
-        (Some(until_ms), Some(group)) if until_ms < group.first.wall_ms => {
-            let first = date(group.first.wall_ms);
+        (Some(until_ms), Some(group)) if until_ms < group.first.date_ms() && is_sound(group.first.date_ms()) => {
+            let first = date(group.first.date_ms());
             refused(format!(
                 "this backup has '{name}' only from {first} on; name an earlier one, or `latest`"
             ))
         }
-        (Some(until_ms), Some(group)) if until_ms > group.last.wall_ms && !is_live => {
-            let last = date(group.last.wall_ms);
+        (Some(until_ms), Some(group)) if until_ms > group.last.date_ms() && !is_live && chosen.are_dates_sound => {
+            let last = date(group.last.date_ms());
             refused(format!(
                 "'{name}' is known only up to {last}, since its feed went with it; leave --until out"
             ))
@@ -199,14 +213,15 @@ impl Planned {
         request: &Request,
     ) -> Result<()> {
         let unknown = || Error::damaged(&source.manifest, "has settings that this release can't read");
-        let (bucket, wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
-        let mut wanted = request.wanted.clone().unwrap_or(wanted);
+        let (mut bucket, saved_wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
+        let mut wanted = request.wanted.clone().unwrap_or(saved_wanted.clone());
+        let is_on_disk = bucket.storage == StorageClass::Disk;
         if saved.id == POOL_ID.0 {
-            wanted = cluster
-                .wanted_by(POOL_ID)
-                .cloned()
-                .unwrap_or(cluster.wanted_by_unused());
-            self.add_tables(source, content, request)?;
+            let is_all_tables = request.bucket.as_ref().is_none_or(|name| name == POOL);
+            let new = settings::pool_replication(saved_wanted, is_all_tables, cluster, request, &mut self.notes);
+            let pool = new.as_ref().map(|wanted| Binary(bucket.to_saved(wanted)));
+            wanted = new.or(cluster.wanted_by(POOL_ID).cloned()).unwrap_or(wanted);
+            self.add_tables(source, content, request, pool)?;
         } else {
             let name = request.new_name.as_ref().unwrap_or(&saved.name);
             if request.new_name.is_some() && !Bucket::is_name(name) {
@@ -217,11 +232,8 @@ impl Planned {
                 let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
                 return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
             }
-            let bucket = Bucket {
-                name: name.as_str().into(),
-                restore: u64::from_le_bytes(random()) | 1,
-                ..bucket
-            };
+            (bucket.name, bucket.restore) = (name.as_str().into(), u64::from_le_bytes(random()) | 1);
+            settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
             let settings = Binary(bucket.to_saved(&wanted));
             self.plan.buckets.push(NewBucket { source, settings });
             self.names.push((saved.name.clone(), name.clone()));
@@ -229,14 +241,16 @@ impl Planned {
         // One table may be any part of the pool's files.
         let is_whole = self.plan.tables.as_ref().is_none_or(|tables| tables.names.is_none());
         let copies = u64::from(wanted.copies()).min(cluster.members().count() as u64);
+        if is_whole && is_on_disk {
+            self.bytes.0 = sum([self.bytes.0, content.bytes_min().saturating_mul(copies)]);
+        }
         for file in content.files() {
-            self.bytes.0 = sum([self.bytes.0, file.bytes.saturating_mul(copies * u64::from(is_whole))]);
             self.bytes.1 = sum([self.bytes.1, file.unpacked_bytes.saturating_mul(copies)]);
         }
         Ok(())
     }
 
-    fn add_tables(&mut self, source: Source, content: &Content, request: &Request) -> Result<()> {
+    fn add_tables(&mut self, source: Source, content: &Content, request: &Request, pool: Option<Binary>) -> Result<()> {
         let table = |name: &String| Some(name.strip_prefix(TABLE_PREFIX)?.to_owned()).filter(|name| !name.is_empty());
         let names = match (
             request.bucket.as_ref().and_then(table),
@@ -266,7 +280,7 @@ impl Planned {
             |(former, name): (String, String)| (format!("{TABLE_PREFIX}{former}"), format!("{TABLE_PREFIX}{name}"));
         self.names
             .extend(names.clone().unwrap_or(all).into_iter().map(prefixed));
-        self.plan.tables = Some(Tables { source, names });
+        self.plan.tables = Some(Tables { source, names, pool });
         Ok(())
     }
 }

@@ -10,6 +10,7 @@ use torc_txn::feed::{put_write, writes_in};
 use crate::error::{Error, Result};
 use crate::manifest::Manifest;
 use crate::restore::batches::Batches;
+use crate::restore::until::Cut;
 use crate::restore::{Plan, Tables};
 use crate::worker::Worker;
 
@@ -21,7 +22,8 @@ pub(super) async fn load(
     number: u64,
 ) -> Result<()> {
     let wanted = (manifest, &tables.source, plan.until_ms);
-    let schemas = schemas(Batches::new(worker, wanted)?).await?;
+    let cut = Cut::find(worker, wanted).await?;
+    let schemas = schemas(Batches::new(worker, wanted, cut.clone())?).await?;
     worker.progress().records = 0;
     let all = || schemas.0.keys().map(|name| (name.clone(), name.clone())).collect();
     let mut prefixes = BTreeSet::new();
@@ -46,7 +48,7 @@ pub(super) async fn load(
             false => run(worker, number, RestoreStep::Load { stage, writes }).await,
         }
     };
-    Batches::new(worker, wanted)?.load(load).await
+    Batches::new(worker, wanted, cut)?.load(load).await
 }
 
 async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {

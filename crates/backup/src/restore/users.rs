@@ -18,7 +18,7 @@ pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<Stri
     Ok(names.map(|name| name.to_string()).collect())
 }
 
-fn saved(manifest: &Manifest) -> Result<BTreeMap<Arc<str>, User>> {
+pub(crate) fn saved(manifest: &Manifest) -> Result<BTreeMap<Arc<str>, User>> {
     let lacks = "the backup has no users: only an encrypted one of a secured cluster has; leave --users out";
     let users = manifest.users.as_ref().ok_or_else(|| Error::Refused(lacks.into()))?;
     Access::users_from_saved(&users.0)

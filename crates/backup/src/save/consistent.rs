@@ -3,8 +3,9 @@
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::POOL_ID;
 use torc_dynamodb::Schemas;
-use torc_txn::feed::{Copied, Copier, Loader, Mark, Record, writes_in};
+use torc_txn::feed::{Call, Copied, Copier, Loader, Mark, Record, writes_in};
 
+use crate::clock;
 use crate::error::{Error, Result};
 use crate::files::Writer;
 use crate::manifest::SavedGroup;
@@ -13,27 +14,30 @@ use crate::worker::refused;
 
 pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -> Result<SavedGroup> {
     if let Some(base) = to.base.and_then(|base| base.bucket(bucket.0)?.group()) {
-        match copy(to, bucket, Copier::after(base.last.revision, feed_ms), Some(base)).await {
+        match copy(to, bucket, feed_ms, Some(base)).await {
             Err(Error::Lapsed) => {
                 tracing::info!(bucket = bucket.0, "the feed has lapsed, so the bucket is copied whole")
             }
             other => return other,
         }
     }
-    copy(to, bucket, Copier::whole(feed_ms), None).await
+    copy(to, bucket, feed_ms, None).await
 }
 
-async fn copy(
-    to: &Destination<'_>,
-    bucket: BucketId,
-    mut copier: Copier,
-    base: Option<&SavedGroup>,
-) -> Result<SavedGroup> {
+async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option<&SavedGroup>) -> Result<SavedGroup> {
+    let mut copier = base.map_or(Copier::whole(feed_ms), |base| {
+        Copier::after(base.last.revision, feed_ms)
+    });
     let [mut pages, mut feed] = [(); 2].map(|()| Writer::new(to.worker, to.folder, to.id));
     let mut saved = base.cloned().unwrap_or_default();
     let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
-    saved.last = loop {
-        let replies = to.worker.call_feed(bucket, copier.job()).await?;
+    loop {
+        let replies;
+        if copier.job() == (Call::Mark { kept_ms: feed_ms }).job() {
+            (saved.last, replies) = clock::mark(to.worker, bucket, copier.job()).await?;
+        } else {
+            replies = to.worker.call_feed(bucket, copier.job()).await?;
+        }
         let copied = copier.on_replies(&replies).map_err(refused)?;
         if let Some(keys) = copier.keys().filter(|keys| *keys > 0) {
             to.worker.progress().records_expected = Some(keys);
@@ -57,12 +61,12 @@ async fn copy(
                     }
                 }
                 to.worker.count(records.len(), replies.0.len()).await;
-                if let Some(mark) = mark {
-                    break mark.into();
+                if mark.is_some() {
+                    break;
                 }
             }
         }
-    };
+    }
     saved.pages.extend(pages.finish().await?);
     saved.feed.extend(feed.finish().await?);
     saved.first = base.map_or(&saved.last, |base| &base.first).clone();

@@ -144,7 +144,7 @@ pub struct BackupContent {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Restore {
-    /// An ID, or `latest`.
+    /// An ID, or `latest`. If clusters share an ID, write `CLUSTER_ID/ID`.
     pub backup: String,
     /// A bucket, `ddb.NAME` for a table, or `ddb.` for all tables. Give this or `all`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -189,4 +189,7 @@ pub struct RestorePlan {
     pub bytes: u64,
     /// On all nodes' disks.
     pub free_bytes: u64,
+    /// Sentences for the operator: settings that will differ from the backup's, and other clusters' backups.
+    #[serde(default)]
+    pub notes: Vec<String>,
 }

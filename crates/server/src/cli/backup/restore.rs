@@ -77,7 +77,7 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
     }
     args.consent.ask("Restore?", session.json)?;
     // A later backup may end while the question is open. With a time, that changes nothing.
-    if request.until.is_none() {
+    if request.backup == "latest" && request.until.is_none() {
         request.backup = plan.backup;
     }
     args.pace.run(session, "/v1/restore", &request)
@@ -113,6 +113,7 @@ fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {
             plan.users.join(", ")
         ));
     }
+    lines.extend(plan.notes.iter().cloned());
     let (bytes, free) = (HumanBytes(plan.bytes), HumanBytes(plan.free_bytes));
     lines.push(format!("The copies take up to {bytes}; the nodes have {free} free."));
     lines

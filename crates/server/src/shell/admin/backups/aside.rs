@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use torc_backup::{Ask, Error, Result, Worker};
+use torc_backup::{Ask, Clock, Error, Result, Worker};
 use torc_core::cluster::backups::Progress;
 
 use crate::archive;
@@ -21,6 +21,7 @@ pub(super) async fn run<T: Send + 'static>(
 ) -> Result<T> {
     let (config, (asks, asked)) = (shell.common.config.backup.clone(), mpsc::unbounded_channel());
     let (mut sender, result) = oneshot::channel();
+    let clock = Clock::new(super::now_ms(shell));
     let on_thread = move || {
         torc_store::give_way();
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
@@ -36,7 +37,8 @@ pub(super) async fn run<T: Send + 'static>(
             let Ok(Ok(archive)) = tokio::time::timeout(3 * patience, opening).await else {
                 return Err(Error::Target(hangs));
             };
-            let worker = Worker::new(archive?, bytes_per_second, progress, asks);
+            let mut worker = Worker::new(archive?, bytes_per_second, progress, asks);
+            worker.clock = clock;
             tokio::select! {
                 done = work(&worker) => done,
                 () = sender.closed() => Err(Error::Refused("it was called off".into())),

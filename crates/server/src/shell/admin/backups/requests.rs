@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde::Serialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
-use torc_backup::restore::{self, Planned};
+use torc_backup::restore::{self, Backups, Planned};
 use torc_backup::{Error, Worker, save};
 use torc_core::base::features;
 use torc_core::base::time::Wall;
@@ -42,7 +42,10 @@ pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, 
         BackupRequest::Begin(request) => begin_backup(shell, request).await?,
         BackupRequest::Verify(request) => begin_verification(shell, request).await?,
         BackupRequest::Restore(request) => {
-            let (cluster, job, _) = plan_restore(shell, request).await?;
+            let (cluster, job, plan) = plan_restore(shell, request).await?;
+            for note in plan.notes {
+                tracing::info!(backup = plan.backup, note, "a restore is asked for");
+            }
             begin(shell, &cluster, job).await?
         }
     };
@@ -93,8 +96,10 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
 async fn begin_verification(shell: &Shell, request: Verification) -> Result<BackupJob, Problem> {
     let cluster = idle_cluster(shell).await?;
     let (known, id) = (Arc::clone(&cluster), request.backup.unwrap_or("latest".into()));
+    let now_ms = now_ms(shell);
     let found = at_target(shell, async move |worker| {
-        worker.archive.list().await?.find_for(&id, &known)
+        let backups = Backups::list(&worker.archive, &known, now_ms, date).await?;
+        backups.to_verify(&id, request.unencrypted).await
     })
     .await?;
     let plan = tasks::Verification {
@@ -107,12 +112,10 @@ async fn begin_verification(shell: &Shell, request: Verification) -> Result<Back
 }
 
 async fn plan_restore(shell: &Shell, request: Restore) -> Result<(Arc<Cluster>, Job, RestorePlan), Problem> {
+    let now_ms = now_ms(shell);
     let request = restore::Request {
         wanted: request.wanted()?,
-        until_ms: request
-            .until
-            .map(|text| past_moment(&text, now_ms(shell)))
-            .transpose()?,
+        until_ms: request.until.map(|text| moment(&text, now_ms)).transpose()?,
         backup: request.backup,
         bucket: request.bucket,
         new_name: request.new_name,
@@ -124,16 +127,22 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<(Arc<Cluster>, 
     let cluster = idle_cluster(shell).await?;
     let known = Arc::clone(&cluster);
     let planned = at_target(shell, async move |worker| {
-        let planned = restore::plan(&worker.archive, &known, &request, |ms| rfc3339(Wall(ms))).await?;
-        planned.plan.check_placement(&known).map(|()| planned)
+        let backups = Backups::list(&worker.archive, &known, now_ms, date).await?;
+        if request.until_ms > Some(now_ms) && !backups.has_future() {
+            return Ok(None);
+        }
+        let planned = backups.plan(&request).await?;
+        planned.plan.check_placement(&known).map(|()| Some(planned))
     });
+    let in_future = || Problem::bad_request(format!("'until' is in the future: it is {} now", date(now_ms)));
     let Planned {
         plan,
         tasks,
         manifest,
         names,
         bytes: (packed_bytes, bytes),
-    } = planned.await?;
+        notes,
+    } = planned.await?.ok_or_else(in_future)?;
     let usage = shell.engine.borrow().node().survey().usage;
     let free_bytes = usage
         .values()
@@ -158,23 +167,24 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<(Arc<Cluster>, 
         users: plan.users.clone(),
         bytes,
         free_bytes,
+        notes,
     };
     let job = new_job(shell, JobKind::Restore, manifest.id(), &plan, tasks).await?;
     Ok((cluster, job, view))
 }
 
-fn past_moment(text: &str, now_ms: u64) -> Result<u64, Problem> {
-    let now = rfc3339(Wall(now_ms));
-    let moment = OffsetDateTime::parse(text, &Rfc3339).ok();
-    match moment.and_then(|moment| u64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok()) {
-        Some(ms) if ms <= now_ms => Ok(ms),
-        Some(_) => Err(Problem::bad_request(format!(
-            "'until' is in the future: it is {now} now"
-        ))),
-        None => Err(Problem::bad_request(format!(
+fn moment(text: &str, now_ms: u64) -> Result<u64, Problem> {
+    let (now, moment) = (date(now_ms), OffsetDateTime::parse(text, &Rfc3339).ok());
+    let ms = moment.and_then(|moment| u64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok());
+    ms.ok_or_else(|| {
+        Problem::bad_request(format!(
             "'until' is '{text:.64}'; write a date and a time with Z or an offset, as in {now:.19}Z or {now:.19}+02:00"
-        ))),
-    }
+        ))
+    })
+}
+
+fn date(ms: u64) -> String {
+    rfc3339(Wall(ms))
 }
 
 async fn cancel(shell: &Shell) -> Result<BackupJob, Problem> {

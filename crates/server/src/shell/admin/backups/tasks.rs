@@ -6,11 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use torc_backup::restore::{self, Step};
 use torc_backup::{Error, Result, Worker, save, verify};
 use torc_core::cluster::backups::{Job, JobChange, JobKind, Progress, TEXT_BYTES_MAX};
 use torc_core::cluster::{Cluster, Command};
+use torc_core::model::bucket::POOL;
 use torc_frontends::http::{Code, Order, Problem};
 
 use super::{aside, cluster, insist, now_ms, propose, running};
@@ -147,6 +148,24 @@ impl Task<'_> {
             self.decide(move |cluster| restore::Plan::to_hide(cluster, settings.clone()))
                 .await?;
         }
+        let plan = Arc::new(plan.clone());
+        let created = self.decide_command(move |cluster| plan.to_create_pool(cluster));
+        created.await.map_err(refused)
+    }
+
+    /// The cluster group changes no bucket's replication while that bucket moves.
+    async fn adjust_pool(&self, plan: &restore::Plan) -> Result<()> {
+        let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.patience());
+        let make = move |cluster: &Cluster| plan.to_adjust_pool(cluster);
+        while let Err(problem) = self.decide_command(make.clone()).await {
+            if problem.code != Code::ChangeRefused || Instant::now() >= give_up_at {
+                return Err(Error::Refused(format!(
+                    "the tables lack their copies or groups, which `torc bucket set {POOL}` gives them: {}",
+                    problem.message
+                )));
+            }
+            sleep(REPORT_EVERY).await;
+        }
         Ok(())
     }
 
@@ -170,7 +189,11 @@ impl Task<'_> {
         for change in plan.to_add_users(manifest, &cluster(shell))? {
             users::make(shell, change).await.map_err(refused)?;
         }
-        Ok(())
+        self.adjust_pool(plan).await
+    }
+
+    fn patience(&self) -> Duration {
+        Duration::from_secs(self.shell.common.config.backup.patience_seconds)
     }
 
     fn plan<T: DeserializeOwned>(&self) -> Result<T> {
@@ -182,21 +205,43 @@ impl Task<'_> {
         bytes_per_second: u64,
         work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let patience = Duration::from_secs(self.shell.common.config.backup.patience_seconds);
-        aside::run(self.shell, patience, bytes_per_second, Arc::clone(&self.progress), work).await
+        aside::run(
+            self.shell,
+            self.patience(),
+            bytes_per_second,
+            Arc::clone(&self.progress),
+            work,
+        )
+        .await
     }
 
-    /// Has the group decide a change that is safe to repeat. Making it may take seconds.
+    /// Has the group decide a change of the job that is safe to repeat.
     async fn decide(&self, make: impl Fn(&Cluster) -> JobChange + Clone + Send + 'static) -> Result<()> {
+        let number = self.job.number;
+        let make = move |cluster: &Cluster| {
+            let change = make(cluster);
+            Some(Command::Job { number, change })
+        };
+        self.decide_command(make).await.map_err(refused)
+    }
+
+    /// The same for any command, unless none is needed. Making it may take seconds.
+    async fn decide_command(
+        &self,
+        make: impl Fn(&Cluster) -> Option<Command> + Clone + Send + 'static,
+    ) -> std::result::Result<(), Problem> {
         loop {
-            let (cluster, make, number) = (cluster(self.shell), make.clone(), self.job.number);
-            let change = tokio::task::spawn_blocking(move || make(&cluster)).await;
-            let change = change.map_err(|error| Error::Refused(format!("no plan could be made: {error}")))?;
-            match decide(self.shell, Command::Job { number, change }).await {
+            let (cluster, make) = (cluster(self.shell), make.clone());
+            let command = tokio::task::spawn_blocking(move || make(&cluster)).await;
+            let failed = |error| Problem::new(Code::Unavailable, format!("no plan could be made: {error}"));
+            let Some(command) = command.map_err(failed)? else {
+                return Ok(());
+            };
+            match decide(self.shell, command).await {
                 Err(problem) if matches!(problem.code, Code::RingChanged | Code::Unavailable) => {
                     sleep(PROPOSE_EVERY).await
                 }
-                verdict => return verdict.map(drop).map_err(refused),
+                verdict => return verdict.map(drop),
             }
         }
     }

@@ -1,0 +1,319 @@
+//! Which backup a request means.
+//!
+//! `latest` is one of the cluster's own. But a cluster that replaces a lost one has a backup of its own at once, with
+//! nothing in it, so `latest` is refused where another cluster's backup is more likely meant.
+
+use std::cmp::Reverse;
+
+use torc_core::base::limits::CLOCK_AHEAD_MS_MAX;
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::JobKind;
+
+use crate::archive::{Archive, Found, Listing, number_in};
+use crate::error::{Error, Result};
+use crate::manifest::{Manifest, sum};
+use crate::restore::Request;
+use crate::restore::plan::selected;
+use crate::save::folder_of;
+
+const LATEST: &str = "latest";
+/// So many other clusters are looked at, those with the newest backups.
+const OTHERS_MAX: usize = 8;
+/// A cluster counts as new for so long after its first backup, unless it has restored something.
+const NEW_FOR_MS: u64 = 7 * 86_400_000;
+/// A new cluster has had few writes if its predecessor's backup has more than so many times its records.
+const FEW: u64 = 10;
+/// The length of the time with which an ID begins.
+const STAMP_CHARS: usize = "20261224T093000".len();
+
+/// The backups at the target, as one cluster sees them at one time.
+pub struct Backups<'a> {
+    archive: &'a Archive,
+    pub(super) cluster: &'a Cluster,
+    now_ms: u64,
+    pub(super) date: fn(u64) -> String,
+    listing: Listing,
+    /// The newest of each cluster first.
+    all: Vec<Found>,
+}
+
+pub(super) struct Chosen {
+    pub manifest: Manifest,
+    /// For `latest` with a time: the next backup, which may have more feed.
+    pub later: Option<Manifest>,
+    /// No wrong clock shows in the dates of its cluster's backups.
+    pub are_dates_sound: bool,
+}
+
+/// The newest verified backup of another cluster.
+struct Other<'a> {
+    found: &'a Found,
+    /// `None` if it can't be read, as under another key.
+    manifest: Option<Manifest>,
+}
+
+impl<'a> Backups<'a> {
+    /// `date` writes a time in RFC 3339.
+    ///
+    /// # Errors
+    /// The target can't be listed.
+    pub async fn list(
+        archive: &'a Archive,
+        cluster: &'a Cluster,
+        now_ms: u64,
+        date: fn(u64) -> String,
+    ) -> Result<Self> {
+        let listing = archive.list().await?;
+        Ok(Self {
+            archive,
+            cluster,
+            now_ms,
+            date,
+            all: listing.backups(),
+            listing,
+        })
+    }
+
+    /// True if a backup is dated after the present, so that the cluster's clock may be behind.
+    #[must_use]
+    pub fn has_future(&self) -> bool {
+        let present = self.stamp(self.now_ms.saturating_add(CLOCK_AHEAD_MS_MAX));
+        self.all.iter().any(|found| stamp_of(found) > &*present)
+    }
+
+    /// The backup that `torc backup verify` means.
+    ///
+    /// # Errors
+    /// There is none, or `latest` is empty and another cluster's is not.
+    pub async fn to_verify(&self, id: &str, takes_plain: bool) -> Result<Found> {
+        let found = self.find(id);
+        if id != LATEST {
+            return found.cloned();
+        }
+        let (others, command) = (self.others().await, |id: &str| format!("torc backup verify {id}"));
+        let found = found.map_err(|error| self.with_advice(error, &others, &command))?;
+        // A manifest that can't be read is the verification's to report.
+        if !others.is_empty()
+            && (self.archive.manifest(&found.path, takes_plain).await).is_ok_and(|own| records(&own, None) == 0)
+        {
+            return Err(self.with_advice(unlikely(found, "is empty"), &others, &command));
+        }
+        Ok(found.clone())
+    }
+
+    /// The backup to restore, and a note if another cluster's may be meant.
+    pub(super) async fn to_restore(&self, request: &Request) -> Result<(Chosen, Option<String>)> {
+        if request.backup != LATEST {
+            let found = self.find(&request.backup)?;
+            let chosen = Chosen {
+                manifest: self.archive.manifest(&found.path, request.takes_plain).await?,
+                later: None,
+                are_dates_sound: self.misdated(&found.cluster).is_empty(),
+            };
+            return Ok((chosen, None));
+        }
+        let until = request.until_ms.map(|ms| format!(" --until {}", (self.date)(ms)));
+        let command = |id: &str| request.command(id) + until.as_deref().unwrap_or_default();
+        let mut others = self.others().await;
+        let bucket = request.bucket.as_deref();
+        let chosen = self.latest(request).await.and_then(|(found, chosen)| {
+            selected(&chosen.manifest, request)?;
+            let doubt = self.doubt(found, &chosen.manifest, request, &others);
+            doubt.map_or(Ok(chosen), |why| Err(unlikely(found, why)))
+        });
+        others.retain(|other| other.records(bucket) != Some(0));
+        let chosen = chosen.map_err(|error| self.with_advice(error, &others, &command))?;
+        others.retain(|other| self.is_predecessor(other.found));
+        let note = self.advice(&others, &command);
+        let note = note.map(|advice| format!("This is the cluster's own backup; {advice}."));
+        Ok((chosen, note))
+    }
+
+    /// An ID, `CLUSTER_ID/ID`, or `latest`. Clusters that began in the same second may have the same ID.
+    fn find(&self, name: &str) -> Result<&Found> {
+        let (own, last_good) = (folder_of(self.cluster), self.cluster.backups().last_good.as_ref());
+        let (cluster, id) = match name.split_once('/') {
+            Some((cluster, id)) => (Some(cluster), id),
+            None if name == LATEST => (Some(&*own), last_good.map_or(name, |(id, _)| id)),
+            None => (None, name),
+        };
+        let is_meant = |found: &&Found| {
+            cluster.is_none_or(|cluster| cluster == found.cluster)
+                && (found.id == id || (id == LATEST && found.is_verified))
+        };
+        let meant = Vec::from_iter(self.all.iter().filter(is_meant));
+        let text = match (meant.iter().find(|found| found.cluster == own), &meant[..]) {
+            (Some(found), _) | (None, [found]) => return Ok(found),
+            (None, [newest, ..]) if cluster.is_some() => return Ok(newest),
+            (None, [first, ..]) => format!("several clusters have that ID; name one, as in {}/{id}", first.cluster),
+            _ if id == LATEST => "this cluster has no verified backup at the target".into(),
+            _ => format!("the target has no backup '{id:.80}'"),
+        };
+        Err(Error::Refused(format!(
+            "{text}; `torc backup list` shows the IDs of all"
+        )))
+    }
+
+    /// With a time, that is the last one before it.
+    async fn latest(&self, request: &Request) -> Result<(&Found, Chosen)> {
+        let (newest, own) = (self.find(LATEST)?, folder_of(self.cluster));
+        let misdated = self.misdated(&own);
+        let is_candidate = |found: &&Found| found.cluster == own && (found.is_verified || *found == newest);
+        let mut candidates = self
+            .all
+            .iter()
+            .filter(is_candidate)
+            .skip_while(|found| *found != newest)
+            .peekable();
+        let (mut later, until_ms) = (None, request.until_ms.unwrap_or(u64::MAX));
+        while let Some(found) = candidates.next() {
+            let manifest = self.archive.manifest(&found.path, request.takes_plain).await?;
+            let is_misdated = misdated.contains(&found);
+            let ended_ms = if is_misdated {
+                self.stored_ms(found)
+            } else {
+                manifest.ended_ms
+            };
+            // If no date of the oldest one can be trusted, its feed tells whether it has the moment.
+            let is_last_hope = is_misdated && candidates.peek().is_none();
+            if ended_ms <= until_ms || is_last_hope {
+                let chosen = Chosen {
+                    manifest,
+                    later,
+                    are_dates_sound: misdated.is_empty(),
+                };
+                return Ok((found, chosen));
+            }
+            later = Some(manifest);
+        }
+        let oldest = (self.date)(later.map_or(0, |oldest| oldest.ended_ms));
+        Err(Error::Refused(format!(
+            "no backup is that old; the oldest is from {oldest}"
+        )))
+    }
+
+    /// The backups of a cluster whose dates disagree with their order, the present, or the target's clock. A copied file
+    /// has a later date at the target, but never an earlier one.
+    fn misdated(&self, cluster: &str) -> Vec<&Found> {
+        let all = Vec::from_iter(self.all.iter().filter(|found| found.cluster == cluster));
+        let is_misdated = |at: &usize| {
+            let (newer, own, older) = (&all[..*at], stamp_of(all[*at]), &all[at + 1..]);
+            let latest_ms = self.now_ms.min(self.stored_ms(all[*at]));
+            own > &*self.stamp(latest_ms.saturating_add(CLOCK_AHEAD_MS_MAX))
+                || newer.iter().any(|other| stamp_of(other) < own)
+                || older.iter().any(|other| stamp_of(other) > own)
+        };
+        (0..all.len()).filter(is_misdated).map(|at| all[at]).collect()
+    }
+
+    /// Why this backup of the cluster's own is hardly the one that is meant.
+    fn doubt(&self, found: &Found, own: &Manifest, request: &Request, others: &[Other<'_>]) -> Option<&'static str> {
+        // With a time, the feed may bring what the backup lacks.
+        let has_no_feed = request.until_ms.is_none();
+        if records(own, None) == 0 && (others.iter()).any(|other| has_no_feed || self.is_predecessor(other.found)) {
+            return Some("is empty");
+        }
+        let restored = self.cluster.backups().last(JobKind::Restore);
+        let has_restored = restored.is_some_and(|(job, error)| error.is_none() && job.number <= number_in(&found.id));
+        let first_ms = self.first().map_or(0, |first| self.stored_ms(first));
+        let is_new = !has_restored && self.stored_ms(found) < first_ms.saturating_add(NEW_FOR_MS);
+        let bucket = request.bucket.as_deref();
+        let has_more = |other: &Other<'_>| {
+            (other.manifest.as_ref()).is_some_and(|other| other.cluster == own.cluster)
+                && other.records(bucket) > Some(records(own, bucket).saturating_mul(FEW))
+                && self.is_predecessor(other.found)
+        };
+        (is_new && others.iter().any(has_more)).then_some("holds next to nothing of what an earlier cluster had")
+    }
+
+    /// The cluster's oldest backup.
+    fn first(&self) -> Option<&Found> {
+        let own = folder_of(self.cluster);
+        self.all.iter().rfind(|found| found.cluster == own)
+    }
+
+    /// True unless both the nodes' clocks and the target's say that it was made after this cluster's first backup.
+    fn is_predecessor(&self, newest: &Found) -> bool {
+        (self.first())
+            .is_none_or(|first| stamp_of(newest) < stamp_of(first) || self.stored_ms(newest) <= self.stored_ms(first))
+    }
+
+    /// Those that are not known to be empty.
+    async fn others(&self) -> Vec<Other<'_>> {
+        let own = folder_of(self.cluster);
+        let mut newest = Vec::from_iter((self.all.iter()).filter(|found| found.is_verified && found.cluster != own));
+        newest.dedup_by_key(|found| found.cluster.clone());
+        newest.sort_by_key(|found| Reverse(self.stored_ms(found)));
+        let mut others = Vec::new();
+        for found in newest.into_iter().take(OTHERS_MAX) {
+            let manifest = self.archive.manifest(&found.path, true).await.ok();
+            others.push(Other { found, manifest });
+        }
+        others.retain(|other| other.records(None) != Some(0));
+        others
+    }
+
+    fn with_advice(&self, error: Error, others: &[Other<'_>], command: &dyn Fn(&str) -> String) -> Error {
+        match (error, self.advice(others, command)) {
+            (Error::Refused(why), Some(advice)) => Error::Refused(format!("{why}; {advice}")),
+            (error, _) => error,
+        }
+    }
+
+    fn advice(&self, others: &[Other<'_>], command: &dyn Fn(&str) -> String) -> Option<String> {
+        let describe = |Other { found, manifest }: &Other<'_>| {
+            let is_unique = self.all.iter().filter(|other| other.id == found.id).count() == 1;
+            let id = if is_unique {
+                found.id.clone()
+            } else {
+                format!("{}/{}", found.cluster, found.id)
+            };
+            let name = manifest.as_ref().map(|manifest| format!("'{:.64}' ", manifest.cluster));
+            format!(
+                "for the newest of cluster {}({}) run `{}`",
+                name.unwrap_or_default(),
+                found.cluster,
+                command(&id)
+            )
+        };
+        let each = Vec::from_iter(others.iter().map(describe));
+        (!each.is_empty()).then(|| format!("the target has backups of other clusters: {}", each.join(", ")))
+    }
+
+    /// When the target stored its manifest, by the target's clock.
+    fn stored_ms(&self, found: &Found) -> u64 {
+        self.listing.0.get(&found.path).map_or(0, |file| file.1)
+    }
+
+    /// A time as it stands in an ID. Such texts sort by time.
+    fn stamp(&self, ms: u64) -> String {
+        format!("{:.STAMP_CHARS$}", (self.date)(ms).replace(['-', ':'], ""))
+    }
+}
+
+impl Other<'_> {
+    fn records(&self, bucket: Option<&str>) -> Option<u64> {
+        self.manifest.as_ref().map(|manifest| records(manifest, bucket))
+    }
+}
+
+fn stamp_of(found: &Found) -> &str {
+    found.id.get(..STAMP_CHARS).unwrap_or_default()
+}
+
+fn unlikely(own: &Found, why: &str) -> Error {
+    let id = &own.id;
+    Error::Refused(format!(
+        "`latest` is this cluster's own backup {id}, which {why} (if you mean it, give its ID)"
+    ))
+}
+
+/// What a backup holds of a bucket or a table, or of all.
+fn records(manifest: &Manifest, bucket: Option<&str>) -> u64 {
+    let request = Request {
+        bucket: bucket.map(str::to_owned),
+        ..Request::default()
+    };
+    let buckets = selected(manifest, &request).unwrap_or_default();
+    sum(buckets.iter().map(|bucket| bucket.content.records()))
+}

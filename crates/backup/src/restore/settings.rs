@@ -1,0 +1,119 @@
+//! Fits a backup's settings to the cluster that restores it, and says in notes what differs from the backup.
+
+use std::sync::Arc;
+
+use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{Cluster, Command};
+use torc_core::model::bucket::{Bucket, Databases, POOL, POOL_ID};
+use torc_core::model::quorum::QuorumSize;
+
+use crate::manifest::Manifest;
+use crate::restore::{Plan, Request};
+
+/// Gives names to quorums that count more answers than the bucket will have copies. Once it has its former copies
+/// again, a name asks for no fewer answers than the number did.
+pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<String>) {
+    for (setting, size) in [("r", &mut bucket.r), ("w", &mut bucket.w)] {
+        if let QuorumSize::Count(count) = *size
+            && count > copies
+        {
+            *size = if count <= bucket.n / 2 + 1 {
+                QuorumSize::Quorum
+            } else {
+                QuorumSize::All
+            };
+            let (name, size) = (&bucket.name, size.as_text());
+            notes.push(format!(
+                "'{name}' gets {setting}={size} instead of {count}, since it will have fewer copies."
+            ));
+        }
+    }
+}
+
+/// The replication that the pool is to get; `None` if it keeps its settings. One table changes nothing for the others,
+/// and only `--replace` or `--n` takes copies away.
+pub(super) fn pool_replication(
+    saved: Wanted,
+    is_all_tables: bool,
+    cluster: &Cluster,
+    request: &Request,
+    notes: &mut Vec<String>,
+) -> Option<Wanted> {
+    let asked = request.wanted.clone().unwrap_or(saved);
+    let is_decided = request.replaces || request.wanted.is_some();
+    let current = cluster.wanted_by(POOL_ID);
+    let wanted = match current {
+        Some(current) if !is_all_tables || (!is_decided && current.copies() >= asked.copies()) => current.clone(),
+        Some(_) | None => possible(asked.clone(), cluster),
+    };
+    if wanted != asked {
+        let (gets, asked) = (words(&wanted), words(&asked));
+        notes.push(format!(
+            "The tables will have {gets}, not {asked}; `torc bucket set {POOL}` changes that."
+        ));
+    } else if let Some(current) = current.filter(|current| **current != wanted) {
+        notes.push(format!(
+            "All tables will have {} instead of {}.",
+            words(&wanted),
+            words(current)
+        ));
+    }
+    (is_all_tables || current.is_none()).then_some(wanted)
+}
+
+/// The nearest replication that the pool can get. A data centre needs its nodes, and so does each copy that is added.
+fn possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
+    if cluster.copies_placed(&wanted) == wanted.copies() {
+        return wanted;
+    }
+    let spread = Wanted::Copies(wanted.copies());
+    match (cluster.wanted_by(POOL_ID), cluster.copies_placed(&spread)) {
+        (Some(current), placed) if spread.copies() > current.copies() => Wanted::Copies(placed.max(current.copies())),
+        _ => spread,
+    }
+}
+
+fn words(wanted: &Wanted) -> String {
+    match wanted {
+        Wanted::Copies(copies) => format!("n={copies}"),
+        Wanted::ByDc(by_dc) => {
+            let each = Vec::from_iter(by_dc.iter().map(|(dc, copies)| format!("{dc}={copies}")));
+            format!("the placement {}", each.join(","))
+        }
+    }
+}
+
+impl Plan {
+    /// The command that creates an unused pool with the backup's settings, so that its groups share the load.
+    #[must_use]
+    pub fn to_create_pool(&self, cluster: &Cluster) -> Option<Command> {
+        let ((saved, wanted), unused) = self.pool().zip(cluster.unused_named(POOL))?;
+        let groups = saved.groups;
+        Some(cluster.to_create(Bucket { groups, ..unused }, possible(wanted, cluster)))
+    }
+
+    /// The command that gives them to a pool that lacks them. It keeps the groups that it has.
+    #[must_use]
+    pub fn to_adjust_pool(&self, cluster: &Cluster) -> Option<Command> {
+        let ((saved, wanted), old) = self.pool().zip(cluster.bucket_named(POOL))?;
+        let (groups, wanted) = (saved.groups.max(old.groups), possible(wanted, cluster));
+        let is_new = groups != old.groups || cluster.wanted_by(POOL_ID) != Some(&wanted);
+        is_new.then(|| cluster.to_adjust(Bucket { groups, ..old.clone() }, wanted))
+    }
+
+    fn pool(&self) -> Option<(Bucket, Wanted)> {
+        Bucket::from_saved(&self.tables.as_ref()?.pool.as_ref()?.0)
+    }
+
+    /// The Redis databases that differ from the backup's: those that can be set, and those whose bucket is gone.
+    pub(super) fn databases(&self, cluster: &Cluster, manifest: &Manifest) -> (Databases, Databases) {
+        let (catalog, restored) = (cluster.catalog(), Vec::from_iter(self.settings()));
+        let differs = |(number, name): &(&u8, &String)| {
+            self.is_all && catalog.database((**number).into()).is_none_or(|now| **now != ***name)
+        };
+        let differing = manifest.databases.iter().filter(differs);
+        let is_there = |name: &str| catalog.named(name).is_some() || restored.iter().any(|(new, _)| *new.name == *name);
+        (differing.map(|(number, name)| (*number, name.as_str().into())))
+            .partition(|(_, name): &(_, Arc<str>)| is_there(name))
+    }
+}

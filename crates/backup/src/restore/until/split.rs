@@ -1,0 +1,148 @@
+//! The moment in a split bucket. Its feed is not in the order of time, so each change is judged by its own date.
+//!
+//! Dates there never go back: a clock that was ahead holds them in the future, and one that is behind holds them still.
+//! A mark before the moment and one after it bound each group's offset, and a date outside these bounds is replaced.
+//! Replaced dates need not follow the order of the changes. So a change is also left out if an earlier one in its slots
+//! is, and the parts of a transaction stay together.
+
+use std::collections::BTreeMap;
+
+use torc_txn::feed::{Record, Written};
+use torc_txn::slots::SLOTS;
+
+use super::{JITTER_MS, LATE, Outside, date, offset};
+use crate::clock::SKEW_MS_MAX;
+use crate::manifest::SavedMark;
+
+#[derive(Clone, Debug)]
+pub(in crate::restore) struct SplitCut {
+    until_ms: u64,
+    /// The revision of the last mark before the moment.
+    early_to: u64,
+    /// No later change has a lower offset.
+    floor: Option<i128>,
+    /// A mark after the moment. No change before it has a higher offset than its group had there.
+    ceiling: Option<SavedMark>,
+    /// By slot: a change was left out.
+    is_stopped: Vec<bool>,
+    is_any_stopped: bool,
+    has_replaced_dates: bool,
+}
+
+fn offset_of(mark: &SavedMark) -> i128 {
+    offset(mark.date_ms(), mark.time_ms)
+}
+
+impl SplitCut {
+    /// `first` and `last` are the backup's marks, and `live` is one of the present.
+    pub(super) fn new(
+        until_ms: u64,
+        first: &SavedMark,
+        last: &SavedMark,
+        live: Option<SavedMark>,
+    ) -> Result<Self, Outside> {
+        let slack_ms = live.as_ref().map_or(0, |_| SKEW_MS_MAX);
+        let end = live.unwrap_or_else(|| last.clone());
+        let mut cut = Self {
+            until_ms,
+            early_to: first.revision,
+            floor: None,
+            // A clock that is behind the moment is wrong itself.
+            ceiling: Some(end.clone()).filter(|end| until_ms <= end.date_ms().saturating_add(slack_ms)),
+            is_stopped: vec![false; SLOTS.into()],
+            is_any_stopped: false,
+            has_replaced_dates: false,
+        };
+        if cut.date_of_mark(first) > until_ms {
+            return Err(Outside::Before);
+        }
+        for mark in [first, last] {
+            if cut.date_of_mark(mark) <= until_ms {
+                let highest = (cut.ceiling.as_ref()).map_or(i128::MAX, |end| offset_of(end) + i128::from(JITTER_MS));
+                cut.floor = cut.floor.max(Some(offset_of(mark)).filter(|offset| *offset <= highest));
+                cut.early_to = mark.revision;
+            }
+        }
+        if until_ms > cut.date_of_mark(&end).saturating_add(slack_ms) {
+            return Err(Outside::After);
+        }
+        Ok(cut)
+    }
+
+    pub(super) fn date_of_mark(&self, mark: &SavedMark) -> u64 {
+        let highest_ms = (self.ceiling.as_ref()).map_or(LATE, |end| date(mark.time_ms, offset_of(end)));
+        if mark.date_ms() > highest_ms.saturating_add(SKEW_MS_MAX) {
+            highest_ms
+        } else {
+            self.raised(mark.date_ms(), mark.time_ms)
+        }
+    }
+
+    /// Dates the records of one revision: those of one transaction, or of unrelated jobs in several groups.
+    pub(super) fn date(&mut self, records: &mut [Record]) {
+        let mut changes = BTreeMap::<_, Vec<&mut Record>>::new();
+        for record in records {
+            let job = (!record.position.is_of_transaction()).then_some(record.time_ms);
+            changes.entry((record.wall_ms, job)).or_default().push(record);
+        }
+        for mut change in changes.into_values() {
+            let date_ms = self.judge(&change);
+            change.iter_mut().for_each(|record| record.wall_ms = date_ms);
+        }
+    }
+
+    fn judge(&mut self, change: &[&mut Record]) -> u64 {
+        let (revision, wall_ms) = (change[0].position.revision, change[0].wall_ms);
+        if revision <= self.early_to {
+            return wall_ms.min(self.until_ms);
+        }
+        // The loader refuses a record that can't be read.
+        let written = Vec::from_iter(change.iter().map(|record| record.written().unwrap_or_default()));
+        let date_ms = self.bounded(change, &written);
+        self.has_replaced_dates |= date_ms != wall_ms;
+        let is_everywhere = written.iter().any(|written| written.is_everywhere);
+        let slots = || {
+            written
+                .iter()
+                .flat_map(|written| &written.slots)
+                .map(|slot| usize::from(*slot))
+        };
+        let follows_late = (is_everywhere && self.is_any_stopped) || slots().any(|slot| self.is_stopped[slot]);
+        if date_ms <= self.until_ms && !(self.has_replaced_dates && follows_late) {
+            return date_ms;
+        }
+        self.is_any_stopped = true;
+        if is_everywhere {
+            self.is_stopped.fill(true);
+        }
+        slots().for_each(|slot| self.is_stopped[slot] = true);
+        LATE
+    }
+
+    /// The change's date, within the bounds.
+    fn bounded(&self, change: &[&mut Record], written: &[Written]) -> u64 {
+        let times = || change.iter().map(|record| record.time_ms);
+        let wall_ms = change[0].wall_ms;
+        if let Some(end) = &self.ceiling {
+            let by_group = |(time_ms, written): (u64, &Written)| {
+                let end_ms = end.time_at(*written.slots.first()?)?;
+                Some(date(time_ms, offset(end.date_ms(), end_ms)))
+            };
+            let highest_ms = times().zip(written).filter_map(by_group).min();
+            if wall_ms > highest_ms.unwrap_or(end.date_ms()).saturating_add(SKEW_MS_MAX) {
+                return highest_ms.unwrap_or_else(|| date(times().max().unwrap_or(0), offset_of(end)));
+            }
+        }
+        // A group may apply its part of a transaction long after the decision.
+        self.raised(wall_ms, times().min().unwrap_or(0))
+    }
+
+    fn raised(&self, date_ms: u64, time_ms: u64) -> u64 {
+        let lowest_ms = self.floor.map_or(0, |floor| date(time_ms, floor));
+        if lowest_ms > date_ms.saturating_add(JITTER_MS) {
+            lowest_ms
+        } else {
+            date_ms
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The moment in a bucket of one group. Its feed is in the order of time, so a restore stops at one record.
+//!
+//! The feed falls into *runs* of one offset: a new one begins where the group was down, or a clock has stepped. The
+//! moment is looked up in the run whose dates have it. If there is none, the runs of wrong clocks borrow the offset of
+//! a neighbour.
+
+use torc_txn::feed::Record;
+
+use super::{JITTER_MS, LATE, Outside, date, offset};
+use crate::clock::SKEW_MS_MAX;
+use crate::manifest::SavedMark;
+
+/// Bounds the memory. The last run takes all later records.
+const RUNS_MAX: usize = 1 << 16;
+
+pub(super) struct Timeline {
+    until_ms: u64,
+    /// Never empty.
+    runs: Vec<Run>,
+    /// The feed up to here belongs to the pages.
+    first_revision: u64,
+    last_wall_ms: u64,
+    /// How far the moment may lie after the last run.
+    slack_ms: u64,
+}
+
+/// Records up to `early_to` are loaded, and none from `late_from` on. The group's time decides for those between.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::restore) struct WholeCut {
+    until_ms: u64,
+    early_to: u64,
+    late_from: u64,
+    offset: i128,
+}
+
+/// A record or a mark with a date of its own.
+#[derive(Clone, Copy)]
+struct Reading {
+    /// The last revision that is no later, and the first that is no earlier.
+    revisions: [u64; 2],
+    time_ms: u64,
+    date_ms: u64,
+}
+
+struct Run {
+    first: Reading,
+    last: Reading,
+    /// The readings on both sides of the moment.
+    early: Option<Reading>,
+    late: Option<Reading>,
+}
+
+impl Reading {
+    fn of_mark(mark: &SavedMark) -> Self {
+        Self {
+            revisions: [mark.revision, mark.revision.saturating_add(1)],
+            time_ms: mark.time_ms,
+            date_ms: mark.date_ms(),
+        }
+    }
+
+    fn offset(self) -> i128 {
+        offset(self.date_ms, self.time_ms)
+    }
+}
+
+impl Run {
+    fn offset(&self) -> i128 {
+        self.early.unwrap_or(self.first).offset()
+    }
+}
+
+impl Timeline {
+    pub(super) fn new(until_ms: u64, first: &SavedMark) -> Self {
+        let mut timeline = Self {
+            until_ms,
+            runs: Vec::new(),
+            first_revision: first.revision,
+            last_wall_ms: 0,
+            slack_ms: 0,
+        };
+        timeline.on_mark(first);
+        timeline
+    }
+
+    pub(super) fn on_record(&mut self, record: &Record) {
+        let revision = record.position.revision;
+        // The pool repeats its last date while the clock is behind that.
+        if revision > self.first_revision && record.wall_ms != self.last_wall_ms {
+            self.last_wall_ms = record.wall_ms;
+            self.add(Reading {
+                revisions: [revision; 2],
+                time_ms: record.time_ms,
+                date_ms: record.wall_ms,
+            });
+        }
+    }
+
+    pub(super) fn on_mark(&mut self, mark: &SavedMark) {
+        self.last_wall_ms = mark.wall_ms;
+        self.add(Reading::of_mark(mark));
+    }
+
+    /// A mark of this moment. The node that took the request may have a faster clock than the leader.
+    pub(super) fn on_present(&mut self, mark: &SavedMark) {
+        self.on_mark(mark);
+        self.slack_ms = SKEW_MS_MAX;
+    }
+
+    fn add(&mut self, reading: Reading) {
+        let goes_on = |run: &Run| run.last.offset().abs_diff(reading.offset()) <= JITTER_MS.into();
+        if !self.runs.last().is_some_and(goes_on) && self.runs.len() < RUNS_MAX {
+            self.runs.push(Run {
+                first: reading,
+                last: reading,
+                early: None,
+                late: None,
+            });
+        }
+        let run = self.runs.last_mut().expect("there is one now");
+        run.last = reading;
+        match run.late {
+            None if reading.date_ms <= self.until_ms => run.early = Some(reading),
+            None => run.late = Some(reading),
+            Some(_) => {}
+        }
+    }
+
+    /// True if the moment lies in a run by that run's own dates.
+    pub(super) fn has_the_moment(&self) -> bool {
+        (0..self.runs.len()).any(|at| self.holds(at))
+    }
+
+    pub(super) fn cut(&self, now_ms: u64) -> Result<WholeCut, Outside> {
+        // A clock that has stepped back shows some dates twice. The latest clock is most likely the right one.
+        let latest = self.runs[self.runs.len() - 1].offset();
+        let holding = (0..self.runs.len()).filter(|at| self.holds(*at));
+        if let Some(at) = holding.min_by_key(|at| self.runs[*at].offset().abs_diff(latest)) {
+            let (run, cut) = (&self.runs[at], self.cut_in(at, self.runs[at].offset()));
+            return Ok(WholeCut {
+                early_to: run.early.map_or(cut.early_to, |early| early.revisions[0]),
+                late_from: run.late.map_or(cut.late_from, |late| late.revisions[1]),
+                ..cut
+            });
+        }
+        let mut offsets = self.right_offsets(now_ms).into_iter().enumerate();
+        let reaches = |(at, offset): &(usize, i128)| self.until_ms <= date(self.end_ms(*at), *offset);
+        let (at, own) = offsets.find(reaches).ok_or(Outside::After)?;
+        if self.until_ms >= date(self.start_ms(at), own) {
+            return Ok(self.cut_in(at, own));
+        } else if at == 0 {
+            return Err(Outside::Before);
+        }
+        // The group was down at the moment.
+        let cut = self.cut_in(at, offset(self.until_ms, self.start_ms(at)));
+        let late_from = self.runs[at].first.revisions[1];
+        Ok(WholeCut { late_from, ..cut })
+    }
+
+    fn holds(&self, at: usize) -> bool {
+        let run = &self.runs[at];
+        let has_begun = run.early.is_some() || (at > 0 && date(self.start_ms(at), run.offset()) <= self.until_ms);
+        has_begun && (run.late.is_some() || self.until_ms <= date(self.end_ms(at), run.offset()))
+    }
+
+    /// A run may have begun right after the last reading of the one before it.
+    fn start_ms(&self, at: usize) -> u64 {
+        self.before(at).time_ms
+    }
+
+    fn end_ms(&self, at: usize) -> u64 {
+        let own_ms = self.runs[at].last.time_ms.saturating_add(self.slack_ms);
+        self.runs.get(at + 1).map_or(own_ms, |next| next.first.time_ms)
+    }
+
+    fn before(&self, at: usize) -> Reading {
+        at.checked_sub(1).map_or(self.runs[0].first, |at| self.runs[at].last)
+    }
+
+    fn cut_in(&self, at: usize, offset: i128) -> WholeCut {
+        WholeCut {
+            until_ms: self.until_ms,
+            early_to: self.before(at).revisions[0],
+            late_from: self.runs.get(at + 1).map_or(u64::MAX, |next| next.first.revisions[1]),
+            offset,
+        }
+    }
+
+    /// The offset of each run, or that of the next right one if its clock was wrong. That dates it late, not early.
+    fn right_offsets(&self, now_ms: u64) -> Vec<i128> {
+        let (skew, present_ms) = (i128::from(SKEW_MS_MAX), now_ms.saturating_add(SKEW_MS_MAX));
+        // If the moment itself is in the future, the present clock is behind, and proves no other one wrong.
+        let highest = match self.runs.iter().rfind(|run| run.last.date_ms <= present_ms) {
+            Some(latest) if self.until_ms <= present_ms => latest.offset() + skew,
+            Some(_) | None => i128::MAX,
+        };
+        let (mut offsets, mut last_right) = (Vec::new(), None);
+        for (at, run) in self.runs.iter().enumerate() {
+            if run.offset() <= highest && last_right.is_none_or(|last| run.offset() >= last - skew) {
+                last_right = Some(run.offset());
+                offsets.resize(at + 1, run.offset());
+            }
+        }
+        offsets.resize(
+            self.runs.len(),
+            last_right.expect("the first run up to `highest` is right"),
+        );
+        offsets
+    }
+}
+
+impl WholeCut {
+    pub(super) fn date_of(&self, record: &Record) -> u64 {
+        let revision = record.position.revision;
+        let date_ms = self.date_at(revision, record.time_ms);
+        if revision <= self.early_to {
+            date_ms.min(self.until_ms)
+        } else {
+            date_ms
+        }
+    }
+
+    pub(super) fn date_at(&self, revision: u64, time_ms: u64) -> u64 {
+        if revision >= self.late_from {
+            LATE
+        } else {
+            date(time_ms, self.offset)
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The settings that a restore brings back, and those that it fits to a smaller cluster.
+
+use super::*;
+
+fn pool(cluster: &Cluster) -> Value {
+    let pool = cluster[0].json("/v1/buckets")["pool"].take();
+    json!([pool["n_wanted"], pool["groups"]])
+}
+
+#[test]
+fn the_tables_get_their_copies_and_groups_unless_that_would_harm_other_tables() {
+    let target = Target::new();
+    let old = target.cluster(1, "");
+    run(&old, "bucket set ddb. --n 2 --groups 4");
+    run(&old, "cluster wait --timeout 60");
+    create_orders(&old[0]);
+    put_order(&old[0], "a");
+    let id = back_up(&old);
+    drop(old);
+
+    let unused = target.cluster(1, "");
+    run(&unused, &format!("restore {id} --all --replace --yes"));
+    assert_eq!(
+        (pool(&unused), orders(&unused[0], "Orders")),
+        (json!([2, 4]), vec!["a".into()])
+    );
+    drop(unused);
+
+    let used = target.cluster(1, "");
+    create_orders(&used[0]);
+    let own = pool(&used);
+    let told = done(&torc(
+        &used,
+        &format!("restore {id} --bucket ddb.Orders --as ddb.One --yes"),
+    ));
+    assert_has(&told, "The tables will have n=3, not n=2");
+    assert_eq!(pool(&used), own);
+    run(&used, &format!("restore {id} --bucket ddb. --replace --yes"));
+    assert_eq!(
+        (pool(&used), orders(&used[0], "Orders")),
+        (json!([2, 4]), vec!["a".into()])
+    );
+    run(&used, "cluster wait --timeout 60");
+    run(&used, &format!("restore {id} --bucket ddb. --replace --n 1 --yes"));
+    assert_eq!(pool(&used), json!([1, 4]));
+}
+
+#[test]
+fn a_bucket_keeps_its_settings_and_its_quorums_fit_fewer_copies() {
+    let target = Target::new();
+    let old = target.cluster(3, "");
+    let buckets = [
+        (
+            "counted",
+            r#"{"r":2,"w":3,"siblings_max":5,"durability":"buffered","ttl":900}"#,
+        ),
+        (
+            "sized",
+            r#"{"mode":"consistent","n":2,"bytes_max":9000000,"eviction":"allkeys-lru"}"#,
+        ),
+    ];
+    for (name, settings) in buckets {
+        old.make_bucket(name, settings);
+        let path = format!("/v1/kv/{name}/k");
+        old[0].ask("PUT", &path, &[], &[b'v'; 500]).expect(204);
+        run(&old, &format!("bucket set {name} --value-bytes-max 100"));
+    }
+    let shown = |cluster: &Cluster, name: &str| {
+        let mut bucket = cluster[0].json(&format!("/v1/buckets/{name}"));
+        // These depend on the nodes.
+        bucket
+            .as_object_mut()
+            .expect("a bucket")
+            .retain(|field, _| field != "n");
+        bucket
+    };
+    let [mut counted, sized] = buckets.map(|(name, _)| shown(&old, name));
+    let id = back_up(&old);
+    drop(old);
+
+    let new = target.cluster(1, "");
+    let swapped = new[0].database(1).call("SWAPDB 1 3");
+    assert_eq!(swapped, Reply::ok());
+    let told = done(&torc(&new, &format!("restore {id} --all --replace --yes")));
+    assert_has(&told, "'counted' gets w=all instead of 3");
+    (counted["r"], counted["w"]) = ("quorum".into(), "all".into());
+    assert_eq!(buckets.map(|(name, _)| shown(&new, name)), [counted, sized]);
+    for (name, _) in buckets {
+        assert_eq!(new[0].get(&format!("/v1/kv/{name}/k")).expect(200).body.len(), 500);
+    }
+    let databases = new[0].json("/v1/cluster")["databases"].take();
+    assert_eq!([&databases["1"], &databases["3"]], ["strong", "db.3"]);
+}
