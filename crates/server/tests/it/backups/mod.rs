@@ -1,14 +1,17 @@
 //! Backups and restores on real processes.
 
+mod clocks;
 mod contents;
 mod faults;
 mod files;
 mod folders;
+mod latest;
 mod mock;
 mod moments;
 mod s3;
 mod s3_access;
 mod s3_faults;
+mod settings;
 mod setup;
 mod stored;
 
