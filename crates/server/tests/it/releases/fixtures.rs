@@ -14,13 +14,14 @@ use super::{read, root};
 use crate::harness::{Cluster, Dev, Http, Resp, Settings, Turn, done, eventually, torc};
 
 /// The releases that have one.
-const FIXTURES: [&str; 1] = ["0.2.0"];
+const FIXTURES: [&str; 2] = ["0.2.0", "0.3.0"];
 /// The nodes of a fixture remember one another's addresses, which lie in this block of ports.
-const BASE_PORT: u16 = 25_800;
+pub(super) const BASE_PORT: u16 = 25_800;
 
-fn unpack(release: &str) -> (TempDir, Expected) {
+/// A directory with the files of `releases/RELEASE/NAME.tar.gz`.
+pub(super) fn unpacked(release: &str, name: &str) -> TempDir {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
-    let archive = root().join("releases").join(release).join("cluster.tar.gz");
+    let archive = root().join("releases").join(release).join(format!("{name}.tar.gz"));
     let mut tar = Command::new("tar");
     done(
         &tar.arg("-xzf")
@@ -29,13 +30,18 @@ fn unpack(release: &str) -> (TempDir, Expected) {
             .output()
             .expect("tar is installed"),
     );
+    dir
+}
+
+fn unpack(release: &str) -> (TempDir, Expected) {
+    let dir = unpacked(release, "cluster");
     let expected: Expected = serde_json::from_str(&read(&dir.path().join("expected.json"))).expect("questions");
     assert!(!expected.asks.is_empty());
     (dir, expected)
 }
 
 /// Claims the fixtures' block as a [`Turn`] claims one: by its last port.
-fn claim_ports() -> TcpListener {
+pub(super) fn claim_ports() -> TcpListener {
     let mut claim = None;
     eventually("the ports of the fixtures are free", Duration::from_secs(300), || {
         claim = TcpListener::bind(("127.0.0.1", BASE_PORT + 99)).ok();
@@ -44,7 +50,7 @@ fn claim_ports() -> TcpListener {
     claim.expect("it is bound")
 }
 
-fn client_of(dev: &Dev, node: usize) -> Client {
+pub(super) fn client_of(dev: &Dev, node: usize) -> Client {
     Client {
         http: dev.http(node),
         resp: Resp::connect(dev.text(node, "resp")).expect("the node takes Redis clients"),
@@ -80,7 +86,8 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
             let mut databases = client.get("/v1/cluster").json()["databases"].take();
             // A number that had no bucket has its own now.
             let mapped = databases.as_object_mut().expect("a map");
-            mapped.retain(|number, bucket| *bucket != format!("db.{number}"));
+            mapped
+                .retain(|number, bucket| expected.databases.get(number).is_some() || *bucket != format!("db.{number}"));
             assert_eq!(databases, expected.databases);
             assert_nothing_was_repaired(&mut client.http);
         }

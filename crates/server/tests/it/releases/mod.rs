@@ -4,7 +4,9 @@
 mod fixtures;
 mod lists;
 mod questions;
+mod secured;
 mod surface;
+mod tables;
 
 use std::path::{Path, PathBuf};
 
