@@ -281,3 +281,20 @@ impl<'de> Deserialize<'de> for Binary {
         Ok(Self(bytes.map_err(serde::de::Error::custom)?.into()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_has_these_forms_for_ever() {
+        let plain = r#"{"revision":1,"time_ms":2,"wall_ms":9,"root":""}"#;
+        let held = r#"{"revision":1,"time_ms":2,"wall_ms":9,"root":"","clock_ms":5,"group_times":[[0,2],[100,1]]}"#;
+        for (json, date_ms, times) in [(plain, 9, [None; 2]), (held, 5, [Some(2), Some(1)])] {
+            let mark: SavedMark = serde_json::from_str(json).unwrap();
+            assert_eq!(mark.date_ms(), date_ms);
+            assert_eq!([99, 100].map(|slot| mark.time_at(slot)), times);
+            assert_eq!(serde_json::to_string(&mark).unwrap(), json);
+        }
+    }
+}

@@ -192,8 +192,8 @@ impl<'a> Backups<'a> {
         )))
     }
 
-    /// The backups of a cluster whose dates disagree with their order, the present, or the target's clock. A copied file
-    /// has a later date at the target, but never an earlier one.
+    /// The backups of a cluster whose dates disagree with their order, the present, or the target's clock. A copied
+    /// file has a later date at the target, but never an earlier one.
     fn misdated(&self, cluster: &str) -> Vec<&Found> {
         let all = Vec::from_iter(self.all.iter().filter(|found| found.cluster == cluster));
         let is_misdated = |at: &usize| {
