@@ -88,6 +88,23 @@ fn an_import_brings_no_clock_from_the_future_and_undoes_no_write() {
 }
 
 #[test]
+fn an_import_over_a_record_from_the_future_leaves_room_for_later_writes() {
+    let mut cluster = Cluster::new(1);
+    let node = cluster.names[0];
+    cluster.clocks_off.insert(node, HOUR_MS as i64);
+    cluster.put(node, REDIS, "k", "v", None);
+    cluster.clocks_off.clear();
+    let Record::Lww(mut forged) = exported(&cluster) else {
+        panic!("a record of an lww bucket")
+    };
+    let held = forged.highest();
+    forged.timestamp.hlc = Hlc((1 << 63) - 1);
+    let outcome = import(&mut cluster, REDIS, Record::Lww(forged));
+    assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+    assert_eq!(exported(&cluster).as_lww().expect("its kind").highest(), held);
+}
+
+#[test]
 fn an_import_leaves_no_more_siblings_than_a_put_may() {
     let mut buckets = Bucket::initial();
     buckets[0].siblings_max = 3;

@@ -133,9 +133,12 @@ impl Importing {
         let head = head.and_then(|head| head.as_lww());
         let cleared_at = merged.cleared_at(key);
         let cleared_at = cleared_at.max(head.map_or(Hlc::ZERO, |head| head.cleared_at));
-        // If the replicas' own record is in the future too, the two clocks can be compared.
         let is_ahead = |record: &Record| record.latest().0 > wall.0.saturating_add(CLOCK_AHEAD_MS_MAX);
-        if is_ahead(&self.record) && !held.is_some_and(|held| is_ahead(held)) {
+        // If the replicas' own record is in the future too, the two clocks can be compared. But a forged one must leave
+        // room for later writes.
+        let has_room = self.record.latest() <= Hlc::IMPOSSIBLE.possible().wall();
+        let is_comparable = has_room && held.is_some_and(|held| is_ahead(held));
+        if is_ahead(&self.record) && !is_comparable {
             let is_visible = |held: &&Arc<Record>| held.as_lww().is_some_and(|held| held.is_visible(wall, cleared_at));
             // Nothing tells which value is newer. The existing one stays, so a second import undoes no later write.
             self.record = match held.filter(is_visible) {
