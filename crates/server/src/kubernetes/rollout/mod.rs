@@ -167,7 +167,7 @@ impl Rollout<'_> {
         Ok(Progress::Replacing(format!("{name}, which is not ready")))
     }
 
-    /// Evicts the first pod whose node may stop. That may be the one that the others wait for, as when its disk is full.
+    /// Evicts the first pod whose node may stop. The others may be waiting for that very node, if its disk is full.
     async fn evict_one(&self, pods: &[&Pod]) -> anyhow::Result<Progress> {
         let mut first_objection = None;
         for Pod { name, uid, .. } in pods {
