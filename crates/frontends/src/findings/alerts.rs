@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::table::ALL;
-use super::{Alert, Kind, Source};
+use super::{Alert, Condition, Kind, Source};
 use crate::http::api::Severity;
 
 const HEAD: &str = "\
@@ -16,8 +16,8 @@ groups:
 ";
 
 /// Names what a finding is about, by whichever of these labels it has.
-const SUBJECT: &str =
-    "{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception }} ({{ . }}){{ end }}";
+const SUBJECT: &str = "{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation \
+     $labels.reason }} ({{ . }}){{ end }}";
 
 /// The whole file.
 #[must_use]
@@ -27,16 +27,18 @@ pub fn alert_rules() -> String {
 }
 
 fn rule(kind: &Kind, alert: &Alert) -> String {
-    let series = format!("torc_finding{{finding=\"{}\"}}", kind.name);
-    let (found, place) = match kind.source {
-        Source::Node => (Some(format!("{series} > 0")), "{{ $labels.instance }}: "),
-        Source::Cluster => (Some(format!("max by (job, bucket, first_slot) ({series}) > 0")), ""),
-        Source::Doctor => (None, "{{ $labels.instance }}: "),
+    let found = format!("torc_finding{{finding=\"{}\"}} > 0", kind.name);
+    let expression = match (kind.source, alert.condition) {
+        (Source::Doctor, Condition::Or(own)) => own.into(),
+        (_, Condition::Or(trend)) => format!("({trend}) or on (job, instance) ({found})"),
+        (Source::Node, _) => found,
+        (_, Condition::Unless(other)) => format!("max by (job, bucket) ({found} unless {other})"),
+        (_, Condition::Found) => format!("max by (job, bucket) ({found})"),
     };
-    let expression = match (found, alert.trend) {
-        // Both conditions make one alert, which lasts as long as either holds.
-        (Some(found), Some(trend)) => format!("max by (job, instance) (({found}) or ({trend}))"),
-        (found, trend) => found.or(trend.map(String::from)).unwrap_or_default(),
+    let place = if kind.source == Source::Cluster {
+        ""
+    } else {
+        "{{ $labels.instance }}: "
     };
     let severity = if kind.severity == Severity::Critical {
         "page"

@@ -47,8 +47,18 @@ pub struct Alert {
     pub name: &'static str,
     /// How long the finding must last, as Prometheus writes it.
     pub after: &'static str,
-    /// A further condition that only Prometheus can judge: it has the history, and knows which nodes are silent.
-    pub trend: Option<&'static str>,
+    pub condition: Condition,
+}
+
+/// When a rule holds. Prometheus knows more than a node: the history, and what the other nodes say.
+#[derive(Clone, Copy, Debug)]
+pub enum Condition {
+    /// While a node has the finding.
+    Found,
+    /// Also while this expression holds.
+    Or(&'static str),
+    /// But not for the series that this operand of PromQL's `unless` matches.
+    Unless(&'static str),
 }
 
 impl Kind {

@@ -1,20 +1,23 @@
 //! Every kind of finding. The names of findings and of alerts are released: add, but don't rename.
 //!
 //! ```text
-//! CONSTANT = name, severity, source, page of the manual[, alert NAME after TIME [or TREND]]:
+//! CONSTANT = name, severity, source, page of the manual[, alert NAME after TIME [Or|Unless EXPRESSION]]:
 //!     meaning,
 //!     remedy;
 //! ```
 
-use super::{Alert, Kind, Source};
+use super::{Alert, Condition, Kind, Source};
 use crate::http::api::Severity;
 
 macro_rules! table {
     (@some) => { None };
     (@some $value:expr) => { Some($value) };
+    (@condition) => { Condition::Found };
+    (@condition $word:ident $expression:literal) => { Condition::$word($expression) };
     ($(
         $constant:ident = $name:literal, $severity:ident, $source:ident, $manual:literal
-        $(, alert $alert:literal after $after:literal $(or $trend:literal)?)?: $meaning:literal, $remedy:literal;
+        $(, alert $alert:literal after $after:literal $($word:ident $expression:literal)?)?:
+        $meaning:literal, $remedy:literal;
     )+) => {
         $(pub static $constant: Kind = Kind {
             name: $name,
@@ -23,7 +26,11 @@ macro_rules! table {
             meaning: $meaning,
             remedy: $remedy,
             manual: $manual,
-            alert: table!(@some $(Alert { name: $alert, after: $after, trend: table!(@some $($trend)?) })?),
+            alert: table!(@some $(Alert {
+                name: $alert,
+                after: $after,
+                condition: table!(@condition $($word $expression)?),
+            })?),
         };)+
 
         pub static ALL: &[&Kind] = &[$(&$constant),+];
@@ -64,7 +71,8 @@ table! {
         "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do \
          if they are lost.";
     BUCKET_STOPPED = "bucket_stopped", Critical, Cluster, "operations/recovery.md#rescue-a-consistent-bucket",
-        alert "TorcBucketStopped" after "1m":
+        alert "TorcBucketStopped" after "1m" Unless
+        "on (job, bucket, first_slot) torc_raft_has_leader == 1":
         "a consistent bucket has no leader, and serves no requests",
         "Start the nodes that `torc cluster status` names. Only if most of them are lost for good, rescue the \
          bucket.";
@@ -98,14 +106,14 @@ table! {
 
     // Clients
     REQUESTS_FAIL = "requests_fail", Critical, Node, "operations/monitoring.md#what-to-look-at-first",
-        alert "TorcWritesFail" after "5m" or
+        alert "TorcWritesFail" after "5m" Or
         "sum by (job, instance) (rate(torc_requests_total{outcome=~\"failed|unknown\"}[5m])) > 0.01 * sum by (job, \
          instance) (rate(torc_requests_total[5m]))":
         "more than 1 % of the node's requests fail, or have an unknown outcome",
         "The other findings say why. If there are none, the clients' errors do: look for a bucket at its size, or \
          scripts that run too long.";
     REQUESTS_SLOW = "requests_slow", Warning, Node, "operations/overload.md#slow-disks",
-        alert "TorcSlow" after "10m" or
+        alert "TorcSlow" after "10m" Or
         "histogram_quantile(0.99, sum by (job, instance, operation, le) \
          (rate(torc_request_duration_seconds_bucket{operation=~\"get|view|put|delete|update|call\"}[5m]))) > 0.1":
         "for a minute, more than 1 % of the node's requests have taken over 100 ms",
@@ -116,8 +124,8 @@ table! {
         "clients wait before they are served",
         "The node is at limits.running_max. Look at its syncs, its CPU and its hot keys, or add nodes.";
     LOAD_SHED = "load_shed", Critical, Node, "operations/overload.md#admission-control",
-        alert "TorcBusy" after "5m" or
-        "rate(torc_shed_total[5m]) > 0":
+        alert "TorcBusy" after "5m" Or
+        "sum by (job, instance) (rate(torc_shed_total[5m])) > 0":
         "the node is shedding load",
         "Add nodes, or find the source of the load among the hot keys of `torc status --verbose`.";
     CONNECTIONS_REFUSED = "connections_refused", Warning, Node, "operations/overload.md#client-connections",
@@ -139,7 +147,7 @@ table! {
         "the node refuses values for lack of space",
         "Free space, delete data or add nodes. No restart is needed.";
     DISK_LOW = "disk_low", Warning, Node, "operations/overload.md#full-disks",
-        alert "TorcDiskFillsUp" after "1h" or
+        alert "TorcDiskFillsUp" after "1h" Or
         "predict_linear(torc_store_free_bytes[6h], 24 * 3600) < torc_store_free_bytes_min":
         "the node's disk will soon be too full for writes",
         "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair go on.";
@@ -238,13 +246,13 @@ table! {
         "the node can't use a file of tokens, passwords or certificates",
         "Repair it before a restart: a running node keeps what the file held before, but would not start again.";
     ACCESS_REFUSED = "access_refused", Warning, Node, "operations/security.md#the-audit-log",
-        alert "TorcManyRefusals" after "10m" or
+        alert "TorcManyRefusals" after "10m" Or
         "rate(torc_access_refusals_total[5m]) > 1":
         "the node refuses more than one request or connection a second for lack of a key, a grant, TLS or a token",
         "The log has their addresses: look for a client with an old key or CA, a node with another token, or \
          somebody who guesses.";
     TOKEN_ROTATION_OPEN = "token_rotation_open", Warning, Node, "operations/security.md#the-token",
-        alert "TorcTokensDiffer" after "1h" or
+        alert "TorcTokensDiffer" after "1h" Or
         "count by (job) (count by (job, fingerprint) (torc_token_info)) > 1":
         "the nodes have more than one token",
         "Finish the rotation: until then the old token still admits a node. `torc cluster status` shows who has \
@@ -260,7 +268,7 @@ table! {
 
     // What only the command line finds
     NODE_DOWN = "node_down", Critical, Doctor, "operations/recovery.md#a-node-that-cant-start",
-        alert "TorcNodeDown" after "1m" or
+        alert "TorcNodeDown" after "1m" Or
         "up{job=\"torc\"} == 0":
         "a node gives no answer",
         "Start it; its log says why it has ended. The other nodes keep serving, but a second failure may cost \

@@ -28,9 +28,11 @@ impl Account {
         })
     }
 
-    /// The owner of a directory, if that exists.
+    /// The owner of a data directory, if that exists. A volume may belong to root and its data to the service.
     pub fn owning(dir: &Path) -> Option<Self> {
-        let found = dir.metadata().ok()?;
+        let top = dir.metadata().ok()?;
+        let data = dir.join("identity").metadata().ok().filter(|_| top.uid() == 0);
+        let found = data.unwrap_or(top);
         let (uid, groups) = (found.uid(), vec![found.gid()]);
         Some(Self::named(&uid.to_string()).unwrap_or(Self { uid, groups }))
     }

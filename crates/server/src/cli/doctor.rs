@@ -127,7 +127,11 @@ impl Diagnosis {
         };
         let name = Some(&*config.name);
         match checked {
-            Ok(found) => {
+            Ok(mut found) => {
+                // The service may reach S3 by variables that this shell lacks, and makes its own probe.
+                if config.backup.s3().is_some() && running.as_ref().is_some_and(|node| has_target(node, &config)) {
+                    found.retain(|finding| !finding.is(&table::BACKUP_UNUSABLE));
+                }
                 self.checked.push(format!("this machine, by {shown}"));
                 self.findings.extend(name, found);
             }
@@ -147,7 +151,11 @@ impl Diagnosis {
         let connect = || {
             let nodes = Nodes::new(endpoints, credentials, true);
             let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
-            let mut session = Session { nodes, json: true };
+            let mut session = Session {
+                nodes,
+                json: true,
+                search: None,
+            };
             Ok::<_, Failure>((session.cluster()?, session))
         };
         let (cluster, session) = match connect() {
@@ -225,13 +233,21 @@ fn endpoint_if_running(config: &Config) -> Option<Endpoint> {
         Some(socket) => Endpoint::Unix(socket),
         None => Endpoint::Plain(local_address(config)),
     };
-    let answer = Client::probe(&endpoint, &Credentials::default(), "/v1/status").ok()?;
-    let status: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
+    let status = document(&endpoint, "/v1/status")?;
     // A node that waits for its founders has no status yet.
     let is_own = status
         .get("name")
         .map_or(status.get("outcome").is_some(), |name| *name == *config.name);
     is_own.then_some(endpoint)
+}
+
+/// True if the node runs with the target of backups that its configuration has now.
+fn has_target(node: &Endpoint, config: &Config) -> bool {
+    document(node, "/v1/backup").is_some_and(|status| status["target"] == config.backup.to)
+}
+
+fn document(node: &Endpoint, path: &str) -> Option<serde_json::Value> {
+    serde_json::from_slice(&Client::probe(node, &Credentials::default(), path).ok()?.body).ok()
 }
 
 fn is_denied(why: &Failure) -> bool {

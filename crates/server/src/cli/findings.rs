@@ -1,12 +1,14 @@
 //! The findings of several nodes as one list, and how it is printed.
 
+use std::io::IsTerminal;
+
 use serde::Serialize;
 use torc_frontends::findings::table;
 use torc_frontends::http::api::{ClusterView, Finding, Severity, StatusView};
 
 use super::failure::Failure;
 use super::members::{Members, alive};
-use super::terminal::one_line;
+use super::terminal::{note, one_line, print_line};
 
 /// A split bucket may have thousands of groups that are down.
 const CAUSES_SHOWN_MAX: usize = 8;
@@ -78,6 +80,19 @@ impl Findings {
             !(is_of_link && finding.subject.get("peer").is_some_and(|peer| down.contains(peer)))
         });
         self
+    }
+
+    /// Tells of them below a command's output. Scripts read that, so unless it goes to a terminal this goes to standard
+    /// error.
+    pub fn print_below(&self) {
+        let print = if std::io::stdout().is_terminal() {
+            print_line
+        } else {
+            note
+        };
+        if !self.is_healthy() {
+            self.lines(true).iter().for_each(|line| print(line));
+        }
     }
 
     /// `healthy`, or the severity of the worst finding that is more than a notice.

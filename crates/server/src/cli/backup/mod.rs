@@ -174,12 +174,18 @@ fn status(session: &mut Session, waits: bool) -> Result<(), Failure> {
         Some((id, at)) => format!("The last good backup is {id}, begun at {at}."),
         None => "This cluster has made no good backup yet.".into(),
     });
-    let mut findings = Findings::of_cluster(&session.cluster()?, &Members::of(session));
+    let of_cluster = session
+        .cluster()
+        .map(|cluster| Findings::of_cluster(&cluster, &Members::of(session)));
+    let mut findings = of_cluster.unwrap_or_default();
     findings.0.retain(|it| it.finding.name.starts_with("backup_"));
     let jobs = status.jobs.iter().map(following::words);
-    let lines = Vec::from_iter(lines.iter().map(one_line).chain(jobs).chain(findings.lines(true)));
+    let lines = Vec::from_iter(lines.iter().map(one_line).chain(jobs));
     answer["findings"] = json!(findings);
     session.tell(&answer, &lines.join("\n"));
+    if !session.json {
+        findings.print_below();
+    }
     Ok(())
 }
 

@@ -64,10 +64,7 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     security::lines(&cluster, session).iter().for_each(|line| say(line));
     if !is_for_person {
         reports.warnings().iter().for_each(|line| say(line));
-        // Notices are left out, so that a healthy cluster prints nothing more than its state.
-        if !findings.is_healthy() {
-            findings.lines(true).iter().for_each(|line| print_line(line));
-        }
+        findings.print_below();
     }
     Ok(())
 }

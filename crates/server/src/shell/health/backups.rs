@@ -85,9 +85,8 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     if let Some(why) = failure(backups, JobKind::Backup) {
         report.add(table::BACKUP_FAILED.found(format!("the last backup has failed: {why}")));
     }
-    let number = |kind| backups.last(kind).map(|(job, _)| job.number);
     if let Some(why) = failure(backups, JobKind::Verification)
-        && number(JobKind::Verification) > number(JobKind::Backup)
+        && !has_good_backup_since_verification(backups)
     {
         report.add(table::BACKUP_FAILED.found(format!("the last verification of a backup has failed: {why}")));
     }
@@ -104,6 +103,15 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
             config.every_hours
         );
         report.add(table::BACKUP_OVERDUE.found(cause));
+    }
+}
+
+/// Only the last backup's number is known, so after a failed one the dates have to tell.
+fn has_good_backup_since_verification(backups: &Backups) -> bool {
+    match (backups.last(JobKind::Backup), backups.last(JobKind::Verification)) {
+        (Some((backup, None)), Some((check, _))) => backup.number > check.number,
+        (_, Some((check, _))) => (backups.last_good.as_ref()).is_some_and(|(_, began_ms)| *began_ms > check.began_ms),
+        (_, None) => true,
     }
 }
 

@@ -50,7 +50,7 @@ fn a_key_that_cannot_be_read_an_overdue_backup_and_a_failed_one_are_found() {
     let node = &cluster[0];
     let seen = come(node, &[&table::BACKUP_UNUSABLE, &table::BACKUP_OVERDUE]);
     assert!(seen.cause(0).contains("`backup.key_file`"), "{}", seen.cause(0));
-    let told = done(&torc(&cluster, &["backup", "status"]));
+    let told = err(&torc(&cluster, &["backup", "status"]));
     assert!(
         told.contains("CRITICAL backup_overdue") && told.contains("`backup.key_file`"),
         "{told}"

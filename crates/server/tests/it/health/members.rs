@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use torc_frontends::findings::table;
 
 use super::{WAIT, aging, come, come_while, restart_with, small};
-use crate::harness::{Cluster, Settings, done, eventually, on_a_terminal, torc};
+use crate::harness::{Cluster, Settings, done, err, eventually, on_a_terminal, torc};
 
 /// `cluster status` headed such a cluster "settled".
 #[test]
@@ -34,13 +34,17 @@ fn a_dead_node_heads_the_status_of_the_cluster_and_a_second_one_stops_it() {
         told.contains("`torc cluster remove n3`") && !told.contains("peer_unreachable"),
         "{told}"
     );
-    let piped = done(&torc(&cluster, &["cluster", "status"]));
+    let output = torc(&cluster, &["cluster", "status"]);
+    let piped = done(&output);
     let first = piped.lines().next().unwrap_or_default();
     assert!(
         first.starts_with("cluster torc, ring epoch") && first.ends_with("16 partitions: settled"),
         "{piped}"
     );
-    assert!(piped.contains("\nCRITICAL member_down\n"), "{piped}");
+    assert!(
+        !piped.contains("member_down") && err(&output).starts_with("CRITICAL member_down\n"),
+        "{output:?}"
+    );
     let json: Value = serde_json::from_str(&done(&torc(&cluster, &["cluster", "status", "--json"]))).expect("JSON");
     let told = [&json["state"], &json["health"], &json["findings"][0]["name"]];
     assert_eq!(told, ["settled", "critical", "member_down"]);
