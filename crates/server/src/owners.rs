@@ -66,23 +66,19 @@ const WRITTEN: Access = Access::READ_OK.union(Access::WRITE_OK);
 const FOLDER: Access = WRITTEN.union(Access::EXEC_OK);
 
 /// If root runs this process on the data of another account, makes all files that it creates from now on belong to that
-/// account. The process keeps root's rights, so it still reads keys that only root may read. Returns a warning if the
-/// system does not allow this.
+/// account. The process still reads keys that only root may read. Returns a warning if the system does not allow this.
 ///
 /// Call it before any thread is started, since threads inherit the setting.
-pub fn create_files_as_owner(dir: &Path) -> Option<String> {
+pub fn create_files_as_owner(config: &Config) -> Option<String> {
     if !geteuid().is_root() {
         return None;
     }
-    // A volume may belong to root and its data to the service, as in Kubernetes.
-    let data = fs::symlink_metadata(dir.join(IDENTITY)).ok();
-    let nearest = || {
-        dir.ancestors()
-            .chain([Path::new(".")])
-            .find_map(|path| fs::metadata(path).ok())
-    };
-    let owner = Account::owning(&data.or_else(nearest)?)?;
-    let why = set_file_owner(owner).err()?;
+    // A volume may belong to root and its data to the service, as in Kubernetes. A directory that root is about to make
+    // stays root's: whoever owns the folder above it may be a stranger.
+    let dir = &config.dir;
+    let data = fs::symlink_metadata(dir.join(IDENTITY)).or_else(|_| fs::metadata(dir));
+    let owner = Account::owning(&data.ok()?)?;
+    let why = set_file_owner(owner, needs_root_to_write(config, owner)).err()?;
     Some(format!(
         "root runs this node in a directory of uid {}, and can't create files for that account ({why}); before that \
          account runs it, run `{}`",
@@ -91,9 +87,19 @@ pub fn create_files_as_owner(dir: &Path) -> Option<String> {
     ))
 }
 
-/// Sets the thread's file-system ids: see setfsuid(2).
+/// True if the node has to write where the owner of its data may not.
+fn needs_root_to_write(config: &Config, owner: Account) -> bool {
+    let socket = config.admin_socket();
+    let target = Some(Path::new(&config.backup.to)).filter(|to| to.is_absolute());
+    let mut folders = target.into_iter().chain(socket.as_deref().and_then(Path::parent));
+    let is_closed = |folder: &Path| fs::metadata(folder).is_ok_and(|found| !owner.may(FOLDER, folder, &found));
+    folders.any(is_closed) || barred_file(config).is_some()
+}
+
+/// Sets the thread's file-system ids: see setfsuid(2). Unless it `writes_anywhere`, the thread then writes only where
+/// the owner may, so that a link in the owner's directory can't lead it to create a file elsewhere.
 #[cfg(target_os = "linux")]
-fn set_file_owner(owner: Account) -> anyhow::Result<()> {
+fn set_file_owner(owner: Account, writes_anywhere: bool) -> anyhow::Result<()> {
     use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
     #[allow(unsafe_code)]
@@ -115,11 +121,17 @@ fn set_file_owner(owner: Account) -> anyhow::Result<()> {
     anyhow::ensure!(setfsuid(owner.uid) == owner.uid, "the system refuses that uid");
     setfsgid(owner.gid);
     // The kernel has cleared root's rights over files along with the change.
-    Ok(set_capabilities(None, rights)?)
+    let mut kept = capabilities(None)?;
+    // A container's root lacks the right that is only for reading.
+    kept.effective = match writes_anywhere || !rights.effective.contains(CapabilitySet::DAC_READ_SEARCH) {
+        true => rights.effective,
+        false => kept.effective | CapabilitySet::DAC_READ_SEARCH,
+    };
+    Ok(set_capabilities(None, kept)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn set_file_owner(_: Account) -> anyhow::Result<()> {
+fn set_file_owner(_: Account, _: bool) -> anyhow::Result<()> {
     anyhow::bail!("only Linux allows that")
 }
 

@@ -115,3 +115,19 @@ fn a_service_that_meets_a_file_of_root_names_it_and_the_remedy() {
     done(&serve(&cluster, &[]));
     assert!(!dir.join("damaged-1").exists());
 }
+
+/// Root created a file for the service wherever a link of the service pointed, and gave a new directory to whoever owned
+/// the folder above it.
+#[test]
+fn a_run_as_root_gives_the_service_nothing_beyond_its_directory() {
+    let Some(mut cluster) = of_service() else { return };
+    let (own, outside) = (cluster[0].dir.clone(), cluster.dir.path().join("outside"));
+    std::os::unix::fs::symlink(&outside, own.join("log")).expect("linked");
+    cluster[0].start();
+    assert!(!cluster[0].await_end().success() && !outside.exists());
+
+    let new = own.join("new");
+    cluster[0].start_with(&["--dir", new.to_str().expect("text")]);
+    cluster[0].await_ready();
+    assert_eq!(new.join("identity").metadata().expect("made").uid(), 0);
+}
