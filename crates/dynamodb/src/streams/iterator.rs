@@ -8,7 +8,7 @@ use crate::streams::shards::Shard;
 use crate::streams::{Stream, StreamId};
 
 /// How long an iterator holds, in milliseconds.
-const VALID_MS: u64 = 15 * 60_000;
+pub(super) const VALID_MS: u64 = 15 * 60_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct ShardIterator {

@@ -14,7 +14,7 @@ use crate::messages::streams as messages;
 use crate::operations::Compiled;
 use crate::pool::Pool;
 use crate::reply::Reply;
-use crate::streams::iterator::ShardIterator;
+use crate::streams::iterator::{ShardIterator, VALID_MS};
 use crate::streams::shards::{self, Shard};
 use crate::streams::{Request, Stream, StreamId, record};
 
@@ -107,10 +107,11 @@ impl Open {
         }
     }
 
-    /// A reader that begins at the oldest record relies on getting all of the last 24 hours.
+    /// A reader that begins at the oldest record relies on getting all of the last 24 hours. It is refused only for as
+    /// long as an iterator lasts, since libraries answer this error by beginning at the oldest record again.
     async fn check_horizon(&self, pool: &Pool) -> Result<()> {
         let topic = Topic(self.stream.topic);
-        if self.floor > self.shard.start && pool.tx.has_dropped_records(topic, self.topic_floor).await? {
+        if self.floor > self.shard.start && pool.tx.has_dropped_records(topic, self.topic_floor, VALID_MS).await? {
             return Err(messages::dropped(&self.shard.sequence_number(self.floor)));
         }
         Ok(())

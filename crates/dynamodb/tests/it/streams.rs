@@ -149,7 +149,7 @@ fn an_expiry_names_the_service_and_records_go_after_a_day_with_an_error() {
 
 /// A reader that began at the oldest record got what was left, and no sign that anything was missing.
 #[test]
-fn after_full_disks_every_reader_is_told_until_the_lost_records_would_have_been_old() {
+fn after_full_disks_every_reader_is_told_and_one_that_keeps_beginning_anew_goes_on_after_a_while() {
     let (mut db, arn) = streamed("KEYS_ONLY");
     let mut held = Vec::from(["TRIM_HORIZON", "LATEST"].map(|kind| iterator(&mut db, &arn, kind, &Value::Null)));
     let write_and_sweep = |db: &mut Db, ids: &[&str], is_full: bool| {
@@ -176,7 +176,7 @@ fn after_full_disks_every_reader_is_told_until_the_lost_records_would_have_been_
     let rest = iterator(&mut db, &arn, "AFTER_SEQUENCE_NUMBER", &named.into());
     assert_eq!(events(&db.ok("GetRecords", rest)), ["INSERT f - -"]);
 
-    db.pool.0.pass(24 * HOUR_MS - 150_000);
+    db.pool.0.pass(HOUR_MS / 4);
     db.pool.0.sweep();
     assert_eq!(events(&all(&mut db, &arn)), ["INSERT f - -"]);
 }

@@ -3,6 +3,7 @@
 //!
 //! A reader of a language's topic may begin at the oldest record, and the floor does not tell it whether records went
 //! before their time. So the last of those stays as a *stub*, without its payload, until it would have been old.
+//! The stub's wall clock reading is that of its dropping.
 
 use crate::error::Result;
 use crate::feed::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
@@ -110,7 +111,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     let has_ended = (state.closed_ms).is_some_and(|closed_ms| closed_ms.saturating_add(kept_ms) < moment.time_ms);
     let is_gone = is_empty && has_ended && stub.is_none();
     if let Some((name, record)) = stub.filter(|(_, record)| !record.payload.is_empty()) {
-        tx.put(name, header(record.time_ms, record.wall_ms).into());
+        tx.put(name, header(record.time_ms, moment.wall_ms).into());
     }
     if is_gone {
         tx.delete(topic.name());
@@ -122,13 +123,15 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
 }
 
 impl Tx {
-    /// True if a language's topic with this floor lacks records that are not old yet.
-    pub async fn has_dropped_records(&self, topic: Topic, floor: u64) -> Result<bool> {
+    /// True if a language's topic with this floor has lost records before their time, within the last `within_ms`.
+    pub async fn has_dropped_records(&self, topic: Topic, floor: u64, within_ms: u64) -> Result<bool> {
         let at = Position {
             revision: floor,
             part: 0,
         };
         let page = self.records(topic, at, 1).await?;
-        Ok(page.records.first().is_some_and(|record| record.position == at))
+        let now_ms = self.moment().wall_ms;
+        let is_recent_stub = |stub: &Record| stub.position == at && stub.wall_ms.abs_diff(now_ms) < within_ms;
+        Ok(page.records.first().is_some_and(is_recent_stub))
     }
 }
