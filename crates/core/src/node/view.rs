@@ -48,7 +48,7 @@ impl Node {
         let marker = self
             .site
             .stamper
-            .marker(self.site.clock.last(), self.boots.incarnation());
+            .marker(self.site.clock.reported(), self.boots.incarnation());
         (!self.site.out_of_service).then_some(marker)
     }
 
