@@ -93,7 +93,10 @@ pub fn next(pods: &[Pod]) -> Step<'_> {
     let outdated = || pods.iter().rev().filter(|pod| pod.is_outdated);
     let down = outdated().find(|pod| pod.state == State::Down);
     let unready = outdated().find(|pod| pod.state == State::Unready && can_spare(pod, pods));
-    if let Some(pod) = down.or(unready) {
+    // A pod that is down for a moment would recover by itself, but not as a revision that does not run.
+    let is_revision_broken = pods.iter().any(|pod| !pod.is_outdated && pod.state == State::Down)
+        && outdated().any(|pod| matches!(pod.state, State::Ready | State::Unready));
+    if let Some(pod) = down.or(unready).filter(|_| !is_revision_broken) {
         return Step::Delete(pod);
     }
     // A revision that never gets ready must cost only one node, even where `may-stop` would allow a second.
@@ -166,6 +169,14 @@ mod tests {
         assert_eq!(step(&["old ready", "old unready", "old ready"]), "delete t-1");
         assert_eq!(step(&["old unready", "old unready", "new unready"]), "delete t-1");
         assert_eq!(step(&["old unready"]), "delete t-0");
+    }
+
+    #[test]
+    fn a_revision_that_does_not_run_takes_no_second_pod() {
+        assert_eq!(
+            step(&["old ready", "old down just", "new down"]),
+            "t-1 is not running, t-2 is not running"
+        );
     }
 
     #[test]
