@@ -237,7 +237,13 @@ impl Listing {
             .filter(|first| all.iter().all(|other| other.cluster == first.cluster));
         let cluster = cluster.or(only.map(|only| &*only.cluster));
         let is_latest = |found: &Found| id == "latest" && found.is_verified && Some(&*found.cluster) == cluster;
-        let found = all.iter().find(|found| found.id == id || is_latest(found));
+        let is_named = |found: &Found| found.id == id || id.split_once('/') == Some((&found.cluster, &found.id));
+        if all.iter().filter(|found| is_named(found)).count() > 1 {
+            return Err(Error::Refused(
+                "several clusters have that ID; write CLUSTER_ID/ID".into(),
+            ));
+        }
+        let found = all.iter().find(|found| is_named(found) || is_latest(found));
         found.cloned().ok_or_else(|| {
             Error::Refused(match id {
                 "latest" => {

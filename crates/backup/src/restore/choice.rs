@@ -142,6 +142,15 @@ impl<'a> Backups<'a> {
                 && (found.id == id || (id == LATEST && found.is_verified))
         };
         let meant = Vec::from_iter(self.all.iter().filter(is_meant));
+        // After a disaster the new nodes may have another uid, and no right to the lost cluster's folder.
+        if let Some((folder, why)) = self.listing.unreadable().next()
+            && (name == LATEST || meant.is_empty())
+        {
+            let text = format!("the folder {folder} may hold the backup that you mean, and can't be listed: {why}");
+            return Err(Error::Refused(format!(
+                "{text}; let this node read it, or give the ID of another backup"
+            )));
+        }
         let text = match (meant.iter().find(|found| found.cluster == own), &meant[..]) {
             (Some(found), _) | (None, [found]) => return Ok(found),
             (None, [newest, ..]) if cluster.is_some() => return Ok(newest),

@@ -161,7 +161,11 @@ fn source<'a>(
 ) -> Result<(Source, &'a Content)> {
     let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
-    let first = |content: &Content| content.group().map(|group| group.first.clone());
+    // A node of release 0.3.0 that writes the next manifest drops the other fields of the mark.
+    let first = |content: &Content| {
+        let mark = &content.group()?.first;
+        Some((mark.revision, mark.time_ms, mark.root.clone()))
+    };
     let goes_on = |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);
     let later = later.and_then(|later| Some((later, later.bucket(id)?))).filter(goes_on);
     let (manifest, content) = later.unwrap_or((manifest, &saved.content));

@@ -18,6 +18,7 @@ use object_store::{GetOptions, ListResult, ObjectMeta, ObjectStore, ObjectStoreE
 use torc_core::access::Secret;
 
 pub(crate) use listing::readable_page;
+pub(crate) use proxy::read_untrusted as read_untrusted_proxy;
 pub(crate) use variables::Variables;
 
 use crate::names;

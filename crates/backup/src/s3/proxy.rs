@@ -45,13 +45,15 @@ impl Proxies {
     /// The variable of the proxy that it should take can't be used.
     pub(super) fn choose(&self, uri: &Uri) -> Result<Option<&Proxy>, String> {
         let is_for_s3 = (self.endpoint.as_ref()).is_some_and(|endpoint| place_of(endpoint) == place_of(uri));
+        let (host, port) = place_of(uri);
+        // Plain text for this machine must not leave it.
+        let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         let proxy = match uri.scheme_str() {
             Some("https") => &self.for_https,
-            _ if is_for_s3 => &self.for_http,
+            _ if is_for_s3 && !is_local => &self.for_http,
             // This asks for the credentials of the machine or the container, which a proxy must not see.
             _ => return Ok(None),
         };
-        let (host, port) = place_of(uri);
         let mut exceptions = self.exceptions.split([',', ' ']);
         match exceptions.any(|exception| covers(exception, &host, port)) {
             true => Ok(None),
@@ -81,6 +83,17 @@ impl Proxy {
         basic.set_sensitive(true);
         let authorization = (!user.is_empty()).then_some(basic);
         Some(Self { uri, authorization })
+    }
+}
+
+/// Reads a text as the variables of proxies. For the fuzzer.
+pub(crate) fn read_untrusted(text: &str) {
+    let (proxy, exceptions) = text.split_once('\n').unwrap_or((text, text));
+    drop(Proxy::parse(proxy));
+    for host in ["a.test", "10.0.0.1", "::1"] {
+        exceptions
+            .split([',', ' '])
+            .for_each(|exception| _ = covers(exception, host, 443));
     }
 }
 
@@ -133,6 +146,15 @@ mod tests {
             let error = chosen(&format!("HTTPS_PROXY={url}"), "https://a.test").unwrap_err();
             assert!(error.starts_with("HTTPS_PROXY") && !error.contains("hidden"), "{error}");
         }
+    }
+
+    #[test]
+    fn plain_text_for_this_machine_takes_no_proxy() {
+        let proxies = Proxies::new(&Variables::from_words("HTTP_PROXY=p:1"), Some("http://127.0.0.1:9000"));
+        assert!(matches!(
+            proxies.choose(&Uri::from_static("http://127.0.0.1:9000/b")),
+            Ok(None)
+        ));
     }
 
     #[test]

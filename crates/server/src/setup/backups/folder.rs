@@ -34,6 +34,11 @@ impl Folder {
             !layout.is_of_this_machine() || path.parent().is_none_or(|parent| parent.is_dir()),
             "--backup-to {shown} is missing, and so is the folder above it; mount or create that first"
         );
+        ensure!(
+            !layout.is_of_this_machine() || !path.parent().is_some_and(is_bare_mount_point),
+            "--backup-to {shown}: the folder above it is empty, and nothing is mounted there; mount it, or create \
+             {shown} yourself"
+        );
         Ok(Self { path })
     }
 
@@ -63,4 +68,10 @@ impl Folder {
             Some(_) | None => Ok(()),
         }
     }
+}
+
+/// True of an empty folder on its parent's file system. Backups made below it would land on this machine's own disk.
+fn is_bare_mount_point(folder: &std::path::Path) -> bool {
+    let device = |path: &std::path::Path| fs::metadata(path).map(|found| found.dev()).ok();
+    device(folder) == folder.parent().and_then(device) && fs::read_dir(folder).is_ok_and(|mut all| all.next().is_none())
 }

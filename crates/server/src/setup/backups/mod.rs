@@ -18,7 +18,6 @@ use files::Files;
 use folder::Folder;
 
 const EVERY_HOURS: u32 = 6;
-const KEEP_DAYS: u32 = 30;
 
 #[derive(Debug, Default, PartialEq, Args)]
 pub struct BackupArgs {
@@ -36,7 +35,7 @@ pub struct BackupArgs {
     #[arg(long, value_name = "HOURS")]
     backup_every_hours: Option<u32>,
 
-    /// Delete backups that are older; 0 deletes nothing [default with the first target: 30]
+    /// Delete backups that are older; 0 deletes nothing [default: as it is, at first 0]
     #[arg(long, value_name = "DAYS")]
     backup_keep_days: Option<u32>,
 
@@ -164,10 +163,8 @@ impl BackupArgs {
         let every_hours = self
             .backup_every_hours
             .or(is_unsaid("every_hours").then_some(EVERY_HOURS));
-        // No default may begin to delete the backups that a cluster has kept so far.
-        let is_first_target = is_unsaid("to") && is_unsaid("keep_days");
-        let keep_days = self.backup_keep_days.or(is_first_target.then_some(KEEP_DAYS));
-        for (name, number) in [("every_hours", every_hours), ("keep_days", keep_days)] {
+        // There is no default for deleting: this machine may join a cluster that keeps all its backups.
+        for (name, number) in [("every_hours", every_hours), ("keep_days", self.backup_keep_days)] {
             wanted.extend(number.map(|number| (name.to_owned(), number.into())));
         }
         Ok(())

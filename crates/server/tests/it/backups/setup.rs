@@ -31,7 +31,7 @@ fn one_command_makes_a_node_whose_encrypted_backups_begin_by_themselves() {
         s3.port
     );
     let told = done(&setup(dir, &format!("--root a {flags}")));
-    assert_has(&told, "every 6 hours, and are kept for 30 days");
+    assert_has(&told, "every 6 hours, and none is ever deleted");
     assert!(told.contains("Copy it to the other nodes") && !told.contains(read(dir.join("key")).trim()));
     assert_has(&done(&setup(dir, &format!("--root a {flags}"))), "All files are there");
     assert_has(
