@@ -124,6 +124,21 @@ fn a_table_is_told_from_a_bucket() {
     refused(&cluster, "get nothing k", "`torc bucket list`");
 }
 
+#[test]
+fn files_of_redis_that_cannot_be_loaded_are_named() {
+    let (cluster, mut of_database_20) = (one_node(), RDB.to_vec());
+    of_database_20[10] = 20;
+    let write = |name: &str, bytes: &[u8]| std::fs::write(cluster.dir.path().join(name), bytes).expect("written");
+    write("20.rdb", &of_database_20);
+    write("a.aof", b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n");
+    write("appendonly.aof.manifest", b"");
+    for words in ["load a.aof", "load strong a.aof", "load ."] {
+        refused(&cluster, words, "append-only");
+    }
+    refused(&cluster, "load 20.rdb", "database 20");
+    done(&run(&cluster, "load strong 20.rdb --database 20"));
+}
+
 /// `put` read all of its input into memory, and `load` copied it to the disk before it looked at it.
 #[test]
 fn endless_input_is_refused() {

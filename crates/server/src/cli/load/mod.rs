@@ -39,6 +39,9 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The overhead that a node counts for each argument in a transaction, rounded up.
 const WORD_BYTES: usize = 32;
 
+const APPEND_ONLY: &str =
+    "this is Redis's append-only log; have Redis write an RDB file with SAVE, or copy the running server with --from";
+
 /// `torc load`.
 #[derive(Debug, Args)]
 pub struct LoadArgs {
@@ -303,10 +306,17 @@ impl Bucket {
 
 impl<'a> Input<'a> {
     fn open(args: &'a LoadArgs, path: &Path) -> Result<Self, Failure> {
+        if path.join("appendonly.aof.manifest").exists() {
+            return Err(Failure::local(
+                "unreadable",
+                format!("{}: {APPEND_ONLY}", path.display()),
+            ));
+        }
         let (file, mut start) = (Rereadable::open(Some(path))?, Vec::new());
         let read = file.content().take(text::MAGIC_BYTES).read_to_end(&mut start);
         read.map_err(|error| file.explain(unreadable(&file.name, &error)))?;
-        if let Some(form) = text::other_form(&start) {
+        let is_append_only = start.starts_with(b"*2\r\n$6\r\nSELECT\r\n") || start.starts_with(b"#TS:");
+        if let Some(form) = text::other_form(&start).or(is_append_only.then_some(APPEND_ONLY)) {
             return Err(Failure::local("bad_line", format!("{}: {form}", file.name)));
         }
         let is_rdb = torc_redis::rdb::is_file(&start);

@@ -5,6 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use torc_core::base::limits::DATABASES_MAX;
 use torc_redis::Reply;
 
 use super::RedisArgs;
@@ -107,6 +108,16 @@ impl Target {
             let why =
                 format!("there are keys in the databases {databases:?}; choose one with --database, or name no bucket");
             return Err(Failure::local("several_databases", why));
+        }
+        if let Some(last) = databases
+            .last()
+            .filter(|last| self.bucket.is_none() && **last >= u64::from(DATABASES_MAX))
+        {
+            let why = format!(
+                "there are keys in database {last}, and Torc has only {DATABASES_MAX} databases; load each by itself \
+                 with --database, and name a bucket for this one"
+            );
+            return Err(Failure::local("refused", why));
         }
         if databases.is_empty() && (self.bucket.is_some() || self.only.is_some()) {
             databases.insert(self.only.unwrap_or(0));
