@@ -68,17 +68,18 @@ const FOLDER: Access = WRITTEN.union(Access::EXEC_OK);
 /// If root runs this process on the data of another account, makes all files that it creates from now on belong to that
 /// account. The process still reads keys that only root may read. Returns a warning if the system does not allow this.
 ///
-/// Call it before any thread is started, since threads inherit the setting.
-pub fn create_files_as_owner(config: &Config) -> Option<String> {
+/// `config` tells where else the process will write. Call it before any thread is started, since threads inherit
+/// the setting.
+pub fn create_files_as_owner(dir: &Path, config: Option<&Config>) -> Option<String> {
     if !geteuid().is_root() {
         return None;
     }
     // A volume may belong to root and its data to the service, as in Kubernetes. A directory that root is about to make
     // stays root's: whoever owns the folder above it may be a stranger.
-    let dir = &config.dir;
     let data = fs::symlink_metadata(dir.join(IDENTITY)).or_else(|_| fs::metadata(dir));
     let owner = Account::owning(&data.ok()?)?;
-    let why = set_file_owner(owner, needs_root_to_write(config, owner)).err()?;
+    let writes_anywhere = config.is_none_or(|config| needs_root_to_write(config, owner));
+    let why = set_file_owner(owner, writes_anywhere).err()?;
     Some(format!(
         "root runs this node in a directory of uid {}, and can't create files for that account ({why}); before that \
          account runs it, run `{}`",

@@ -179,7 +179,7 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     if let Some(problem) = migration(&config).filter(|_| args.rebuild != Some(Rebuild::Always)) {
         anyhow::bail!("{problem}");
     }
-    let mut warnings = Vec::from_iter(owners::create_files_as_owner(&config));
+    let mut warnings = Vec::from_iter(owners::create_files_as_owner(&config.dir, Some(&config)));
     let barred = owners::barred_file(&config);
     warnings.extend(barred.as_ref().map(ToString::to_string));
     // Whatever error such a file causes deep in the store, its owner is what the operator needs to know.

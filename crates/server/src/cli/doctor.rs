@@ -151,11 +151,7 @@ impl Diagnosis {
         let connect = || {
             let nodes = Nodes::new(endpoints, credentials, true);
             let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
-            let mut session = Session {
-                nodes,
-                json: true,
-                search: None,
-            };
+            let mut session = Session::new(nodes, true);
             Ok::<_, Failure>((session.cluster()?, session))
         };
         let (cluster, session) = match connect() {

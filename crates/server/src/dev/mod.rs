@@ -97,7 +97,11 @@ pub struct DevArgs {
 /// # Errors
 /// What kept it from starting; nothing is left running.
 pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
-    if let Some(warning) = args.dir.as_deref().and_then(crate::owners::create_files_as_owner) {
+    if let Some(warning) = args
+        .dir
+        .as_deref()
+        .and_then(|dir| crate::owners::create_files_as_owner(dir, None))
+    {
         eprintln!("torc dev: {warning}");
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
