@@ -1,230 +1,390 @@
 # Alert rules for Prometheus: list this file under rule_files in prometheus.yml.
 # `page`: somebody should look now. `ticket`: somebody should look today.
+# It is printed from Torc's table of findings. `torc status` at the node gives a finding's cause.
 groups:
   - name: torc
     rules:
+      - alert: TorcNotReady
+        expr: torc_finding{finding="not_ready"} > 0
+        for: 10m
+        labels: { severity: page, finding: not_ready }
+        annotations:
+          summary: "{{ $labels.instance }}: the node is up but not ready{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Wait if it is rebuilding. Otherwise mend what it names: its clock, its store, or the other nodes."
+          manual: "docs/operations/monitoring.md#what-to-look-at-first"
+      - alert: TorcMemberSuspect
+        expr: torc_finding{finding="member_down"} > 0
+        for: 5m
+        labels: { severity: page, finding: member_down }
+        annotations:
+          summary: "{{ $labels.instance }}: gossip calls a member suspect or dead{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start it, or mend the network: it then gets what it has missed. Only if it is lost for good: `torc cluster remove NODE`."
+          manual: "docs/operations/cluster-changes.md#remove-a-lost-node"
+      - alert: TorcPeerUnreachable
+        expr: torc_finding{finding="peer_unreachable"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: peer_unreachable }
+        annotations:
+          summary: "{{ $labels.instance }}: the node can't reach a member{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "If several nodes say so, that member or its network is down. If only this one does, look at its own network and its log."
+          manual: "docs/operations/cluster-changes.md#troubleshooting"
+      - alert: TorcPeerAvoided
+        expr: torc_finding{finding="peer_avoided"} > 0
+        for: 5m
+        labels: { severity: page, finding: peer_avoided }
+        annotations:
+          summary: "{{ $labels.instance }}: reads avoid a member that is alive but slow{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Look at that member's disk, its CPU and the network to it."
+          manual: "docs/operations/overload.md#slow-and-hung-peers"
+      - alert: TorcLocalHealth
+        expr: torc_finding{finding="node_pauses"} > 0
+        for: 4m
+        labels: { severity: ticket, finding: node_pauses }
+        annotations:
+          summary: "{{ $labels.instance }}: for a minute the node has paused at times, or reached few of the others{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Look for pauses of the machine: steal time, swap, a disk that hangs. Otherwise look at its network."
+          manual: "docs/internals/gossip.md"
+      - alert: TorcClockOff
+        expr: torc_finding{finding="clock_off"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: clock_off }
+        annotations:
+          summary: "{{ $labels.instance }}: the node's clock is more than 2 s off the others'{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys."
+          manual: "docs/internals/versions.md#clock-skew"
+      - alert: TorcGroupWithoutMajority
+        expr: torc_finding{finding="no_majority"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: no_majority }
+        annotations:
+          summary: "{{ $labels.instance }}: the node reaches no majority of the cluster group, so members, buckets and users can't change{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do if they are lost."
+          manual: "docs/operations/recovery.md#rescue-the-cluster-group"
+      - alert: TorcBucketStopped
+        expr: max by (job, bucket) (torc_finding{finding="bucket_stopped"} > 0 unless on (job, bucket, first_slot) torc_raft_has_leader == 1)
+        for: 1m
+        labels: { severity: page, finding: bucket_stopped }
+        annotations:
+          summary: "a consistent bucket has no leader, and serves no requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start the nodes that `torc cluster status` names. Only if most of them are lost for good, rescue the bucket."
+          manual: "docs/operations/recovery.md#rescue-a-consistent-bucket"
+      - alert: TorcBucketDegraded
+        expr: max by (job, bucket) (torc_finding{finding="bucket_degraded"} > 0)
+        for: 15m
+        labels: { severity: ticket, finding: bucket_degraded }
+        annotations:
+          summary: "a consistent bucket lacks a voter{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start or replace the node that `torc cluster status` names, before another one fails."
+          manual: "docs/operations/cluster-changes.md#consistent-buckets"
+      - alert: TorcChangeBlocked
+        expr: torc_finding{finding="change_blocked"} > 0
+        for: 15m
+        labels: { severity: ticket, finding: change_blocked }
+        annotations:
+          summary: "{{ $labels.instance }}: partitions can't move{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "`torc cluster status` names the nodes that are in the way, and says what to do."
+          manual: "docs/operations/cluster-changes.md#troubleshooting"
+      - alert: TorcChangeAborted
+        expr: max by (job, bucket) (torc_finding{finding="change_aborted"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: change_aborted }
+        annotations:
+          summary: "a change of the members was aborted, so shares may be uneven, and lost copies are not replaced{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Resume it: `torc cluster apply`."
+          manual: "docs/operations/cluster-changes.md#abort-a-change"
+      - alert: TorcTooFewNodes
+        expr: max by (job, bucket) (torc_finding{finding="too_few_nodes"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: too_few_nodes }
+        annotations:
+          summary: "buckets ask for more copies than there are nodes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Add nodes, or lower the buckets' n."
+          manual: "docs/operations/cluster-changes.md#grow"
+      - alert: TorcJoinIgnored
+        expr: torc_finding{finding="join_ignored"} > 0
+        for: 15m
+        labels: { severity: ticket, finding: join_ignored }
+        annotations:
+          summary: "{{ $labels.instance }}: the node is a cluster of its own, although `join` names others{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Decide which cluster it belongs to, before clients write to both."
+          manual: "docs/operations/cluster-changes.md#troubleshooting"
+      - alert: TorcOrdersFail
+        expr: torc_finding{finding="scaling_fails"} > 0
+        for: 10m
+        labels: { severity: ticket, finding: scaling_fails }
+        annotations:
+          summary: "{{ $labels.instance }}: the autoscaler's executor fails{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Mend the command, the webhook or the StatefulSet. The order is repeated."
+          manual: "docs/operations/autoscaling.md#executors"
+      - alert: TorcWritesFail
+        expr: (sum by (job, instance) (rate(torc_requests_total{outcome=~"failed|unknown"}[5m])) > 0.01 * sum by (job, instance) (rate(torc_requests_total[5m]))) or on (job, instance) (torc_finding{finding="requests_fail"} > 0)
+        for: 5m
+        labels: { severity: page, finding: requests_fail }
+        annotations:
+          summary: "{{ $labels.instance }}: more than 1 % of the node's requests fail, or have an unknown outcome{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The other findings say why. If there are none, the clients' errors do: look for a bucket at its size, or scripts that run too long."
+          manual: "docs/operations/monitoring.md#what-to-look-at-first"
+      - alert: TorcSlow
+        expr: (histogram_quantile(0.99, sum by (job, instance, operation, le) (rate(torc_request_duration_seconds_bucket{operation=~"get|view|put|delete|update|call"}[5m]))) > 0.1) or on (job, instance) (torc_finding{finding="requests_slow"} > 0)
+        for: 10m
+        labels: { severity: ticket, finding: requests_slow }
+        annotations:
+          summary: "{{ $labels.instance }}: for a minute, more than 1 % of the node's requests have taken over 100 ms{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Look at the node's syncs and its peers' queues, and for a consistent bucket at its leader. The console lists slow requests."
+          manual: "docs/operations/overload.md#slow-disks"
+      - alert: TorcQueueStands
+        expr: torc_finding{finding="clients_wait"} > 0
+        for: 2m
+        labels: { severity: ticket, finding: clients_wait }
+        annotations:
+          summary: "{{ $labels.instance }}: clients wait before they are served{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The node is at limits.running_max. Look at its syncs, its CPU and its hot keys, or add nodes."
+          manual: "docs/operations/overload.md#admission-control"
+      - alert: TorcBusy
+        expr: (sum by (job, instance) (rate(torc_shed_total[5m])) > 0) or on (job, instance) (torc_finding{finding="load_shed"} > 0)
+        for: 5m
+        labels: { severity: page, finding: load_shed }
+        annotations:
+          summary: "{{ $labels.instance }}: the node is shedding load{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Add nodes, or find the source of the load among the hot keys of `torc status --verbose`."
+          manual: "docs/operations/overload.md#admission-control"
+      - alert: TorcConnectionsRefused
+        expr: torc_finding{finding="connections_refused"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: connections_refused }
+        annotations:
+          summary: "{{ $labels.instance }}: the node has turned clients away within the last minute, since it has as many connections as it takes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Look for a client that leaks connections, or raise limits.connections_max and the limit of open files."
+          manual: "docs/operations/overload.md#client-connections"
+      - alert: TorcPortClosed
+        expr: torc_finding{finding="port_closed"} > 0
+        for: 15m
+        labels: { severity: ticket, finding: port_closed }
+        annotations:
+          summary: "{{ $labels.instance }}: a protocol is turned on, and is not served{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Free the port and restart the node, or turn the protocol off."
+          manual: "docs/reference/configuration.md"
+      - alert: TorcStoreOutOfService
+        expr: torc_finding{finding="store_out_of_service"} > 0
+        for: 0m
+        labels: { severity: page, finding: store_out_of_service }
+        annotations:
+          summary: "{{ $labels.instance }}: the node's store has failed, and takes no writes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The log says why. Restart the node; if its data can't be opened, start it with `torc serve --rebuild`."
+          manual: "docs/operations/recovery.md#a-node-that-cant-start"
+      - alert: TorcDiskFull
+        expr: torc_finding{finding="disk_full"} > 0
+        for: 1m
+        labels: { severity: page, finding: disk_full }
+        annotations:
+          summary: "{{ $labels.instance }}: the node refuses values for lack of space{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Free space, delete data or add nodes. No restart is needed."
+          manual: "docs/operations/overload.md#full-disks"
+      - alert: TorcDiskFillsUp
+        expr: (predict_linear(torc_store_free_bytes[6h], 24 * 3600) < torc_store_free_bytes_min) or on (job, instance) (torc_finding{finding="disk_low"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: disk_low }
+        annotations:
+          summary: "{{ $labels.instance }}: the node's disk will soon be too full for writes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair go on."
+          manual: "docs/operations/overload.md#full-disks"
+      - alert: TorcHistoryDropped
+        expr: torc_finding{finding="history_dropped"} > 0
+        for: 0m
+        labels: { severity: ticket, finding: history_dropped }
+        annotations:
+          summary: "{{ $labels.instance }}: within the last hour, full disks have cost records of a change feed or a table's stream{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Free space, then run `torc backup now`: a restore can't reach a moment in the gap. Watchers and readers of streams must read anew."
+          manual: "docs/guide/watch.md#the-change-feed"
+      - alert: TorcDiskSlow
+        expr: torc_finding{finding="disk_slow"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: disk_slow }
+        annotations:
+          summary: "{{ $labels.instance }}: the node's syncs are slow{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Look at the disk, and at what else uses it."
+          manual: "docs/operations/overload.md#slow-disks"
+      - alert: TorcDiskReadsFail
+        expr: torc_finding{finding="disk_errors"} > 0
+        for: 0m
+        labels: { severity: ticket, finding: disk_errors }
+        annotations:
+          summary: "{{ $labels.instance }}: the node's disk has returned I/O errors within the last hour, or has corrupted the write-ahead log{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The node repairs lasting damage from other replicas. Look at the kernel's log, and replace the disk if it recurs."
+          manual: "docs/operations/recovery.md#io-errors"
+      - alert: TorcDamage
+        expr: torc_finding{finding="damage_found"} > 0
+        for: 0m
+        labels: { severity: ticket, finding: damage_found }
+        annotations:
+          summary: "{{ $labels.instance }}: the node has found corrupt data on its disk within the last hour{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it."
+          manual: "docs/operations/recovery.md#corruption"
+      - alert: TorcDamageStays
+        expr: torc_finding{finding="damage_unrepaired"} > 0
+        for: 30m
+        labels: { severity: page, finding: damage_unrepaired }
+        annotations:
+          summary: "{{ $labels.instance }}: corrupt records are not repaired yet{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "If this lasts, the other replicas are down or corrupt too, or there are none. Bring the other nodes back."
+          manual: "docs/operations/recovery.md#what-is-not-repaired-automatically"
+      - alert: TorcScrubOverdue
+        expr: torc_finding{finding="scrub_overdue"} > 0
+        for: 1h
+        labels: { severity: ticket, finding: scrub_overdue }
+        annotations:
+          summary: "{{ $labels.instance }}: no scrub has finished at the node for a week{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "`torc admin scrub` shows whether it is paused, and its --rate makes it faster."
+          manual: "docs/operations/recovery.md#scrub"
+      - alert: TorcBackgroundWorkPaused
+        expr: torc_finding{finding="work_paused"} > 0
+        for: 6h
+        labels: { severity: ticket, finding: work_paused }
+        annotations:
+          summary: "{{ $labels.instance }}: background work is paused{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Resume it at that node: `torc admin WORK --resume`."
+          manual: "docs/reference/cli.md#background-work"
+      - alert: TorcReapingBlocked
+        expr: torc_finding{finding="gc_blocked"} > 0
+        for: 10m
+        labels: { severity: ticket, finding: gc_blocked }
+        annotations:
+          summary: "{{ $labels.instance }}: tombstone GC has been blocked for a day{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Bring the node back that blocks it, or let that deliver its hints."
+          manual: "docs/internals/tombstone-gc.md"
+      - alert: TorcContextsTooLong
+        expr: torc_finding{finding="context_too_long"} > 0
+        for: 0m
+        labels: { severity: ticket, finding: context_too_long }
+        annotations:
+          summary: "{{ $labels.instance }}: a write has left a context above its bound within the last ten minutes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Have clients write with the context that they have read, and find what restarts so often."
+          manual: "docs/internals/versions.md#bounds"
+      - alert: TorcContextsPruned
+        expr: torc_finding{finding="context_pruned"} > 0
+        for: 0m
+        labels: { severity: page, finding: context_pruned }
+        annotations:
+          summary: "{{ $labels.instance }}: the node has pruned contexts within the last hour, so overwritten values may come back{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The log names the key. Find what restarts so often, and bring back replicas that are down, so that contexts can be folded."
+          manual: "docs/internals/versions.md#bounds"
+      - alert: TorcLogDropsLines
+        expr: torc_finding{finding="log_drops_lines"} > 0
+        for: 0m
+        labels: { severity: ticket, finding: log_drops_lines }
+        annotations:
+          summary: "{{ $labels.instance }}: the node has dropped log lines within the last 15 minutes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Whatever reads its stderr, or the disk of its log file, does not keep up. Requests are not affected."
+          manual: "docs/operations/monitoring.md#the-log"
+      - alert: TorcBackupOld
+        expr: max by (job, bucket) (torc_finding{finding="backup_overdue"} > 0)
+        for: 1h
+        labels: { severity: page, finding: backup_overdue }
+        annotations:
+          summary: "a scheduled backup is overdue{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "`torc backup status` says why. Mend that, and run `torc backup now`."
+          manual: "docs/operations/backup.md#when-it-fails"
+      - alert: TorcBackupFails
+        expr: max by (job, bucket) (torc_finding{finding="backup_failed"} > 0)
+        for: 0m
+        labels: { severity: ticket, finding: backup_failed }
+        annotations:
+          summary: "the last backup has failed, or a verification since the last good one{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Mend what it names, and run `torc backup now`."
+          manual: "docs/operations/backup.md#when-it-fails"
+      - alert: TorcBackupUnusable
+        expr: torc_finding{finding="backup_unusable"} > 0
+        for: 10m
+        labels: { severity: page, finding: backup_unusable }
+        annotations:
+          summary: "{{ $labels.instance }}: the node can't use its target, key or credentials for backups{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting changes."
+          manual: "docs/operations/backup.md#when-it-fails"
+      - alert: TorcBackupUndeleted
+        expr: max by (job, bucket) (torc_finding{finding="backup_undeleted"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: backup_undeleted }
+        annotations:
+          summary: "old backups, or the files of a failed one, can't be deleted, so the target fills up{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Let the nodes delete at the target. The next backup tries again."
+          manual: "docs/operations/backup.md#keeping-backups"
+      - alert: TorcCertificateInvalid
+        expr: torc_finding{finding="certificate_invalid"} > 0
+        for: 1m
+        labels: { severity: page, finding: certificate_invalid }
+        annotations:
+          summary: "{{ $labels.instance }}: nobody accepts a certificate of the node: it or its CA has expired, is not valid yet, or is not for servers{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Check the clock, then renew the file; no restart is needed."
+          manual: "docs/operations/security.md#tls-for-clients"
+      - alert: TorcCertificateEnds
+        expr: torc_finding{finding="certificate_expires"} > 0
+        for: 10m
+        labels: { severity: ticket, finding: certificate_expires }
+        annotations:
+          summary: "{{ $labels.instance }}: a certificate of the node expires within a week{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Renew tls.cert_file or tls.peer_cert_file; no restart is needed. If the node has neither, its log says why it can't issue one."
+          manual: "docs/operations/security.md#files-that-change"
+      - alert: TorcCertificateMisnamed
+        expr: torc_finding{finding="certificate_misnamed"} > 0
+        for: 10m
+        labels: { severity: ticket, finding: certificate_misnamed }
+        annotations:
+          summary: "{{ $labels.instance }}: tls.cert_file is valid for none of the node's names{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Issue one whose subjectAltName has the name that clients use. If they use another, such as a load balancer's, list it in tls.names."
+          manual: "docs/operations/security.md#tls-for-clients"
+      - alert: TorcCertificateRefused
+        expr: torc_finding{finding="certificate_refused"} > 0
+        for: 10m
+        labels: { severity: ticket, finding: certificate_refused }
+        annotations:
+          summary: "{{ $labels.instance }}: the node's last clients have all refused its certificate{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Give them the CA that `torc tls ca` prints, and check their clocks and the name by which they call the node."
+          manual: "docs/operations/security.md#tls-for-clients"
+      - alert: TorcSecurityFileBroken
+        expr: torc_finding{finding="security_file_broken"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: security_file_broken }
+        annotations:
+          summary: "{{ $labels.instance }}: the node can't use a file of tokens, passwords or certificates{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Repair it before a restart: a running node keeps what the file held before, but would not start again."
+          manual: "docs/operations/security.md#files-that-change"
+      - alert: TorcManyRefusals
+        expr: (rate(torc_access_refusals_total[5m]) > 1) or on (job, instance) (torc_finding{finding="access_refused"} > 0)
+        for: 10m
+        labels: { severity: ticket, finding: access_refused }
+        annotations:
+          summary: "{{ $labels.instance }}: the node refuses more than one request or connection a second for lack of a key, a grant, TLS or a token{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The log has their addresses: look for a client with an old key or CA, a node with another token, or somebody who guesses."
+          manual: "docs/operations/security.md#the-audit-log"
+      - alert: TorcTokensDiffer
+        expr: (count by (job) (count by (job, fingerprint) (torc_token_info)) > 1) or on (job, instance) (torc_finding{finding="token_rotation_open"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: token_rotation_open }
+        annotations:
+          summary: "{{ $labels.instance }}: the nodes have more than one token{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Finish the rotation: until then the old token still admits a node. `torc cluster status` shows who has which."
+          manual: "docs/operations/security.md#the-token"
+      - alert: TorcLeftOpen
+        expr: torc_finding{finding="left_open"} > 0
+        for: 1d
+        labels: { severity: ticket, finding: left_open }
+        annotations:
+          summary: "{{ $labels.instance }}: the node allows an exception with which whoever reaches it can read and delete all data{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Finish securing the cluster. `torc user list` shows the clients that lack a key."
+          manual: "docs/operations/security.md#securing-a-running-cluster"
+      - alert: TorcFaultsInjected
+        expr: torc_finding{finding="faults_injected"} > 0
+        for: 1h
+        labels: { severity: ticket, finding: faults_injected }
+        annotations:
+          summary: "{{ $labels.instance }}: injected faults are in force{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "POST {} to /v1/faults, and start the node without --allow-faults."
+          manual: "docs/reference/http.md#faults"
       - alert: TorcNodeDown
         expr: up{job="torc"} == 0
         for: 1m
-        labels: { severity: page }
+        labels: { severity: page, finding: node_down }
         annotations:
-          summary: "{{ $labels.instance }} is down"
-          action: "Check its log. The other nodes keep serving, but a second failure may cost quorums."
-      - alert: TorcNotReady
-        expr: torc_ready == 0
-        for: 10m
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} is up but not ready"
-          action: "GET /readyz says what it is waiting for: a rebuild, its clock, its store, a majority."
-      - alert: TorcWritesFail
-        expr: sum by (instance) (rate(torc_requests_total{outcome=~"failed|unknown"}[5m])) > 0.01 * sum by (instance) (rate(torc_requests_total[5m]))
-        for: 5m
-        labels: { severity: page }
-        annotations:
-          summary: "more than 1 % of the requests at {{ $labels.instance }} fail"
-          action: "GET /v1/status shows queues, peers and warnings."
-      - alert: TorcSlow
-        expr: histogram_quantile(0.99, sum by (instance, operation, le) (rate(torc_request_duration_seconds_bucket{operation=~"get|view|put|delete|update|call"}[5m]))) > 0.1
-        for: 10m
-        labels: { severity: ticket }
-        annotations:
-          summary: "the p99 latency of {{ $labels.operation }} at {{ $labels.instance }} is over 100 ms"
-          action: "Compare torc_store_slow_batches_total, torc_store_stalls_total and the queues of peers. A call is a request to a consistent bucket: look at its leader."
-      - alert: TorcLogDropsLines
-        expr: increase(torc_log_dropped_lines_total[15m]) > 0
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} is dropping log lines"
-          action: "Whatever reads its stderr, or the disk of its log file, does not keep up. Requests are not affected."
-      - alert: TorcDiskReadsFail
-        expr: increase(torc_store_read_errors_total[1h]) > 0 or increase(torc_store_damaged_segments_total[1h]) > 0 or torc_store_unreadable_files > 0
-        labels: { severity: ticket }
-        annotations:
-          summary: "the disk of {{ $labels.instance }} returns I/O errors, or has corrupted the write-ahead log"
-          action: "The node repairs lasting damage from other replicas (docs/operations/recovery.md). Look at the kernel's log, and replace the disk if it recurs."
-      - alert: TorcStoreOutOfService
-        expr: torc_store_out_of_service == 1
-        labels: { severity: page }
-        annotations:
-          summary: "the store of {{ $labels.instance }} failed: it takes no writes"
-          action: "The log says why. Restart the node; if its data can't be opened, torc serve --rebuild."
-      - alert: TorcDiskFillsUp
-        expr: predict_linear(torc_store_free_bytes[6h], 24 * 3600) < torc_store_free_bytes_min
-        for: 1h
-        labels: { severity: ticket }
-        annotations:
-          summary: "the disk of {{ $labels.instance }} will be too full for writes within a day"
-          action: "Free space or add nodes. Below torc_store_free_bytes_min new values are refused, while deletes and repair continue. No restart is needed."
-      - alert: TorcDamage
-        expr: increase(torc_damaged_records_total[1h]) > 0 or increase(torc_discarded_files_total[1h]) > 0
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} found corrupt data on its disk"
-          action: "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it."
-      - alert: TorcDamageStays
-        expr: torc_damaged_records_unmended > 0
-        for: 30m
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $value }} corrupt records of {{ $labels.instance }} can't be repaired"
-          action: "Another replica is down or also corrupt, or there is none. Bring the other nodes back."
-      - alert: TorcScrubOverdue
-        expr: torc_uptime_seconds > 3 * 86400 and time() - torc_scrub_ended_timestamp_seconds > 7 * 86400
-        for: 1h
-        labels: { severity: ticket }
-        annotations:
-          summary: "no scrub has finished at {{ $labels.instance }} for a week"
-          action: "torc admin scrub shows whether it is paused; torc admin scrub --rate 16MiB makes it faster."
-      - alert: TorcBackgroundWorkPaused
-        expr: torc_background_paused == 1
-        for: 6h
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.work }} has been paused for hours at {{ $labels.instance }}"
-          action: "torc admin {{ $labels.work }} --resume"
-      - alert: TorcPeerUnreachable
-        expr: torc_peer_up == 0
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} has no connection to {{ $labels.peer }}"
-          action: "If several nodes say so, that node or its network is down; if one does, its own network is."
-      - alert: TorcMemberSuspect
-        expr: torc_gossip_members{state=~"suspect|dead"} > 0
-        for: 5m
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} believes that {{ $value }} members are {{ $labels.state }}"
-          action: "GET /v1/cluster says which, the log why. If the member runs, look at the network between the two."
-      - alert: TorcLocalHealth
-        expr: torc_gossip_patience > 1
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} pauses at times, or reaches few of the others"
-          action: "Look for pauses of the machine: steal time, swap, a disk that hangs. Otherwise look at its network."
-      - alert: TorcClockOff
-        expr: abs(torc_clock_skew_seconds) > 2
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "the clock of {{ $labels.instance }} is {{ $value }} s off the others'"
-          action: "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys."
-      - alert: TorcContextsTooLong
-        expr: increase(torc_contexts_over_limit_total[1h]) > 0
-        labels: { severity: ticket }
-        annotations:
-          summary: "clients at {{ $labels.instance }} leave contexts above their bound"
-          action: "Clients write without the context that they read, or one key is written under very many actor epochs."
-      - alert: TorcContextsPruned
-        expr: increase(torc_context_entries_pruned_total[1h]) > 0
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} pruned contexts: overwritten values may come back"
-          action: "The log and /v1/status name the key. Find what restarts so often; bring back replicas that are down, so that contexts can be folded."
-      - alert: TorcReapingBlocked
-        expr: torc_reaping_blocked_seconds > 86400
-        for: 10m
-        labels: { severity: ticket }
-        annotations:
-          summary: "tombstone GC has been blocked for a day at {{ $labels.instance }}"
-          action: "See reaping.blocked_by in /v1/status: bring that node back, or let it deliver its hints."
-      - alert: TorcQueueStands
-        expr: torc_admission_oldest_seconds > 0.05
-        for: 2m
-        labels: { severity: ticket }
-        annotations:
-          summary: "clients of {{ $labels.instance }} wait {{ $value }} s before they are served"
-          action: "It is at its limit (limits.running_max). Look at its syncs and CPU, at hot_keys in /v1/status; add nodes."
-      - alert: TorcPeerAvoided
-        expr: torc_circuit_open == 1 or torc_circuit_says_slow == 1
-        for: 5m
-        labels: { severity: page }
-        annotations:
-          summary: "reads at {{ $labels.instance }} avoid {{ $labels.peer }}, which is slow but alive"
-          action: "Look at that node's disk (torc_store_sync_duration_seconds), its CPU and the network to it."
-      - alert: TorcBusy
-        expr: sum by (instance) (rate(torc_shed_total[5m])) > 0
-        for: 5m
-        labels: { severity: page }
-        annotations:
-          summary: "{{ $labels.instance }} is shedding load"
-          action: "It is overloaded: add nodes, or find the source of the load (hot_keys in /v1/status)."
-      - alert: TorcGroupWithoutMajority
-        expr: torc_group_majority == 0
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} reaches no majority of the voters: members and buckets can't change"
-          action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."
-      - alert: TorcBucketStopped
-        expr: max by (bucket, first_slot) (torc_raft_has_leader) == 0
-        for: 1m
-        labels: { severity: page }
-        annotations:
-          summary: "The consistent bucket {{ $labels.bucket }} has no leader, and serves no requests"
-          action: "Run torc cluster status: the bucket's line names the missing nodes, and says what to do."
-      - alert: TorcBucketDegraded
-        expr: max by (bucket) (torc_raft_voters_missing) > 0
-        for: 15m
-        labels: { severity: ticket }
-        annotations:
-          summary: "The consistent bucket {{ $labels.bucket }} lacks a voter"
-          action: "Start or replace the node that torc cluster status names, before another one fails."
-      - alert: TorcChangeBlocked
-        expr: torc_cluster_blocked == 1
-        for: 15m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} sees partitions that can't move"
-          action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."
-      - alert: TorcOrdersFail
-        expr: increase(torc_scaling_orders_total{outcome="failed"}[5m]) > 0
-        for: 10m
-        labels: { severity: ticket }
-        annotations:
-          summary: "The autoscaler's executor fails at {{ $labels.instance }}"
-          action: "Run torc status at that node: scaling.failure says why."
-      - alert: TorcCertificateEnds
-        expr: torc_certificate_expiry_timestamp_seconds - time() < 7 * 86400
-        for: 10m
-        labels: { severity: ticket }
-        annotations:
-          summary: "the certificate that {{ $labels.instance }} shows to {{ $labels.for }} expires within a week"
-          action: "Renew tls.cert_file or tls.peer_cert_file; no restart is needed. If the node has neither, its log says why it can't issue one."
-      - alert: TorcSecurityFileBroken
-        expr: torc_security_files_broken == 1
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} can't use a file of tokens, passwords or certificates"
-          action: "The log names the file. Its old content stays in force, but the node would not start again: repair it before a restart."
-      - alert: TorcManyRefusals
-        expr: rate(torc_access_refusals_total[5m]) > 1
-        for: 10m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests or connections a second ({{ $labels.reason }})"
-          action: "The log has their addresses: look for a client with an old key or CA, a node with another token, or somebody who guesses."
-      - alert: TorcTokensDiffer
-        expr: count by (job) (count by (job, fingerprint) (torc_token_info)) > 1
-        for: 1h
-        labels: { severity: ticket }
-        annotations:
-          summary: "the nodes have {{ $value }} tokens among them"
-          action: "torc cluster status shows who has which. Finish the rotation (docs/operations/security.md): until then the old token still admits a node."
-      - alert: TorcLeftOpen
-        expr: torc_security_allowed{exception=~"anonymous|plain_peers"} == 1
-        for: 1d
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} still allows {{ $labels.exception }}: whoever reaches it can read and delete all data"
-          action: "Finish securing the cluster (docs/operations/security.md). torc user list shows the clients that lack a key."
-      - alert: TorcBackupOld
-        expr: time() - max by (job) (torc_backup_last_success_timestamp_seconds) > 2 * max by (job) (torc_backup_interval_seconds > 0)
-        for: 1h
-        labels: { severity: page }
-        annotations:
-          summary: "no backup has succeeded for two of its intervals"
-          action: "torc backup status says why (docs/operations/backup.md)."
+          summary: "{{ $labels.instance }}: a node gives no answer{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start it; its log says why it has ended. The other nodes keep serving, but a second failure may cost quorums."
+          manual: "docs/operations/recovery.md#a-node-that-cant-start"
