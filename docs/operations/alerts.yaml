@@ -300,6 +300,14 @@ groups:
           summary: "{{ $labels.instance }}: the node can't use its target, key or credentials for backups{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting changes."
           manual: "docs/operations/backup.md#when-it-fails"
+      - alert: TorcBackupMissing
+        expr: torc_finding{finding="backup_missing"} > 0
+        for: 15m
+        labels: { severity: page, finding: backup_missing }
+        annotations:
+          summary: "{{ $labels.instance }}: the target lacks the last good backup: it was deleted, or the target is another one, or is not mounted{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "See that all nodes have the right target. If the backup is lost, run `torc backup now`."
+          manual: "docs/operations/backup-targets.md"
       - alert: TorcBackupUndeleted
         expr: max by (job, bucket) (torc_finding{finding="backup_undeleted"} > 0)
         for: 1h

@@ -84,6 +84,25 @@ impl Archive {
         Ok(listing)
     }
 
+    /// The path of the manifest of a cluster's backup; `None` if the target lacks it. `known` is an earlier answer,
+    /// which saves a listing.
+    ///
+    /// # Errors
+    /// [`Error::Target`].
+    pub async fn locate(&self, cluster: &str, id: &str, known: Option<&str>) -> Result<Option<String>> {
+        if let Some(path) = known.filter(|path| path.ends_with(&format!("/{id}.manifest"))) {
+            // A manifest may have megabytes, and the mark beside it is empty.
+            let mark = path.replace(".manifest", ".verified");
+            return match self.store.get(&mark).await {
+                Ok(_) | Err(Failure::Archived) => Ok(Some(path.into())),
+                Err(Failure::Missing) => Ok(None),
+                Err(why) => Err(self.failed("read", &mark, &why)),
+            };
+        }
+        let all = self.list_cluster(cluster).await?.backups();
+        Ok(all.into_iter().find(|found| found.id == id).map(|found| found.path))
+    }
+
     /// With a key, one that is not encrypted is refused unless `takes_plain`: whoever can write to the target could
     /// have planted it.
     ///

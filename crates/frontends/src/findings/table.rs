@@ -216,6 +216,10 @@ table! {
         "the node can't use its target, key or credentials for backups",
         "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting \
          changes.";
+    BACKUP_MISSING = "backup_missing", Critical, Node, "operations/backup-targets.md",
+        alert "TorcBackupMissing" after "15m":
+        "the target lacks the last good backup: it was deleted, or the target is another one, or is not mounted",
+        "See that all nodes have the right target. If the backup is lost, run `torc backup now`.";
     BACKUP_UNDELETED = "backup_undeleted", Warning, Cluster, "operations/backup.md#keeping-backups",
         alert "TorcBackupUndeleted" after "1h":
         "old backups, or the files of a failed one, can't be deleted, so the target fills up",

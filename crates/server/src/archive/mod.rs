@@ -67,14 +67,6 @@ pub async fn probe(config: &BackupConfig) -> Result<()> {
     open_aside(config).await?.probe().await
 }
 
-/// Why the old backups of the cluster with this folder could not be deleted; `None` if they could.
-///
-/// # Errors
-/// The target can't be read.
-pub async fn undeleted(config: &BackupConfig, cluster: &str) -> Result<Option<String>> {
-    open_aside(config).await?.undeleted(cluster).await
-}
-
 /// Runs a request to the target for a thread that has no runtime.
 ///
 /// # Errors
@@ -89,7 +81,10 @@ pub fn block_on<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
 }
 
 /// Opens the target off this thread, since a mount may hang.
-async fn open_aside(config: &BackupConfig) -> Result<Archive> {
+///
+/// # Errors
+/// Those of [`open`], or it hangs.
+pub async fn open_aside(config: &BackupConfig) -> Result<Archive> {
     let (own, time_max) = (config.clone(), 3 * REQUEST_PATIENCE);
     let opening = tokio::task::spawn_blocking(move || open(&own, REQUEST_PATIENCE));
     match tokio::time::timeout(time_max, opening).await {

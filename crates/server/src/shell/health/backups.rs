@@ -1,11 +1,13 @@
 //! Findings about backups: this node's settings, the schedule, and the last jobs.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use torc_backup::save;
 use torc_core::base::time::Wall;
+use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Backups, CANCELLED, JobKind};
 use torc_frontends::findings::table;
 use torc_frontends::http::rfc3339;
@@ -18,36 +20,39 @@ use crate::shell::Shell;
 
 /// How often the key, the credentials and a folder are looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// The target is asked what could not be deleted only at so many looks after a backup: requests to S3 cost money.
-const LOOKS_AFTER_A_BACKUP: u32 = 6;
+/// Requests to S3 cost money. So it is asked for a minute after each backup, and then only at every so many looks.
+const LOOKS_AFTER_A_BACKUP: u64 = 6;
+const LOOKS_BETWEEN_REQUESTS: u64 = 60;
 
-/// What the last look at the target has found.
+/// What the last looks at the target have found.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Target {
     why_unusable: Option<String>,
+    /// Why the last request to it has failed.
+    why_unreadable: Option<String>,
     why_undeleted: Option<String>,
+    /// The ID of the last good backup, if the target lacks that.
+    missing: Option<Arc<str>>,
+    /// The path of that backup's manifest, where it was last seen.
+    manifest: Option<String>,
 }
 
 /// Runs as long as the node, if it has a target.
 pub(super) async fn watch_target(shell: Rc<Shell>) {
     let config = &shell.common.config.backup;
-    let (mut last_backup, mut looks_left) = (None, 0_u32);
+    let (mut last_backup, mut looks) = (None, 0);
     while !config.to.is_empty() {
-        let ring = shell.common.ring();
-        let ended = ring
-            .cluster()
-            .backups()
-            .last(JobKind::Backup)
-            .map(|(job, _)| job.number);
-        let is_new = std::mem::replace(&mut last_backup, ended) != ended;
-        looks_left = if is_new {
-            LOOKS_AFTER_A_BACKUP
+        let cluster = Arc::clone(shell.common.ring().cluster());
+        let ended = cluster.backups().last(JobKind::Backup).map(|(job, _)| job.number);
+        looks = if std::mem::replace(&mut last_backup, ended) == ended {
+            looks + 1
         } else {
-            looks_left.saturating_sub(1)
+            0
         };
-        let folder = (looks_left > 0).then(|| save::folder_of(ring.cluster()));
         let (own, before) = (config.clone(), shell.health.borrow().target.clone());
-        let mut looked = std::pin::pin!(on_thread(move || look(&own, folder, before)));
+        let is_due = looks < LOOKS_AFTER_A_BACKUP || looks % LOOKS_BETWEEN_REQUESTS == 0;
+        let reads = ended.is_some() && (is_due || config.s3().is_none() || before.why_unreadable.is_some());
+        let mut looked = std::pin::pin!(on_thread(move || before.look(&own, reads.then_some(&cluster))));
         let found = match timeout(6 * REQUEST_PATIENCE, &mut looked).await {
             Ok(found) => found,
             Err(_) => {
@@ -58,28 +63,52 @@ pub(super) async fn watch_target(shell: Rc<Shell>) {
         };
         shell.health.borrow_mut().target = found.unwrap_or_else(|| Target {
             why_unusable: Some("the node has no thread to look at the target".into()),
-            why_undeleted: None,
+            ..Target::default()
         });
         sleep(LOOK_EVERY).await;
     }
 }
 
-/// With the cluster's folder, it also reads the note of what could not be deleted there.
-fn look(config: &BackupConfig, folder: Option<String>, before: Target) -> Target {
-    let why_unusable = archive::why_unusable(config);
-    let folder = folder.filter(|_| why_unusable.is_none());
-    let note = folder.and_then(|folder| archive::block_on(archive::undeleted(config, &folder)).ok());
-    Target {
-        why_unusable,
-        why_undeleted: note.unwrap_or(before.why_undeleted),
+impl Target {
+    /// Looks at this machine's files, and with a cluster also at what the target has of that. It may block.
+    fn look(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
+        self.why_unusable = archive::why_unusable(config);
+        if let Some(cluster) = cluster.filter(|_| self.why_unusable.is_none()) {
+            let read = archive::block_on(self.read(config, cluster));
+            self.why_unreadable = read.err().map(|error| error.to_string());
+        }
+        self
+    }
+
+    async fn read(&mut self, config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<()> {
+        let (archive, folder) = (archive::open_aside(config).await?, save::folder_of(cluster));
+        self.why_undeleted = archive.undeleted(&folder).await?;
+        if let Some((id, _)) = &cluster.backups().last_good {
+            self.manifest = archive.locate(&folder, id, self.manifest.as_deref()).await?;
+            self.missing = self.manifest.is_none().then(|| Arc::clone(id));
+        }
+        Ok(())
     }
 }
 
 pub(super) fn check(shell: &Shell, report: &mut Report) {
     let (ring, health) = (shell.common.ring(), shell.health.borrow());
     let backups = ring.cluster().backups();
-    report.extend(health.target.why_unusable.as_ref().map(backup_unusable));
-    if let Some(why) = &health.target.why_undeleted {
+    let target = &health.target;
+    report.extend(
+        target
+            .why_unusable
+            .as_ref()
+            .or(target.why_unreadable.as_ref())
+            .map(backup_unusable),
+    );
+    if let Some((id, _)) = &backups.last_good
+        && target.missing.as_ref() == Some(id)
+    {
+        let to = &shell.common.config.backup.to;
+        report.add(table::BACKUP_MISSING.found(format!("the last good backup, {id}, is not at {to}")));
+    }
+    if let Some(why) = &target.why_undeleted {
         report.add(table::BACKUP_UNDELETED.found(format!("old files of backups can't be deleted: {why}")));
     }
     if let Some(why) = failure(backups, JobKind::Backup) {

@@ -30,7 +30,7 @@ fn the_schedule_goes_on_while_a_node_without_it_leads() {
 
 /// The schedule stopped with one line in the log.
 #[test]
-fn a_key_that_cannot_be_read_an_overdue_backup_and_a_failed_one_are_found() {
+fn a_key_that_cannot_be_read_and_backups_that_are_overdue_have_failed_or_are_gone_are_found() {
     let mut cluster = Cluster::configure(&small(1));
     let [target, key, away] = ["backups", "key", "away"].map(|name| cluster.dir.path().join(name));
     std::fs::create_dir(&target).expect("made");
@@ -69,4 +69,11 @@ fn a_key_that_cannot_be_read_an_overdue_backup_and_a_failed_one_are_found() {
     std::fs::rename(&away, &target).expect("renamed");
     done(&torc(&cluster, &["backup", "now"]));
     failed.go(node);
+
+    // So an unmounted mount point looks.
+    std::fs::rename(&target, &away).expect("renamed");
+    std::fs::create_dir(&target).expect("made");
+    let missing = come(node, &[&table::BACKUP_MISSING]);
+    done(&torc(&cluster, &["backup", "now"]));
+    missing.go(node);
 }
