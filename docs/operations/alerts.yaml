@@ -298,16 +298,16 @@ groups:
         labels: { severity: page, finding: backup_unusable }
         annotations:
           summary: "{{ $labels.instance }}: the node can't use its target, key or credentials for backups{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting changes."
+          action: "Mend what it names: a file, the folder, or the credentials and their rights. No restart is needed unless a setting changes."
           manual: "docs/operations/backup.md#when-it-fails"
-      - alert: TorcBackupMissing
-        expr: torc_finding{finding="backup_missing"} > 0
+      - alert: TorcBackupLost
+        expr: torc_finding{finding="backup_lost"} > 0
         for: 15m
-        labels: { severity: page, finding: backup_missing }
+        labels: { severity: page, finding: backup_lost }
         annotations:
-          summary: "{{ $labels.instance }}: the target lacks the last good backup: it was deleted, or the target is another one, or is not mounted{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "See that all nodes have the right target. If the backup is lost, run `torc backup now`."
-          manual: "docs/operations/backup-targets.md"
+          summary: "{{ $labels.instance }}: the last good backup may not restore: it is gone from the target, a file is damaged, or the key is another{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "See that the target is mounted, and that all nodes have the right one and all keys. Then run `torc backup now`."
+          manual: "docs/operations/backup.md#when-it-fails"
       - alert: TorcBackupUndeleted
         expr: max by (job, bucket) (torc_finding{finding="backup_undeleted"} > 0)
         for: 1h
@@ -346,7 +346,7 @@ groups:
         labels: { severity: ticket, finding: certificate_refused }
         annotations:
           summary: "{{ $labels.instance }}: the node's last clients have all refused its certificate{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Give them the CA that `torc tls ca` prints, and check their clocks and the name by which they call the node."
+          action: "Give them the CA of tls.cert_file, or else the one that `torc tls ca` prints. Check their clocks, and the name by which they call the node."
           manual: "docs/operations/security.md#tls-for-clients"
       - alert: TorcSecurityFileBroken
         expr: torc_finding{finding="security_file_broken"} > 0

@@ -94,7 +94,7 @@ table! {
         "Add nodes, or lower the buckets' n.";
     SINGLE_NODE = "single_node", Notice, Cluster, "operations/cluster-changes.md#grow":
         "the cluster has one node, so each record has one copy",
-        "To survive the loss of a disk, add two nodes, or make backups.";
+        "Add two nodes. Until then, only a backup survives the loss of this disk.";
     JOIN_IGNORED = "join_ignored", Warning, Node, "operations/cluster-changes.md#troubleshooting",
         alert "TorcJoinIgnored" after "15m":
         "the node is a cluster of its own, although `join` names others",
@@ -172,7 +172,8 @@ table! {
         alert "TorcDamage" after "0m":
         "the node has found corrupt data on its disk within the last hour",
         "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it.";
-    DAMAGE_UNREPAIRED = "damage_unrepaired", Critical, Node, "operations/recovery.md#what-is-not-repaired-automatically",
+    DAMAGE_UNREPAIRED = "damage_unrepaired", Critical, Node,
+        "operations/recovery.md#what-is-not-repaired-automatically",
         alert "TorcDamageStays" after "30m":
         "corrupt records are not repaired yet",
         "If this lasts, the other replicas are down or corrupt too, or there are none. Bring the other nodes back.";
@@ -214,12 +215,13 @@ table! {
     BACKUP_UNUSABLE = "backup_unusable", Critical, Node, "operations/backup.md#when-it-fails",
         alert "TorcBackupUnusable" after "10m":
         "the node can't use its target, key or credentials for backups",
-        "Correct the file or the folder, and let the node's account use it. No restart is needed unless a setting \
-         changes.";
-    BACKUP_MISSING = "backup_missing", Critical, Node, "operations/backup-targets.md",
-        alert "TorcBackupMissing" after "15m":
-        "the target lacks the last good backup: it was deleted, or the target is another one, or is not mounted",
-        "See that all nodes have the right target. If the backup is lost, run `torc backup now`.";
+        "Mend what it names: a file, the folder, or the credentials and their rights. No restart is needed unless a \
+         setting changes.";
+    BACKUP_LOST = "backup_lost", Critical, Node, "operations/backup.md#when-it-fails",
+        alert "TorcBackupLost" after "15m":
+        "the last good backup may not restore: it is gone from the target, a file is damaged, or the key is another",
+        "See that the target is mounted, and that all nodes have the right one and all keys. Then run \
+         `torc backup now`.";
     BACKUP_UNDELETED = "backup_undeleted", Warning, Cluster, "operations/backup.md#keeping-backups",
         alert "TorcBackupUndeleted" after "1h":
         "old backups, or the files of a failed one, can't be deleted, so the target fills up",
@@ -243,8 +245,8 @@ table! {
     CERTIFICATE_REFUSED = "certificate_refused", Warning, Node, "operations/security.md#tls-for-clients",
         alert "TorcCertificateRefused" after "10m":
         "the node's last clients have all refused its certificate",
-        "Give them the CA that `torc tls ca` prints, and check their clocks and the name by which they call the \
-         node.";
+        "Give them the CA of tls.cert_file, or else the one that `torc tls ca` prints. Check their clocks, and the \
+         name by which they call the node.";
     SECURITY_FILE_BROKEN = "security_file_broken", Warning, Node, "operations/security.md#files-that-change",
         alert "TorcSecurityFileBroken" after "5m":
         "the node can't use a file of tokens, passwords or certificates",
@@ -310,5 +312,5 @@ table! {
         "Replicas don't undo a mistake. Set backups up with `torc setup --backup-to TARGET`.";
     OLDER_RELEASE = "older_release", Warning, Doctor, "operations/upgrades.md":
         "a warning of a node whose release has no findings",
-        "Run `torc status` at that node.";
+        "Do what it says. After an upgrade, the node tells severity and remedy too.";
 }

@@ -1,5 +1,6 @@
 //! The checks of the data directory and of the disk below it.
 
+use std::fs::{File, TryLockError};
 use std::path::Path;
 
 use torc_frontends::findings::table;
@@ -43,6 +44,11 @@ pub fn low_space(free_bytes: u64, needed_bytes: u64, data_bytes: u64) -> Option<
     // A store that has not looked at its disk yet knows no need.
     let is_low = needed_bytes > 0 && free_bytes < needed_bytes.saturating_mul(2).saturating_add(data_bytes / 10);
     is_low.then(|| table::DISK_LOW.found(cause))
+}
+
+/// True while a process has the store open.
+pub fn is_locked(dir: &Path) -> bool {
+    File::open(dir.join("lock")).is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// The directory, or the one in which the node will make it.

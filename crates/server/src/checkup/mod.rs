@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use torc_frontends::findings::table;
 use torc_frontends::http::api::Finding;
 
-pub use directory::low_space;
+pub use directory::{is_locked, low_space};
 
 use crate::archive;
 use crate::config::{Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT, memory};

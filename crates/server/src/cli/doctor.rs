@@ -12,6 +12,7 @@ use torc_frontends::findings::table;
 use torc_frontends::http::api::{CheckupView, Finding, NodeRow, Severity, StatusView};
 
 use super::address::INSTALLED_CONFIG;
+use super::client::CallError;
 use super::failure::Failure;
 use super::findings::{Findings, some_of};
 use super::members::{Members, alive};
@@ -104,18 +105,15 @@ impl Diagnosis {
             }
         };
         let running = endpoint_if_running(&config);
+        let is_down = running.is_none() && !checkup::is_locked(&config.dir);
         let check = || {
             let mut found = checkup::machine(&config);
             if let Err(error) = std::fs::File::open(path) {
                 found.push(table::CONFIG_INVALID.found(format!("the node's account can't read {shown}: {error}")));
             }
-            found.extend(
-                running
-                    .is_none()
-                    .then(|| checkup::before_start(&config))
-                    .into_iter()
-                    .flatten(),
-            );
+            if is_down {
+                found.extend(checkup::before_start(&config));
+            }
             found
         };
         let of_unit = (path == Path::new(INSTALLED_CONFIG))
@@ -125,7 +123,7 @@ impl Diagnosis {
             Some(account) => account.run(check),
             None => Ok(check()),
         };
-        let name = Some(&*config.name);
+        let (name, may_ask) = (Some(&*config.name), checked.is_ok());
         match checked {
             Ok(mut found) => {
                 // The service may reach S3 by variables that this shell lacks, and makes its own probe.
@@ -140,15 +138,28 @@ impl Diagnosis {
                 .extend(name, [table::NOT_CHECKED.found(format!("{why:#}"))]),
         }
         self.findings.extend(name, checkup::check_time_service());
-        if running.is_none() && should_run && config.dir.join("identity").exists() {
-            let down = table::NODE_DOWN.found(format!("node '{}' does not run", config.name));
-            self.findings.extend(None, [down.about("peer", &config.name)]);
+        if running.is_none() && should_run && may_ask && config.dir.join("identity").exists() {
+            let node = &config.name;
+            let down = match is_down {
+                true => table::NODE_DOWN.found(format!("node '{node}' does not run")),
+                false => (table::NODE_DOWN.found(format!("node '{node}' runs, and gives no answer")))
+                    .with_remedy("It may be starting, frozen, or running with other settings. Look at its log."),
+            };
+            self.findings.extend(None, [down.about("peer", node)]);
         }
         running
     }
 
     fn check_cluster(&mut self, endpoints: Vec<Endpoint>, credentials: &Credentials) {
         let connect = || {
+            // A session would wait a minute for a node that is frozen.
+            let mut probes = endpoints.iter().map(|it| Client::probe(it, credentials, "/healthz"));
+            if probes.all(|probe| matches!(probe, Err(CallError::Lost(_)))) {
+                return Err(Failure::local(
+                    "unreachable",
+                    format!("{} gives no answer", endpoints[0]),
+                ));
+            }
             let nodes = Nodes::new(endpoints, credentials, true);
             let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
             let mut session = Session::new(nodes, true);
@@ -187,7 +198,12 @@ impl Diagnosis {
                 }
                 Err(why) if status.is_ok() => {
                     let cause = format!("the node has not checked its machine: {}", why.message());
-                    self.findings.extend(Some(node), [table::NOT_CHECKED.found(cause)]);
+                    let unchecked = table::NOT_CHECKED.found(cause);
+                    let unchecked = match why.error["error"] == "not_found" {
+                        true => unchecked.with_remedy("Upgrade it."),
+                        false => unchecked,
+                    };
+                    self.findings.extend(Some(node), [unchecked]);
                 }
                 Err(_) => {}
             }

@@ -116,8 +116,8 @@ fn a_service_that_meets_a_file_of_root_names_it_and_the_remedy() {
     assert!(!dir.join("damaged-1").exists());
 }
 
-/// Root created a file for the service wherever a link of the service pointed, and gave a new directory to whoever owned
-/// the folder above it.
+/// Root created a file for the service wherever a link of the service pointed, and gave a new directory to whoever
+/// owned the folder above it.
 #[test]
 fn a_run_as_root_gives_the_service_nothing_beyond_its_directory() {
     let Some(mut cluster) = of_service() else { return };

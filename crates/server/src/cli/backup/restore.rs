@@ -12,7 +12,7 @@ use super::Pace;
 use crate::cli::bucket::placement;
 use crate::cli::consent::Consent;
 use crate::cli::failure::{Failure, Intent};
-use crate::cli::terminal::one_line;
+use crate::cli::terminal::{note, one_line};
 use crate::cli::{Session, print_line, typed};
 
 /// `torc restore`.
@@ -80,7 +80,11 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
     if request.backup == "latest" && request.until.is_none() {
         request.backup = plan.backup;
     }
-    args.pace.run(session, "/v1/restore", &request)
+    args.pace.run(session, "/v1/restore", &request)?;
+    if request.all && !session.json {
+        note("Once it is done, run `torc backup now`: this cluster's last backup is from before the restore.");
+    }
+    Ok(())
 }
 
 fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::{sleep, timeout};
-use torc_backup::save;
+use torc_backup::{Error, save};
 use torc_core::base::time::Wall;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Backups, CANCELLED, JobKind};
@@ -31,10 +31,10 @@ pub(super) struct Target {
     /// Why the last request to it has failed.
     why_unreadable: Option<String>,
     why_undeleted: Option<String>,
-    /// The ID of the last good backup, if the target lacks that.
-    missing: Option<Arc<str>>,
-    /// The path of that backup's manifest, where it was last seen.
-    manifest: Option<String>,
+    /// The ID of the last good backup, and why this node could not restore it.
+    lost: Option<(Arc<str>, String)>,
+    /// The path of that backup's manifest, and the age of the file of keys with which this node has opened it.
+    opened: Option<(String, Option<SystemTime>)>,
 }
 
 /// Runs as long as the node, if it has a target.
@@ -83,10 +83,25 @@ impl Target {
     async fn read(&mut self, config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<()> {
         let (archive, folder) = (archive::open_aside(config).await?, save::folder_of(cluster));
         self.why_undeleted = archive.undeleted(&folder).await?;
-        if let Some((id, _)) = &cluster.backups().last_good {
-            self.manifest = archive.locate(&folder, id, self.manifest.as_deref()).await?;
-            self.missing = self.manifest.is_none().then(|| Arc::clone(id));
+        let Some((id, _)) = &cluster.backups().last_good else {
+            return Ok(());
+        };
+        let known = self.opened.as_ref().map(|(path, _)| &**path);
+        let Some(path) = archive.locate(&folder, id, known).await? else {
+            self.lost = Some((Arc::clone(id), format!("it is not at {}", config.to)));
+            return Ok(());
+        };
+        // A manifest may have megabytes, so it is read again only if the keys may have changed.
+        let opening = (path, config.key_file.metadata().and_then(|keys| keys.modified()).ok());
+        let mut why = None;
+        if self.opened.as_ref() != Some(&opening) {
+            match archive.manifest(&opening.0, true).await {
+                Ok(_) => self.opened = Some(opening),
+                Err(error @ Error::Target(_)) => return Err(error),
+                Err(error) => why = Some(error.to_string()),
+            }
         }
+        self.lost = why.map(|why| (Arc::clone(id), why));
         Ok(())
     }
 }
@@ -102,11 +117,17 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
             .or(target.why_unreadable.as_ref())
             .map(backup_unusable),
     );
-    if let Some((id, _)) = &backups.last_good
-        && target.missing.as_ref() == Some(id)
-    {
-        let to = &shell.common.config.backup.to;
-        report.add(table::BACKUP_MISSING.found(format!("the last good backup, {id}, is not at {to}")));
+    if let Some((id, _)) = &backups.last_good {
+        let of_target = target
+            .lost
+            .as_ref()
+            .filter(|(lost, _)| lost == id)
+            .map(|(_, why)| &**why);
+        let of_jobs = backups
+            .needs_full
+            .then_some("a job has found a file at the target damaged or missing");
+        let lost = |why| table::BACKUP_LOST.found(format!("the last good backup, {id}, may not restore: {why}"));
+        report.extend(of_target.or(of_jobs).map(lost));
     }
     if let Some(why) = &target.why_undeleted {
         report.add(table::BACKUP_UNDELETED.found(format!("old files of backups can't be deleted: {why}")));

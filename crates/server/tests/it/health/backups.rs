@@ -6,7 +6,7 @@ use serde_json::json;
 use torc_frontends::findings::table;
 
 use super::{WAIT, aging, come, come_while, small};
-use crate::harness::{Cluster, Node, TORC, done, err, eventually, torc};
+use crate::harness::{Cluster, Node, TOKEN, TORC, done, err, eventually, torc};
 
 fn await_backup(node: &Node) {
     eventually("a backup is made", WAIT, || {
@@ -73,7 +73,46 @@ fn a_key_that_cannot_be_read_and_backups_that_are_overdue_have_failed_or_are_gon
     // So an unmounted mount point looks.
     std::fs::rename(&target, &away).expect("renamed");
     std::fs::create_dir(&target).expect("made");
-    let missing = come(node, &[&table::BACKUP_MISSING]);
+    let missing = come(node, &[&table::BACKUP_LOST]);
     done(&torc(&cluster, &["backup", "now"]));
     missing.go(node);
+}
+
+/// The status went on naming a last good backup.
+#[test]
+fn a_backup_whose_key_is_replaced_or_whose_restore_meets_damage_is_found_lost() {
+    let mut cluster = Cluster::configure(&small(1));
+    let target = cluster.dir.path().join("backups");
+    std::fs::create_dir(&target).expect("made");
+    cluster[0].set("backup.to", &format!("{target:?}"));
+    cluster[0].give_file("backup.key_file", TOKEN);
+    cluster.start_all();
+    let node = &cluster[0];
+    done(&torc(&cluster, &["put", "default", "k", "v"]));
+    done(&torc(&cluster, &["backup", "now"]));
+    node.give_file("backup.key_file", &TOKEN.replace('1', "7"));
+    let undecryptable = come(node, &[&table::BACKUP_LOST]);
+    assert!(
+        undecryptable.cause(0).contains("another key"),
+        "{}",
+        undecryptable.cause(0)
+    );
+    done(&torc(&cluster, &["backup", "now"]));
+    undecryptable.go(node);
+
+    done(
+        &Command::new("find")
+            .arg(&target)
+            .args(["-name", "*.data", "-delete"])
+            .output()
+            .expect("find starts"),
+    );
+    assert!(
+        !torc(&cluster, &["restore", "latest", "--all", "--replace", "--yes"])
+            .status
+            .success()
+    );
+    let damaged = come(node, &[&table::BACKUP_LOST]);
+    done(&torc(&cluster, &["backup", "now"]));
+    damaged.go(node);
 }

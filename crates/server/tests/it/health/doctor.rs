@@ -155,6 +155,11 @@ fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
     let report = doctor_with(&cluster[0], &["--profile", profile.to_str().expect("text")], "yes");
     assert!(causes(&report, &table::NOT_CHECKED).contains("admin"), "{report}");
 
+    cluster[0].signal(rustix::process::Signal::STOP);
+    let frozen = doctor(&cluster[0]);
+    cluster[0].signal(rustix::process::Signal::CONT);
+    assert!(causes(&frozen, &table::NODE_DOWN).contains("'n1' runs, and") && frozen["findings"][1].is_null());
+
     cluster[0].stop();
     assert!(causes(&doctor(&cluster[0]), &table::NODE_DOWN).contains("'n1' does not run"));
     cluster[0].start();
