@@ -16,8 +16,8 @@ groups:
 ";
 
 /// Names what a finding is about, by whichever of these labels it has.
-const SUBJECT: &str = "{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation \
-     $labels.reason }} ({{ . }}){{ end }}";
+const SUBJECT: &str = "{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception \
+     $labels.operation $labels.reason }} ({{ . }}){{ end }}";
 
 /// The whole file.
 #[must_use]
