@@ -93,10 +93,11 @@ impl<'a> Backups<'a> {
         let (others, command) = (self.others().await, |id: &str| format!("torc backup verify {id}"));
         let found = found.map_err(|error| self.with_advice(error, &others, &command))?;
         // A manifest that can't be read is the verification's to report.
-        if !others.is_empty()
-            && (self.archive.manifest(&found.path, takes_plain).await).is_ok_and(|own| records(&own, None) == 0)
-        {
-            return Err(self.with_advice(unlikely(found, "is empty"), &others, &command));
+        if (self.archive.manifest(&found.path, takes_plain).await).is_ok_and(|own| records(&own, None) == 0) {
+            self.ensure_all_listed()?;
+            if !others.is_empty() {
+                return Err(self.with_advice(unlikely(found, "is empty"), &others, &command));
+            }
         }
         Ok(found.clone())
     }
@@ -117,6 +118,9 @@ impl<'a> Backups<'a> {
         let mut others = self.others().await;
         let bucket = request.bucket.as_deref();
         let chosen = self.latest(request).await.and_then(|(found, chosen)| {
+            if self.is_of_a_new_cluster(found) || records(&chosen.manifest, None) == 0 {
+                self.ensure_all_listed()?;
+            }
             selected(&chosen.manifest, request)?;
             let doubt = self.doubt(found, &chosen.manifest, request, &others);
             doubt.map_or(Ok(chosen), |why| Err(unlikely(found, why)))
@@ -142,14 +146,8 @@ impl<'a> Backups<'a> {
                 && (found.id == id || (id == LATEST && found.is_verified))
         };
         let meant = Vec::from_iter(self.all.iter().filter(is_meant));
-        // After a disaster the new nodes may have another uid, and no right to the lost cluster's folder.
-        if let Some((folder, why)) = self.listing.unreadable().next()
-            && (name == LATEST || meant.is_empty())
-        {
-            let text = format!("the folder {folder} may hold the backup that you mean, and can't be listed: {why}");
-            return Err(Error::Refused(format!(
-                "{text}; let this node read it, or give the ID of another backup"
-            )));
+        if meant.is_empty() {
+            self.ensure_all_listed()?;
         }
         let text = match (meant.iter().find(|found| found.cluster == own), &meant[..]) {
             (Some(found), _) | (None, [found]) => return Ok(found),
@@ -161,6 +159,16 @@ impl<'a> Backups<'a> {
         Err(Error::Refused(format!(
             "{text}; `torc backup list` shows the IDs of all"
         )))
+    }
+
+    /// After a disaster the new nodes may have another uid, and no right to the lost cluster's folder.
+    fn ensure_all_listed(&self) -> Result<()> {
+        self.listing.unreadable().next().map_or(Ok(()), |(folder, why)| {
+            Err(Error::Refused(format!(
+                "the folder {folder} may hold the backup that you mean, and can't be listed: {why}; let this node \
+                 read it, or give the ID of another backup"
+            )))
+        })
     }
 
     /// With a time, that is the last one before it.
@@ -222,17 +230,21 @@ impl<'a> Backups<'a> {
         if records(own, None) == 0 && (others.iter()).any(|other| has_no_feed || self.is_predecessor(other.found)) {
             return Some("is empty");
         }
-        let restored = self.cluster.backups().last(JobKind::Restore);
-        let has_restored = restored.is_some_and(|(job, error)| error.is_none() && job.number <= number_in(&found.id));
-        let first_ms = self.first().map_or(0, |first| self.stored_ms(first));
-        let is_new = !has_restored && self.stored_ms(found) < first_ms.saturating_add(NEW_FOR_MS);
         let bucket = request.bucket.as_deref();
         let has_more = |other: &Other<'_>| {
             (other.manifest.as_ref()).is_some_and(|other| other.cluster == own.cluster)
                 && other.records(bucket) > Some(records(own, bucket).saturating_mul(FEW))
                 && self.is_predecessor(other.found)
         };
-        (is_new && others.iter().any(has_more)).then_some("holds next to nothing of what an earlier cluster had")
+        (self.is_of_a_new_cluster(found) && others.iter().any(has_more))
+            .then_some("holds next to nothing of what an earlier cluster had")
+    }
+
+    fn is_of_a_new_cluster(&self, found: &Found) -> bool {
+        let restored = self.cluster.backups().last(JobKind::Restore);
+        let has_restored = restored.is_some_and(|(job, error)| error.is_none() && job.number <= number_in(&found.id));
+        let first_ms = self.first().map_or(0, |first| self.stored_ms(first));
+        !has_restored && self.stored_ms(found) < first_ms.saturating_add(NEW_FOR_MS)
     }
 
     /// The cluster's oldest backup.

@@ -53,6 +53,23 @@ fn the_files_of_a_cancelled_backup_go_at_once_and_what_is_left_goes_before_the_n
     run(&cluster, "backup verify");
 }
 
+#[test]
+fn a_cancelled_backup_does_not_hide_a_failed_verification() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    fill(&cluster[0], 0..2_000, 0);
+    back_up(&cluster);
+    fs::write(&target.files(".data")[0], "damaged").expect("our file");
+    refused(&cluster, "backup verify");
+    let id = begin_slowly(&cluster, &target, " --full");
+    run(&cluster, "backup cancel");
+    eventually("its files are gone", SOON, || files_of(&target, &id).is_empty());
+    eventually("the verification is a finding", SOON, || {
+        let findings = cluster[0].json("/v1/status")["findings"].to_string();
+        findings.contains("the last verification of a backup has failed")
+    });
+}
+
 /// Each write made all folders that were missing, so a backup went on to the node's own disk.
 #[test]
 fn a_folder_that_goes_during_a_backup_is_not_made_again() {
@@ -171,13 +188,17 @@ fn nodes_with_different_uids_share_a_folder_through_its_group_and_say_so_if_they
             .output()
             .expect("sh starts"),
     );
-    for line in [
-        "backup now",
-        "backup now",
-        "restore latest --bucket default --as other --yes",
-    ] {
-        done(&torc(line));
-    }
+    done(&torc("backup now"));
+    let id = id_of(&serde_json::from_str(&done(&torc("--json backup now"))).expect("JSON"));
+    // The folder that this new cluster can't read may be that of a lost one.
+    let restore = |id: &str| torc(&format!("restore {id} --bucket default --as other --yes"));
+    assert_has(
+        &err(&restore("latest")),
+        "0123456789abcdef may hold the backup that you mean",
+    );
+    done(&restore(&id));
+    done(&torc("backup now"));
+    done(&torc("restore latest --bucket default --as third --yes"));
     assert_has(&done(&torc("backup list")), "0123456789abcdef can't be listed");
     let mut folders = fs::read_dir(&to)
         .expect("a folder")

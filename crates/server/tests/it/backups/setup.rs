@@ -135,6 +135,8 @@ torc setup --name n1
 torc backup key /etc/torc/own.key
 mkdir /run/private
 torc backup key /run/private/key
+mkdir /var/lib/unmounted
+torc setup --backup-to /var/lib/unmounted/torc 2>&1
 torc setup --backup-to /var/lib/backups --backup-key-file /run/private/key || { cat /run/log; exit 1; }
 torc setup --backup-to /var/lib/backups --backup-key-file /run/private/key
 for _ in $(seq 300); do torc backup verify --config /etc/torc/torc.toml 2> /dev/null && break; sleep 0.2; done
@@ -150,6 +152,7 @@ fn on_a_running_machine_one_command_restarts_the_node_once_and_its_account_can_b
     for words in [
         "It belongs to the account torc",
         "own.key 600 990:991",
+        "nothing is mounted there",
         "The service can't read it there",
         "backup.key 600 990:991",
         "torc.toml 640 0:991",
