@@ -29,6 +29,8 @@ const TIMED: [Operation; 6] = [
     Operation::Update,
     Operation::Call,
 ];
+/// Fewer may be one person's tries, or the moment in which a leader changes.
+const FAILED_REQUESTS_MIN: u64 = 5;
 /// Fewer may be one person's browser.
 const REFUSED_HANDSHAKES_MIN: u64 = 3;
 
@@ -139,7 +141,8 @@ impl Watch {
 
         let (failed, requests) = (rise(|it| it.failed), rise(|it| it.requests));
         let cause = format!("{failed} of {requests} requests have failed in the last {WINDOW} s");
-        judge(&table::REQUESTS_FAIL, 0, 0, failed * 100 > requests, cause);
+        let are_many = failed >= FAILED_REQUESTS_MIN && failed * 100 > requests;
+        judge(&table::REQUESTS_FAIL, 0, 0, are_many, cause);
 
         let (slow, timed) = (rise(|it| it.slow), rise(|it| it.timed));
         let cause = format!("{slow} of {timed} requests have taken over 100 ms in the last {WINDOW} s");
