@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::{Cluster, Reply, Settings, eventually};
+use crate::harness::{Cluster, Http, Reply, Settings, eventually};
 
 /// Sets the wall clock ahead by as many seconds as a file has bytes.
 const SHIM: &str = r#"
@@ -90,6 +90,14 @@ fn writes_go_on_and_later_ones_win_also_after_restarts() {
     replace_and_delete(&cluster, 2, "b");
 
     cluster.stop_all();
+    // A node that runs alone hears no majority, and must still remember how far its clock had come.
+    for node in &mut cluster.nodes {
+        node.start();
+        eventually("the node answers", SOON, || {
+            Http::connect(&node.http_address()).is_ok_and(|mut http| http.send("GET", "/healthz", &[], b"").is_ok())
+        });
+        node.stop();
+    }
     cluster.start_all();
     replace_and_delete(&cluster, 0, "c");
 }

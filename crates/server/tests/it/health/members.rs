@@ -1,5 +1,8 @@
 //! Findings about members, groups and changes.
 
+use std::time::Duration;
+
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use torc_frontends::findings::table;
 
@@ -54,9 +57,23 @@ fn a_dead_node_heads_the_status_of_the_cluster_and_a_second_one_stops_it() {
         &cluster[0],
         &[&table::NOT_READY, &table::NO_MAJORITY, &table::BUCKET_STOPPED],
     );
-    let alone = come_while(&cluster[0], &[&table::NODE_PAUSES], aging(&cluster[0], json!({})));
     cluster.nodes[1..].iter_mut().for_each(|node| node.start());
-    [one, two, alone].into_iter().for_each(|seen| seen.go(&cluster[0]));
+    [one, two].into_iter().for_each(|seen| seen.go(&cluster[0]));
+}
+
+#[test]
+fn a_node_that_is_frozen_again_and_again_is_found_to_pause() {
+    let cluster = Cluster::start(&small(3));
+    let node = &cluster[0];
+    let mut age = aging(node, json!({}));
+    let pauses = come_while(node, &[&table::NODE_PAUSES], || {
+        for (signal, seconds) in [(Signal::STOP, 3), (Signal::CONT, 2)] {
+            node.signal(signal);
+            std::thread::sleep(Duration::from_secs(seconds));
+        }
+        age();
+    });
+    pauses.go(node);
 }
 
 #[test]

@@ -126,7 +126,12 @@ fn tables_split_by_their_size_with_their_indexes_and_streams() {
     });
     ask(node, "UpdateTable", update);
     eventually("the indexes are complete", SOON, || {
-        let indexes = describe(node)["GlobalSecondaryIndexes"].take();
+        // The counts are read from all groups at once, which splits and the backfill may keep locked on a busy machine.
+        let answer = node.ask("POST", "/v1/dynamodb/DescribeTable", &[], br#"{"TableName":"Orders"}"#);
+        if answer.status == 503 {
+            return false;
+        }
+        let indexes = answer.expect(200).json()["Table"]["GlobalSecondaryIndexes"].take();
         (0..2).all(|at| indexes[at]["IndexStatus"] == "ACTIVE" && indexes[at]["ItemCount"] == items)
     });
     let counts = [None, Some("by-shop"), Some("by-town")].map(|index| count(&cluster[1], "Orders", index));
