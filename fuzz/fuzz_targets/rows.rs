@@ -5,6 +5,7 @@
 #[allow(dead_code, clippy::large_enum_variant)]
 #[path = "../../crates/server/src/cli/load/rows/mod.rs"]
 mod rows;
+#[allow(dead_code)]
 #[path = "../../crates/server/src/cli/text.rs"]
 mod text;
 
