@@ -426,8 +426,8 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
 
     let _failing = fail();
     past.go(&cluster[1]);
-    eventually("the records are copied", REPAIR_TIME_MAX, || {
-        metric(&cluster, 1, "torc_copied_bytes_total") > 0.0 && cluster[1].get("/readyz").status == 200
+    eventually("the records are rebuilt", REPAIR_TIME_MAX, || {
+        metric(&cluster, 1, "torc_rebuilt_records_total") > 0.0 && cluster[1].get("/readyz").status == 200
     });
     eventually("the table is gone", REPAIR_TIME_MAX, || {
         tables.iter().all(|table| !table.exists())

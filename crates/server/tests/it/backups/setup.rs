@@ -136,7 +136,7 @@ torc backup key /etc/torc/own.key
 mkdir /run/private
 torc backup key /run/private/key
 mkdir /var/lib/unmounted
-torc setup --backup-to /var/lib/unmounted/torc 2>&1
+torc setup --backup-to /var/lib/unmounted/torc 2>&1 && exit 1
 torc setup --backup-to /var/lib/backups --backup-key-file /run/private/key || { cat /run/log; exit 1; }
 torc setup --backup-to /var/lib/backups --backup-key-file /run/private/key
 for _ in $(seq 300); do torc backup verify --config /etc/torc/torc.toml 2> /dev/null && break; sleep 0.2; done
