@@ -38,12 +38,14 @@ export function health(cluster) {
  * @returns {Reported[]}
  */
 export function findingsOf(members) {
-  /** @type {Map<string, Finding & {nodes: string[]}>} */
+  /** @type {Map<string, Reported>} */
   const byCause = new Map();
   for (const member of members.filter((member) => !conditionOf(member).isDown)) {
     const error = statusOf(member)?.error;
-    const why = error?.code === "change_refused" ? "its release is too old to be asked from here" : "it gives no status";
-    for (const finding of error ? [plain("warning", why)] : findingsIn(currentStatus(member))) {
+    const why = error?.code === "change_refused" ? "runs a release too old to be asked from here" : "gives no status";
+    const cause = `node '${member.name}' ${why}`;
+    if (error) byCause.set(cause, plain("warning", cause));
+    for (const finding of error ? [] : findingsIn(currentStatus(member))) {
       const nodes = byCause.get(finding.cause)?.nodes ?? [];
       byCause.set(finding.cause, { ...finding, nodes: [...nodes, member.name] });
     }
