@@ -120,7 +120,7 @@ function condition({ content, error, verified }) {
   if (content === null) return muted(error);
   const missing = Object.keys(content.missing);
   if (missing.length > 0) return [badge("warn", "partial"), ` lacks ${missing.join(", ")}`];
-  return verified ? badge("good", "verified") : badge("warn", "not verified");
+  return verified ? badge("good", "verified") : [badge("warn", "not verified"), error && ` ${error}`];
 }
 
 const howTo = () =>

@@ -111,11 +111,11 @@ pub struct BackupView {
     pub cluster_id: String,
     /// That is this one.
     pub own: bool,
-    /// It is whole, and was read back when it was made.
+    /// It is whole, was read back when it was made, and has not failed the cluster's last verification.
     pub verified: bool,
     /// Null if its manifest was not read.
     pub content: Option<BackupContent>,
-    /// Why not.
+    /// Why its manifest was not read, or why that verification has failed.
     pub error: Option<String>,
 }
 

@@ -221,7 +221,7 @@ fn row(backup: &BackupView) -> [String; 6] {
     let state = match Vec::from_iter(content.missing.keys().cloned()) {
         missing if !missing.is_empty() => format!("partial: lacks {}", missing.join(", ")),
         _ if backup.verified => "verified".into(),
-        _ => "not verified".into(),
+        _ => backup.error.clone().unwrap_or("not verified".into()),
     };
     [
         id,

@@ -54,13 +54,18 @@ fn the_files_of_a_cancelled_backup_go_at_once_and_what_is_left_goes_before_the_n
 }
 
 #[test]
-fn a_cancelled_backup_does_not_hide_a_failed_verification() {
+fn a_failed_verification_is_listed_and_no_cancelled_backup_hides_it() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
     fill(&cluster[0], 0..2_000, 0);
     back_up(&cluster);
     fs::write(&target.files(".data")[0], "damaged").expect("our file");
     refused(&cluster, "backup verify");
+    assert_eq!(listed(&cluster)[0]["verified"], false);
+    assert_has(
+        &done(&torc(&cluster, "backup list")),
+        "its last verification has failed",
+    );
     let id = begin_slowly(&cluster, &target, " --full");
     run(&cluster, "backup cancel");
     eventually("its files are gone", SOON, || files_of(&target, &id).is_empty());

@@ -12,7 +12,7 @@ use torc_core::base::features;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{CANCELLED, Job, JobChange, JobKind, Task};
 use torc_core::cluster::{Cluster, Command};
-use torc_frontends::http::api::{BackupJob, BackupStatus, NewBackup, Restore, RestorePlan, Verification};
+use torc_frontends::http::api::{BackupJob, BackupStatus, BackupsView, NewBackup, Restore, RestorePlan, Verification};
 use torc_frontends::http::{BackupRequest, Code, HttpReply, Problem, rfc3339};
 
 use super::{aside, cluster, now_ms, tasks};
@@ -27,13 +27,7 @@ pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, 
     let begun = match request {
         BackupRequest::Show => return Ok(HttpReply::document(&status(shell))),
         BackupRequest::Cancel => return cancel(shell).await.map(|job| HttpReply::document(&job)),
-        BackupRequest::List => {
-            let own = save::folder_of(&cluster(shell));
-            let all = at_target(shell, async move |worker| {
-                archive::list(&worker.archive, Some(&own)).await
-            });
-            return all.await.map(|all| HttpReply::document(&all));
-        }
+        BackupRequest::List => return list(shell).await.map(|all| HttpReply::document(&all)),
         BackupRequest::PlanRestore(request) => {
             return plan_restore(shell, request)
                 .await
@@ -91,6 +85,26 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
         new_job(shell, JobKind::Backup, &id, &plan, tasks).await?,
     )
     .await
+}
+
+/// The target knows only that a backup was sound when it was made. The cluster also knows its last verification.
+async fn list(shell: &Shell) -> Result<BackupsView, Problem> {
+    let cluster = cluster(shell);
+    let own = save::folder_of(&cluster);
+    let mut all = at_target(shell, async move |worker| {
+        archive::list(&worker.archive, Some(&own)).await
+    })
+    .await?;
+    if let Some((job, Some(why))) = cluster.backups().last(JobKind::Verification)
+        && **why != *CANCELLED
+        && let Some(backup) = all.backups.iter_mut().find(|backup| *backup.id == *job.backup)
+    {
+        backup.verified = false;
+        backup
+            .error
+            .get_or_insert(format!("its last verification has failed: {why}"));
+    }
+    Ok(all)
 }
 
 async fn begin_verification(shell: &Shell, request: Verification) -> Result<BackupJob, Problem> {
