@@ -27,6 +27,8 @@ same(first.set_many({"total": 0, "count": 0, "log": "", "large": b"\r\n" * 250_0
 results = together(STEPS, step)
 same(sorted(count for _, count in results), list(range(1, STEPS + 1)))
 same(int(second.get("total")), sum(range(STEPS)))
+# An append asks for no reply, and the next command may take another connection of the pool.
+until(lambda: len(second.get("log").split()) >= STEPS)
 same(sorted(map(int, second.get("log").split())), list(range(STEPS)))
 prizes = second.get_many([f"prize:{number}" for number in range(STEPS)])
 same(sorted(map(int, prizes.values())), [number for number, (is_first, _) in enumerate(results) if is_first])
