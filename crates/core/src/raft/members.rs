@@ -35,9 +35,14 @@ impl Raft {
         if wanted.is_empty() || (self.log.changed_at() > self.commit && !active(hurry)) {
             return;
         }
+        // A node's old member id is removed before its new one is added, or the node's next failure would cost two
+        // votes. The exception is a removal after which writes need fewer disks than now, and fewer than are wanted.
+        let may_purge = voters.len().saturating_sub(1) / 2 >= voters.len().min(wanted.len()) / 2;
+        let awaits_purge = |new: &MemberId| may_purge && voters.iter().any(|old| old.node == new.node);
         // With a member that still lacks something a majority could be one in name only.
         let joins = |member_id: &&MemberId| {
-            voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id) && self.is_caught_up(leadership, **member_id)
+            let has_room = voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id);
+            has_room && !awaits_purge(member_id) && self.is_caught_up(leadership, **member_id)
         };
         let larger = wanted.iter().filter(joins).map(|joiner| [voters, &[*joiner]].concat());
         let leaves = |member_id: &&MemberId| **member_id != self.member_id && !wanted.contains(member_id);
@@ -54,17 +59,14 @@ impl Raft {
         let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(leadership, *member_id);
         let may_leave = wanted.iter().all(is_there);
         // A member id whose node now answers under another id has no records, and makes every majority harder to reach.
-        // It is removed before its successor is added, unless writes would then need fewer disks than are wanted.
         let is_heard = |member_id: &MemberId| leadership.hears(&[*member_id], PATIENCE_MS, now);
         let is_dead =
             |old: &&MemberId| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
-        let is_enough = |rest: &Vec<MemberId>| rest.len() / 2 >= wanted.len() / 2;
         let purged = voters
             .iter()
             .filter(leaves)
-            .filter(is_dead)
-            .map(without)
-            .filter(is_enough);
+            .filter(|old| may_purge && is_dead(old))
+            .map(without);
         // Without a reachable majority the step could never be committed, nor taken back.
         let next = purged
             .chain(larger)

@@ -308,6 +308,12 @@ fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_sec
     is_clean(torc_sim::access::LATE_RETURN_SEEDS_FROM + 6);
 }
 
+/// A wiped node voted under its old member id and its new one, and its removal left two of four voters.
+#[test]
+fn the_removal_of_a_wiped_node_leaves_the_cluster_group_a_majority() {
+    is_clean(torc_sim::access::LATE_RETURN_SEEDS_FROM + 4_917);
+}
+
 /// Other runs never fill a node's backlog.
 #[test]
 fn writes_that_are_refused_or_kept_waiting_break_no_promise() {

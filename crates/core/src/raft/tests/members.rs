@@ -114,6 +114,24 @@ fn no_change_begins_that_a_majority_could_not_commit() {
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0), new]);
 }
 
+/// With both of its member ids among four voters, the loss of the node would leave no majority for good.
+#[test]
+fn a_wiped_node_never_has_two_of_four_votes_while_the_group_grows() {
+    let mut world = World::new(5, 3);
+    world.stand(0);
+    world.talk(&ALL);
+    world.wipe(2);
+    world.pass_ms(2_000, &ALL);
+    let new = world.hosts[2].member_id;
+    world.change(0, &[member_id(0), member_id(1), new, member_id(3), member_id(4)]);
+    world.pass_ms(2_000, &ALL);
+    assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(1), new]);
+    world.pass_ms(5_000, &[0, 1]);
+    world.propose(0, "without the wiped node").expect("it leads");
+    world.talk(&[0, 1]);
+    assert_eq!(world.hosts[0].raft.commit, world.hosts[0].raft.log.last().index);
+}
+
 /// Nodes 0 and 1 have ten entries and have trimmed most of them. Node 2 has missed that, and begins a snapshot
 /// transfer.
 fn copying() -> (World, u64) {
