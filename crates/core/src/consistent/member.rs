@@ -25,7 +25,7 @@ use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
 use bytes::Bytes;
 
-/// The time allowed for an election, in milliseconds. After that a member without a leader asks for votes often.
+/// The time allowed for a first election, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;
 /// It asks after a random time up to this, in milliseconds.
 const PRE_VOTE_MS: u64 = 400;
@@ -111,7 +111,8 @@ impl GroupMember {
     fn follow_leadership(&mut self, settings: &Settings, site: &mut Site) {
         let term = self.journal.raft.term();
         if term != self.election.0 {
-            self.election = (term, site.now.time.plus_ms(ELECTION_MS));
+            let allowed_ms = ELECTION_MS * self.journal.raft.election_backoff();
+            self.election = (term, site.now.time.plus_ms(allowed_ms));
         }
         let serves = self.journal.is_leading() && (self.journal.lack.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {

@@ -8,7 +8,23 @@ use crate::base::time::Time;
 use crate::raft::message::{Ballot, Effect, Election, MemberId, Position, Rpc};
 use crate::raft::{Raft, Role, agreed};
 
+/// An election gets at most so many times the usual time.
+const BACKOFF_MAX: u64 = 5;
+
 impl Raft {
+    /// How many times the usual time the election of this term may take: once more for each that has failed since the
+    /// last leader. A vote waits for two syncs, so on slow disks a fixed timeout would end every election.
+    #[must_use]
+    pub(crate) fn election_backoff(&self) -> u64 {
+        (self.ballot.term.saturating_sub(self.led_term)).clamp(1, BACKOFF_MAX)
+    }
+
+    /// Resets the election timer of a member that has just voted.
+    fn await_outcome(&mut self, now: Time) {
+        self.rest(now);
+        self.deadline = now.plus_ms(now.ms_until(self.deadline) * self.election_backoff());
+    }
+
     /// True while this member hears from a leader, and so refuses to vote for another.
     pub(super) fn is_loyal(&self, now: Time) -> bool {
         matches!(self.role, Role::Leading(_)) || now < self.loyal_until
@@ -17,6 +33,10 @@ impl Raft {
     /// The election timeout has passed: starts a pre-vote.
     pub(super) fn try_to_lead(&mut self, now: Time, out: &mut Vec<Effect>) {
         self.rest(now);
+        // A vote that waits for the disk would never be sent if a new term began.
+        if self.asked.ballot_save.is_some() {
+            return;
+        }
         // A member that is being removed may have the only log that can lead, until its removal is committed.
         let committed = self.log.voters_at(self.commit);
         if self.log.voters().contains(&self.member_id) || committed.contains(&self.member_id) {
@@ -42,7 +62,7 @@ impl Raft {
         };
         let yes = Vec::new();
         self.role = Role::Candidate { yes, election };
-        self.rest(now);
+        self.await_outcome(now);
     }
 
     fn ask(&self, election: Election, out: &mut Vec<Effect>) {
@@ -79,7 +99,7 @@ impl Raft {
         } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.member_id))
         {
             self.ballot.vote = Some(from);
-            self.rest(now);
+            self.await_outcome(now);
             if active(Mutant::VoteNotDurable) {
                 self.send(from, Rpc::Vote { election }, out);
             }

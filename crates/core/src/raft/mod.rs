@@ -108,6 +108,8 @@ pub struct Raft {
     window_bytes: u64,
     /// Until then this member would vote for nobody but its leader.
     loyal_until: Time,
+    /// The last term whose leader this member has known, or the term in which it started.
+    led_term: u64,
     deadline: Time,
     is_quiescent: bool,
     random: Random,
@@ -164,6 +166,7 @@ impl Raft {
             goal: Goal::default(),
             window_bytes: RAFT_IN_FLIGHT_BYTES_MAX,
             loyal_until: Time(0),
+            led_term: stored.ballot.term,
             deadline: Time::NEVER,
             is_quiescent: false,
             random: Random::new(seed),
@@ -378,6 +381,9 @@ impl Raft {
                 }
             }
             out.push(Effect::Save(self.log.save(number, self.ballot)));
+        }
+        if self.leader().is_some() {
+            self.led_term = self.ballot.term;
         }
         if self.leader() != self.asked.leader {
             self.asked.leader = self.leader();

@@ -338,6 +338,49 @@ fn a_leader_whose_connections_break_is_replaced_in_half_a_second() {
     assert!(world.leader().is_some_and(|leader| leader != 0));
 }
 
+/// A candidate's vote and a voter's take longer together than the longest election timeout.
+#[test]
+fn a_leader_is_elected_although_every_sync_takes_seconds() {
+    let mut world = settled();
+    let mut saved_at = [world.now; 3];
+    let until = world.now.plus_ms(60_000);
+    while world.now < until && world.leaders.len() == 1 {
+        world.now = world.now.plus_ms(10);
+        for node in [1, 2] {
+            world.act(node, |raft, now, out| raft.on_time(now, out));
+            if world.hosts[node].saves.is_empty() {
+                saved_at[node] = world.now.plus_ms(2_000);
+            } else if saved_at[node] <= world.now {
+                saved_at[node] = world.now.plus_ms(2_000);
+                world.save(node);
+            }
+        }
+        let sent = std::mem::take(&mut world.sent);
+        for message in sent.into_iter().filter(|message| message.to != member_id(0)) {
+            world.deliver(message);
+        }
+    }
+    assert_eq!(world.leaders.len(), 2, "{:?}", world.leaders);
+}
+
+/// Otherwise slow voters would undo each transfer of leadership to a member with a quick disk.
+#[test]
+fn a_voter_starts_no_election_while_its_vote_waits_for_the_disk() {
+    let mut world = settled();
+    world.act(0, |raft, now, out| raft.hand_over(now, member_id(2), out));
+    while world.hosts[1].saves.is_empty() {
+        world.save(2);
+        let sent = std::mem::take(&mut world.sent);
+        assert!(!sent.is_empty(), "the transfer has stalled");
+        sent.into_iter().for_each(|message| world.deliver(message));
+    }
+    world.now = world.now.plus_ms(10_000);
+    world.act(1, |raft, now, out| raft.on_time(now, out));
+    assert!(world.sent.is_empty(), "{:?}", world.sent);
+    world.talk(&ALL);
+    assert_eq!(world.leader(), Some(2));
+}
+
 /// Every message behind the lost one is refused. To begin anew for each refusal would multiply what is sent.
 #[test]
 fn what_was_lost_is_sent_once_more() {
