@@ -53,6 +53,34 @@ fn watch_status(node: &Node, revision: &str) -> u16 {
     answer.expect("an answer").status
 }
 
+/// Fills the disk of a bucket's leader for six seconds. The others have room, but their syncs are slow, so it can't
+/// hand over.
+fn fill_the_disk_of_the_leader(cluster: &Cluster, bucket: &str) {
+    let mut leader = None;
+    eventually("the group has a leader", SOON, || {
+        let groups = cluster[0].json("/v1/status")["groups"].take();
+        let group = (groups.as_array().expect("groups").iter()).find(|group| group["bucket"] == bucket);
+        leader = (cluster.nodes.iter()).find(|node| group.is_some_and(|group| group["leader"] == *node.name));
+        leader.is_some()
+    });
+    let leader = leader.expect("it was found");
+    let others = Vec::from_iter(cluster.nodes.iter().filter(|node| node.name != leader.name));
+    let keep_others_slow = |time: Duration| {
+        let began = Instant::now();
+        while began.elapsed() < time {
+            others[0].ask("PUT", "/v1/kv/redis/k?w=all", &[], b"v");
+        }
+    };
+    others.iter().for_each(|other| other.faults(SLOW));
+    keep_others_slow(Duration::from_secs(3));
+    leader.faults(FULL);
+    keep_others_slow(Duration::from_secs(6));
+    cluster.nodes.iter().for_each(|node| node.faults("{}"));
+    eventually("the leader has room again", SOON, || {
+        leader.json("/v1/status")["store"]["full"] == false
+    });
+}
+
 /// A leader whose own disk was full emptied both for all replicas, before it handed over.
 #[test]
 fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
@@ -77,21 +105,9 @@ fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
         torc(&cluster, &Vec::from_iter(line.split(' ')))
     };
 
-    // The others have room, but while their syncs are slow the first node leads, and can't hand over.
-    cluster.nodes[1..].iter().for_each(|other| other.faults(SLOW));
-    let keep_them_slow = || drop(cluster[1].ask("PUT", "/v1/kv/redis/k?w=all", &[], b"v"));
-    eventually("n1 leads both groups", SOON, || {
-        keep_them_slow();
-        let groups = node.json("/v1/status")["groups"].take();
-        let leads = |group: &&Value| group["leader"] == "n1";
-        groups.as_array().expect("groups").iter().filter(leads).count() == 2
-    });
-    node.faults(FULL);
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(6) {
-        keep_them_slow();
+    for bucket in ["strong", "ddb."] {
+        fill_the_disk_of_the_leader(&cluster, bucket);
     }
-    cluster.nodes.iter().for_each(|node| node.faults("{}"));
     eventually("a watch goes on", SOON, || watch_status(node, revision) == 200);
     let page = dynamodb(node, "GetRecords", &held);
     assert_eq!(page["Records"].as_array().map(Vec::len), Some(3), "{page}");
