@@ -172,6 +172,13 @@ impl Backups {
         self.ended.iter().find(|(job, _)| job.kind == kind)
     }
 
+    /// The last job of this kind and why it has failed, unless it succeeded or an operator cancelled it.
+    #[must_use]
+    pub fn failure(&self, kind: JobKind) -> Option<(&Job, &str)> {
+        let (job, error) = self.last(kind)?;
+        Some((job, error.as_deref().filter(|why| *why != CANCELLED)?))
+    }
+
     /// True if a backup is to begin. If the last one lies in the future, a clock was wrong, and nobody knows its age.
     #[must_use]
     pub fn is_due(&self, every_ms: u64, now_ms: u64) -> bool {

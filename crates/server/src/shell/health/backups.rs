@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 use torc_backup::{Error, save};
 use torc_core::base::time::Wall;
 use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::{Backups, CANCELLED, JobKind};
+use torc_core::cluster::backups::{Backups, JobKind};
 use torc_frontends::findings::table;
 use torc_frontends::http::rfc3339;
 
@@ -132,10 +132,10 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     if let Some(why) = &target.why_undeleted {
         report.add(table::BACKUP_UNDELETED.found(format!("old files of backups can't be deleted: {why}")));
     }
-    if let Some(why) = failure(backups, JobKind::Backup) {
+    if let Some((_, why)) = backups.failure(JobKind::Backup) {
         report.add(table::BACKUP_FAILED.found(format!("the last backup has failed: {why}")));
     }
-    if let Some(why) = failure(backups, JobKind::Verification)
+    if let Some((_, why)) = backups.failure(JobKind::Verification)
         && !has_good_backup_since_verification(backups)
     {
         report.add(table::BACKUP_FAILED.found(format!("the last verification of a backup has failed: {why}")));
@@ -163,9 +163,4 @@ fn has_good_backup_since_verification(backups: &Backups) -> bool {
         (_, Some((check, _))) => (backups.last_good.as_ref()).is_some_and(|(_, began_ms)| *began_ms > check.began_ms),
         (_, None) => true,
     }
-}
-
-/// Why the last job of this kind has failed, unless an operator has called it off.
-fn failure(backups: &Backups, kind: JobKind) -> Option<&str> {
-    backups.last(kind)?.1.as_deref().filter(|why| *why != CANCELLED)
 }

@@ -95,8 +95,7 @@ async fn list(shell: &Shell) -> Result<BackupsView, Problem> {
         archive::list(&worker.archive, Some(&own)).await
     })
     .await?;
-    if let Some((job, Some(why))) = cluster.backups().last(JobKind::Verification)
-        && **why != *CANCELLED
+    if let Some((job, why)) = cluster.backups().failure(JobKind::Verification)
         && let Some(backup) = all.backups.iter_mut().find(|backup| *backup.id == *job.backup)
     {
         backup.verified = false;
