@@ -19,6 +19,9 @@ use crate::wal::Batch;
 const VERSION: u8 = 1;
 /// What the names of facts begin with: the bucket of no record.
 const FACTS: [u8; 4] = [0xff; 4];
+/// The clock's mark is stored as the boots of this peer, which no cluster has. Release 0.3.0 takes a fact of an unknown
+/// kind for damage, but ignores an unknown peer, so a node can be downgraded.
+const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
 /// A replica's states, stored as 1, 2 and so on.
 const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
 
@@ -34,6 +37,7 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// m  a clean stop                                       actor epoch, key epoch, clock,   the Merkle trees
 ///                                                       boot
 /// p  a peer's boots         node u32                    incarnation, nonce, before, heard
+/// p  the clock's mark       ff ff ff ff                 the mark, six zeros
 /// c  a replica              partition u16, bucket u32   its state
 /// h  a partition's head     its name                    cleared at
 /// g  a GC generation        partition u16, bucket u32   pinned, collected, epoch
@@ -92,6 +96,7 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
             let words = [memory.incarnation, memory.nonce, memory.before, a, b, c, d];
             Stored::new(b'p', &node.0.to_be_bytes(), &words, &[])
         }
+        Meta::ClockMark(mark) => Stored::new(b'p', &CLOCK_MARK_PEER.0.to_be_bytes(), &[mark.0, 0, 0, 0, 0, 0, 0], &[]),
         Meta::ReplicaState(partition, bucket, None) => Stored::removed(b'c', &of_place(*partition, *bucket)),
         Meta::ReplicaState(partition, bucket, Some(replica_state)) => {
             let (number, _) = (1..)
@@ -187,6 +192,7 @@ impl Facts {
                 });
                 state.trees = rest.to_vec();
             }
+            (b'p', &[mark, 0, 0, 0, 0, 0, 0]) if number() == Some(CLOCK_MARK_PEER.0) => state.clock_mark = Hlc(mark),
             (b'p', &[incarnation, nonce, before, a, b, c, d]) => {
                 let heard = [a, b, c, d];
                 let memory = PeerMemory {
@@ -248,6 +254,19 @@ fn opened(value: &[u8]) -> Option<(Vec<u64>, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_mark_of_the_clock_has_the_form_of_a_peer_and_is_not_read_as_one() {
+        let mark = stored(&Meta::ClockMark(Hlc(7)));
+        let memory = PeerMemory {
+            incarnation: 7,
+            ..PeerMemory::default()
+        };
+        assert_eq!(mark, stored(&Meta::Peer(NodeId(u32::MAX), memory)));
+        let mut facts = Facts::default();
+        assert_eq!(facts.read(&mark.name, &mark.value), Some(()));
+        assert_eq!((facts.state.clock_mark, facts.state.peers.len()), (Hlc(7), 0));
+    }
 
     #[test]
     fn facts_have_these_bytes_for_ever_and_each_flipped_bit_is_noticed() {

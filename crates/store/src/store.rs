@@ -12,7 +12,8 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, BootState, CleanMarker, Direction, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
+    AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply,
+    Write,
 };
 
 use crate::boot::boot;
@@ -199,7 +200,8 @@ impl Store {
             } => self.commit(token, &writes, durability, is_cold),
             StoreOp::PutMeta(meta) => {
                 let fact = meta::stored(&meta);
-                self.shared.queue.push(token, true, |batch| fact.write(batch));
+                let must_sync = !matches!(meta, Meta::ClockMark(_));
+                self.shared.queue.push(token, must_sync, |batch| fact.write(batch));
                 None
             }
             StoreOp::ChangeLog(change) => {

@@ -329,11 +329,15 @@ pub enum Mutant {
     ClockAheadStandsStill,
     /// A node that starts forgets its last hybrid clock reading if the wall clock has stepped back meanwhile.
     StoppedClockForgotten,
+    /// A commit is stored although its timestamps are above the clock's mark on disk.
+    CommitPassesClockMark,
+    /// A node that commits nothing never renews its clock's mark.
+    ClockMarkOnlyWithCommits,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 103] = [
+    pub const ALL: [Self; 105] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -437,6 +441,8 @@ impl Mutant {
         Self::MajorityClockIgnored,
         Self::ClockAheadStandsStill,
         Self::StoppedClockForgotten,
+        Self::CommitPassesClockMark,
+        Self::ClockMarkOnlyWithCommits,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

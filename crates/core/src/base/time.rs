@@ -10,6 +10,9 @@ use crate::base::mutants::{Mutant, active};
 const RESUMED_AHEAD_MS_MAX: u64 = 48 * 3_600_000;
 /// What a hybrid clock gains in a microsecond while it is ahead: about half speed, so the wall clock catches up.
 const AHEAD_STEPS_PER_US: u64 = 32;
+/// A new mark is this far ahead of the clock, in milliseconds. So a busy node stores at most a hundred in a second, and
+/// a restart takes longer than the lead that it gives to the clock.
+const MARK_LEAD_MS: u64 = 10;
 
 /// Monotonic microseconds since an origin that only this boot knows. Never sent to another node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -102,6 +105,9 @@ impl Hlc {
 ///
 /// When the wall clocks step back together, the hybrid clocks of a majority are ahead. All nodes then follow those, or
 /// a later write could get a lower timestamp than an earlier one.
+///
+/// To outlive a crash, the clock has a high-water *mark* on disk. A mark that is far ahead is one reading among those
+/// of the members, and is followed only if a majority is near it.
 #[derive(Clone, Debug, Default)]
 pub struct HlcClock {
     last: Hlc,
@@ -111,18 +117,34 @@ pub struct HlcClock {
     agreed: Hlc,
     /// A majority is further ahead of the wall clock than sound clocks differ.
     is_ahead: bool,
+    /// The mark that the store was last given.
+    mark: Hlc,
 }
 
 impl HlcClock {
-    /// The clock of a node that starts, and read `last` when it was stopped.
+    /// The clock of a node that starts. Its disk holds `mark` and, after a clean stop, the exact reading `stopped`.
     #[must_use]
-    pub fn resume(last: Hlc, wall: Wall) -> Self {
-        let mut clock = Self::default();
+    pub fn resume(stopped: Option<Hlc>, mark: Hlc, wall: Wall) -> Self {
+        let (mut clock, last) = (Self::default(), stopped.unwrap_or(mark));
         clock.observe(wall, last);
         if last.wall().0 <= wall.0.saturating_add(RESUMED_AHEAD_MS_MAX) && !active(Mutant::StoppedClockForgotten) {
             clock.stopped_at = last;
         }
+        // A mark above the resumed clock must be replaced: from the far future, it would be of no use to the next boot.
+        if mark <= clock.reported() {
+            clock.mark = mark;
+        }
         clock
+    }
+
+    /// A new mark to store, if the clock is more than `lag_ms` milliseconds past the last one.
+    pub(crate) fn renew_mark(&mut self, lag_ms: u64) -> Option<Hlc> {
+        let plus_ms = |reading: Hlc, ms| Hlc(reading.0.saturating_add(Hlc::at(Wall(ms)).0));
+        if self.reported() <= plus_ms(self.mark, lag_ms) {
+            return None;
+        }
+        self.mark = plus_ms(self.reported(), MARK_LEAD_MS);
+        Some(self.mark)
     }
 
     /// The highest reading given out or observed.
@@ -165,10 +187,17 @@ impl HlcClock {
             return;
         }
         self.is_ahead = reached.wall().0 > wall.0.saturating_add(CLOCK_SKEW_MS_MAX);
-        if !self.may_follow(wall, reached) && !active(Mutant::MajorityClockIgnored) {
-            self.agreed = reached;
+        if !active(Mutant::MajorityClockIgnored) {
+            if !self.may_follow(wall, reached) {
+                self.agreed = reached;
+            } else if self.is_ahead {
+                // After a crash the highest mark may be a little above the majority's, and just out of reach. The bound
+                // is fixed at the start, so a broken peer can't lead the clocks on minute by minute.
+                self.agreed = self.agreed.max(reached.min(self.stopped_at));
+            }
         }
         self.observe(wall, reached);
+        self.observe(wall, self.stopped_at);
     }
 
     /// Time passes. Clocks that are ahead must go on, to order the writes of nodes that don't hear each other.
@@ -235,8 +264,39 @@ mod tests {
 
     #[test]
     fn a_clock_that_was_stopped_in_the_far_future_starts_at_the_wall() {
-        assert_eq!(HlcClock::resume(Hlc(u64::MAX), Wall(1_000)).last(), Hlc::ZERO);
+        let resume = |stopped| HlcClock::resume(Some(stopped), Hlc::ZERO, Wall(1_000));
+        assert_eq!(resume(Hlc(u64::MAX)).last(), Hlc::ZERO);
         let near = Hlc::at(Wall(2_000));
-        assert_eq!(HlcClock::resume(near, Wall(1_000)).last(), near);
+        assert_eq!(resume(near).last(), near);
+    }
+
+    #[test]
+    fn a_mark_is_renewed_only_when_the_clock_has_passed_it() {
+        let mut clock = HlcClock::default();
+        assert_eq!(clock.renew_mark(0), None, "an idle clock");
+        let stamped = clock.stamp(Wall(1_000), Hlc::ZERO);
+        assert!(clock.renew_mark(0) > Some(stamped));
+        clock.stamp(Wall(1_000 + MARK_LEAD_MS), Hlc::ZERO);
+        assert_eq!(clock.renew_mark(0), None);
+        let stamped = clock.stamp(Wall(2_000), Hlc::ZERO);
+        assert_eq!(clock.renew_mark(1_000), None);
+        assert!(clock.renew_mark(0) > Some(stamped));
+    }
+
+    #[test]
+    fn a_mark_that_is_far_ahead_is_followed_only_near_a_majority() {
+        let (wall, mark) = (Wall(1_000), Hlc::at(Wall(69_000)));
+        let mut clock = HlcClock::resume(None, mark, wall);
+        clock.follow_majority(wall, Hlc::at(wall));
+        assert_eq!(clock.last(), Hlc::at(wall));
+        clock.follow_majority(wall, Hlc::at(Wall(60_000)));
+        assert!(clock.stamp(wall, Hlc::ZERO) > mark);
+    }
+
+    #[test]
+    fn a_mark_from_the_far_future_is_forgotten_and_replaced() {
+        let mut clock = HlcClock::resume(None, Hlc::at(Wall(2 * RESUMED_AHEAD_MS_MAX)), Wall(1_000));
+        assert_eq!(clock.stamp(Wall(1_000), Hlc::ZERO), Hlc::at(Wall(1_000)));
+        assert_eq!(clock.renew_mark(0), Some(Hlc::at(Wall(1_000 + MARK_LEAD_MS))));
     }
 }

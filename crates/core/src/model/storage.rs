@@ -66,7 +66,7 @@ pub enum StoreOp {
         /// Nobody is expected to read these records here, so a cache need not keep them.
         is_cold: bool,
     },
-    /// Persist a small piece of node metadata (answered once durable).
+    /// Persist a small piece of node metadata (answered once durable, except [`Meta::ClockMark`]).
     PutMeta(Meta),
     /// Change the log of a group, all of it or nothing (answered once durable).
     ChangeLog(Box<LogChange>),
@@ -204,6 +204,9 @@ pub enum Meta {
     Delivered(NodeId, RecordKey),
     /// The GC generation of a partition of a bucket.
     Collected(PartitionId, BucketId, Generation),
+    /// The high-water mark of the hybrid clock. It causes no sync, but is durable no later than what is asked for after
+    /// it. Nobody waits for its answer.
+    ClockMark(Hlc),
 }
 
 /// How complete a node's replica of a partition of a bucket is. Without a recorded state, nothing there may be relied
@@ -391,6 +394,8 @@ pub struct BootState {
     pub lineage: Vec<u64>,
     /// Present only after a clean stop, and deleted durably before the node starts.
     pub marker: Option<CleanMarker>,
+    /// The hybrid clock's last high-water mark; zero if there is none.
+    pub clock_mark: Hlc,
     /// What is remembered of each peer's boots.
     pub peers: Vec<(NodeId, PeerMemory)>,
     pub replica_states: Vec<(Place, ReplicaState)>,

@@ -122,8 +122,8 @@ impl Node {
     pub fn new(seed: u64, boot: BootState, languages: torc_txn::Languages, now: Now, out: &mut Outbox) -> Self {
         let group = Group::open(&boot, seed ^ GROUP_SEED, now.time).expect("the disk knows its cluster");
         let (id, ring) = (group.node(), Arc::new(Ring::of(Arc::new(group.cluster().clone()))));
-        let hlc = boot.marker.map_or(crate::base::time::Hlc::ZERO, |marker| marker.hlc);
-        let mut site = Site::new(id, ring, HlcClock::resume(hlc, now.wall), seed, now);
+        let clock = HlcClock::resume(boot.marker.map(|marker| marker.hlc), boot.clock_mark, now.wall);
+        let mut site = Site::new(id, ring, clock, seed, now);
         site.incarnation = boot.incarnation;
         let operations = Operations::new(&mut site.random);
         if boot.marker.is_some() {

@@ -1,13 +1,19 @@
-//! Clock skew detection. A node's wall clock is unsound while it is far from its peers' clocks, and then it neither
-//! stamps writes nor expires keys.
+//! A node's clocks. Its wall clock is unsound while it is far from its peers' clocks, and then it neither stamps writes
+//! nor expires keys. Its hybrid clock leaves a high-water mark on disk, from which it resumes after a crash.
 
 use super::Site;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Now, Wall};
+use crate::model::bucket::StorageClass;
+use crate::model::storage::{DiskSpace, Meta, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::site::clock_offset::STEADY_MS;
 
 /// A wall clock that moves this much more or less than the monotonic one has jumped.
 const CLOCK_JUMP_MS: i64 = 500;
+/// The mark of a node that commits nothing stays this near to its hybrid clock, in milliseconds. That is well within
+/// the minute by which a reading may lead those of a majority.
+const MARK_LAG_MS_MAX: u64 = 10_000;
 
 impl Site {
     /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is stamped by it.
@@ -45,6 +51,30 @@ impl Site {
         self.clock_error_ms = self.peers.clock_error_ms(self.now);
         let reached = self.peers.majority_hlc(self.clock.reported());
         self.clock.follow_majority(self.now.wall, reached);
+    }
+
+    /// Call this before records of these classes are handed to the store. The store keeps the order of its writes, so
+    /// the mark is durable when they are, without a sync of its own.
+    pub(crate) fn mark_clock_before_commit(&mut self, classes: impl IntoIterator<Item = StorageClass>) {
+        let is_on_disk = classes.into_iter().any(|class| class == StorageClass::Disk);
+        if is_on_disk && !active(Mutant::CommitPassesClockMark) {
+            self.mark_clock(0);
+        }
+    }
+
+    /// A write may be stored by a minority, whose marks alone nobody follows. So a node also marks what it has only
+    /// heard of. In an idle cluster the hybrid clocks stand still, unless they are ahead, and nothing is stored.
+    pub(super) fn mark_clock_if_lagging(&mut self) {
+        let can_write = !self.out_of_service && self.health.space != DiskSpace::Gone;
+        if can_write && !active(Mutant::ClockMarkOnlyWithCommits) {
+            self.mark_clock(MARK_LAG_MS_MAX);
+        }
+    }
+
+    fn mark_clock(&mut self, lag_ms: u64) {
+        if let Some(mark) = self.clock.renew_mark(lag_ms) {
+            self.ask_store(StoreOp::PutMeta(Meta::ClockMark(mark)));
+        }
     }
 
     /// True if this node's clock is near enough to its peers'.

@@ -249,6 +249,7 @@ impl Site {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
         self.judge_clock();
+        self.mark_clock_if_lagging();
     }
 
     /// True if the node itself, or a peer that can be asked now.

@@ -101,3 +101,14 @@ fn writes_go_on_and_later_ones_win_also_after_restarts() {
     cluster.start_all();
     replace_and_delete(&cluster, 0, "c");
 }
+
+/// No node stops cleanly and no peer remembers anything, so only the disks know how far the clocks had come.
+#[test]
+fn a_deleted_hash_stays_deleted_after_all_nodes_crash_and_start_with_earlier_clocks() {
+    let (mut cluster, lead) = an_hour_ahead();
+    make_hash(&cluster, "a");
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    std::fs::remove_file(lead).expect("removed");
+    cluster.start_all();
+    replace_and_delete(&cluster, 1, "a");
+}

@@ -13,6 +13,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::scenarios::set::{BUCKET, Set};
+use crate::world::lifecycle::Death;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Every node takes writes this many milliseconds after the last clock has stepped.
@@ -40,7 +41,7 @@ pub(crate) fn all_clocks_step(seed: u64) {
     }
 }
 
-/// The node has forgotten its hybrid clock, and learns it from the others.
+/// The node's own mark is no majority: it must follow the clocks of the others.
 pub(crate) fn a_node_crashes_after_a_step_back(seed: u64) {
     let mut writes = Writes::begin(seed, 3);
     writes.step(-HOUR_MS, 0);
@@ -77,10 +78,38 @@ pub(crate) fn all_nodes_restart_with_earlier_clocks(seed: u64) {
     }
 }
 
+/// The power fails everywhere just after a write, and the machines come back with earlier clocks.
+pub(crate) fn all_nodes_crash_and_start_with_earlier_clocks(seed: u64) {
+    for nodes in [3, 1, 2, 5] {
+        for by_ms in [-HOUR_MS, -30_000, -68_000] {
+            let mut writes = Writes::begin(seed, nodes);
+            // The pause is too short for a node to renew its mark without a commit.
+            writes.set.pass_ms(8_000);
+            writes.write(0, QuorumSize::Quorum);
+            writes.crash_and_step(Death::Machine, by_ms);
+            writes.write_everywhere();
+        }
+    }
+}
+
+/// One node of five has stored the last write. The others have only heard of its timestamp.
+pub(crate) fn all_nodes_crash_after_a_write_to_one(seed: u64) {
+    let mut writes = Writes::with_replicas(seed, 5, 1);
+    writes.set.pass_ms(120_000);
+    writes.write(0, QuorumSize::Quorum);
+    writes.set.pass_ms(SETTLED_MS);
+    writes.crash_and_step(Death::Process, -HOUR_MS);
+    writes.write_everywhere();
+}
+
 impl Writes {
     fn begin(seed: u64, nodes: usize) -> Self {
+        Self::with_replicas(seed, nodes, nodes.min(3) as u8)
+    }
+
+    fn with_replicas(seed: u64, nodes: usize, n: u8) -> Self {
         let bucket = Bucket {
-            n: nodes.min(3) as u8,
+            n,
             ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
         };
         let mut writes = Self {
@@ -98,6 +127,12 @@ impl Writes {
             self.set.pass_ms(apart_ms);
             self.set.world.hosts[host].clock.offset_ms += by_ms;
         }
+    }
+
+    fn crash_and_step(&mut self, death: Death, by_ms: i64) {
+        (0..self.nodes).for_each(|host| self.set.world.kill(host, death, 100_000));
+        self.step(by_ms, 0);
+        self.set.pass_ms(SETTLED_MS);
     }
 
     fn write_everywhere(&mut self) {

@@ -98,6 +98,14 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::StoppedClockForgotten,
         clock_steps::all_nodes_restart_with_earlier_clocks,
     ),
+    (
+        Mutant::CommitPassesClockMark,
+        clock_steps::all_nodes_crash_and_start_with_earlier_clocks,
+    ),
+    (
+        Mutant::ClockMarkOnlyWithCommits,
+        clock_steps::all_nodes_crash_after_a_write_to_one,
+    ),
 ];
 
 /// The scenario that fails with this bug, if there is one.

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use torc_core::base::id::{NodeId, Place, Token};
+use torc_core::base::time::Hlc;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
@@ -89,6 +90,8 @@ pub(crate) struct Disk {
     /// How many log entries the sync in flight covers.
     syncing: usize,
     asked: VecDeque<Asked>,
+    /// Marks of the clock that are not durable, each with the number of entries before it in `log` and `asked`.
+    clock_marks: VecDeque<(usize, Hlc)>,
     waiting: Vec<Token>,
     /// The bytes of what was asked for and is not applied.
     asked_bytes: usize,
@@ -127,6 +130,7 @@ impl Default for Disk {
             log: VecDeque::new(),
             syncing: 0,
             asked: VecDeque::new(),
+            clock_marks: VecDeque::new(),
             waiting: Vec::new(),
             asked_bytes: 0,
             waiting_bytes: 0,
@@ -176,6 +180,13 @@ impl Disk {
             must_sync,
         });
         !std::mem::replace(&mut self.is_busy, true)
+    }
+
+    /// Queues a mark of the clock behind what was asked for. Nobody waits for it, so it is not answered.
+    pub(crate) fn mark_clock(&mut self, mark: Hlc) {
+        if !self.is_out_of_service {
+            self.clock_marks.push_back((self.log.len() + self.asked.len(), mark));
+        }
     }
 
     /// Applies everything that was asked for.
@@ -465,7 +476,12 @@ impl Disk {
                 batch.delivered.extend(self.hints.remove(&name));
             }
             Entry::Meta(
-                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::ReplicaState(..) | Meta::Collected(..),
+                Meta::Peer(..)
+                | Meta::Incarnation(_)
+                | Meta::Scrub(_)
+                | Meta::ReplicaState(..)
+                | Meta::Collected(..)
+                | Meta::ClockMark(_),
             )
             | Entry::Log(_)
             | Entry::Boot(_)
@@ -511,7 +527,12 @@ impl Disk {
                 return;
             }
             Entry::Meta(
-                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::ReplicaState(..) | Meta::Collected(..),
+                Meta::Peer(..)
+                | Meta::Incarnation(_)
+                | Meta::Scrub(_)
+                | Meta::ReplicaState(..)
+                | Meta::Collected(..)
+                | Meta::ClockMark(_),
             )
             | Entry::Log(_)
             | Entry::Boot(_)
@@ -529,6 +550,15 @@ impl Disk {
             self.durable.apply(&entry);
             self.believe(&entry);
         }
+        while let Some(&(before, mark)) = self.clock_marks.front()
+            && before <= entries
+        {
+            self.durable.apply(&Entry::Meta(Meta::ClockMark(mark)));
+            self.clock_marks.pop_front();
+        }
+        for (before, _) in &mut self.clock_marks {
+            *before -= entries;
+        }
         self.has_lied &= !self.log.is_empty();
     }
 
@@ -537,6 +567,7 @@ impl Disk {
         self.log.clear();
         self.syncing = 0;
         self.asked.clear();
+        self.clock_marks.clear();
         self.waiting.clear();
         (self.asked_bytes, self.waiting_bytes) = (0, 0);
         self.is_busy = false;

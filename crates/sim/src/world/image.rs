@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torc_core::base::id::{BucketId, GroupId, NodeId, PartitionId, Place};
+use torc_core::base::time::Hlc;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
@@ -28,6 +29,8 @@ pub(crate) struct Image {
     pub lineage: Vec<u64>,
     /// Left by a clean stop.
     pub marker: Option<CleanMarker>,
+    /// The high-water mark of the hybrid clock.
+    pub clock_mark: Hlc,
     /// What is remembered of peers.
     pub peers: BTreeMap<NodeId, PeerMemory>,
     /// The state of each replica that it holds.
@@ -71,6 +74,7 @@ impl Image {
                 self.peers.insert(*node, *memory);
             }
             Entry::Meta(Meta::Incarnation(incarnation)) => self.incarnation = *incarnation,
+            Entry::Meta(Meta::ClockMark(mark)) => self.clock_mark = *mark,
             Entry::Meta(Meta::Scrub(memory)) => self.scrub = memory.clone(),
             Entry::Meta(Meta::Hint(hint)) => {
                 self.hints.insert((hint.replica, hint.key.clone()), (**hint).clone());

@@ -472,6 +472,7 @@ fn boot_state(image: &Image, nonce: u64) -> BootState {
         incarnation: image.incarnation + 1,
         lineage: image.lineage.iter().copied().chain([nonce]).collect(),
         marker: image.marker,
+        clock_mark: image.clock_mark,
         peers: image.peers.iter().map(|(&node, &memory)| (node, memory)).collect(),
         replica_states: image
             .replica_states

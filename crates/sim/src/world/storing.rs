@@ -19,6 +19,7 @@ impl World {
     pub(super) fn store(&mut self, host: usize, token: Token, op: StoreOp) {
         let boot = self.hosts[host].boot;
         match op {
+            StoreOp::PutMeta(Meta::ClockMark(mark)) => self.hosts[host].disk.mark_clock(mark),
             StoreOp::Get { .. }
             | StoreOp::Scan { .. }
             | StoreOp::ReadLog { .. }

@@ -20,6 +20,7 @@ use crate::base::limits::{HINT_AGE_MS_MAX, HINTS_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{Time, Wall};
+use crate::model::bucket::StorageClass;
 use crate::model::causality::{Dot, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{HintMemory, Meta, StoreOp};
@@ -439,6 +440,7 @@ fn store(replica: NodeId, key: RecordKey, record: Arc<Record>, since: Wall, site
         record,
         since,
     };
+    site.mark_clock_before_commit([StorageClass::Disk]);
     site.ask_store(StoreOp::PutMeta(Meta::Hint(Box::new(memory))))
 }
 

@@ -471,6 +471,7 @@ impl LocalReplica {
         let charge = site.backlog.charge(purpose.account(), JOB_BYTES + bytes);
         self.last_commit += 1;
         self.unanswered.insert(self.last_commit);
+        site.mark_clock_before_commit(writes.iter().map(|write| write.class));
         let token = site.ask_store(StoreOp::Commit {
             writes,
             durability,
