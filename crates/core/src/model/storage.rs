@@ -204,8 +204,8 @@ pub enum Meta {
     Delivered(NodeId, RecordKey),
     /// The GC generation of a partition of a bucket.
     Collected(PartitionId, BucketId, Generation),
-    /// The high-water mark of the hybrid clock. It causes no sync, but is durable no later than what is asked for after
-    /// it. Nobody waits for its answer.
+    /// The high-water mark of the hybrid clock. It shares the next sync, and is durable no later than what is asked for
+    /// after it. Nobody waits for its answer.
     ClockMark(Hlc),
 }
 

@@ -33,13 +33,11 @@ impl Raft {
     /// The election timeout has passed: starts a pre-vote.
     pub(super) fn try_to_lead(&mut self, now: Time, out: &mut Vec<Effect>) {
         self.rest(now);
-        // A vote that waits for the disk would never be sent if a new term began.
-        if self.asked.ballot_save.is_some() {
-            return;
-        }
         // A member that is being removed may have the only log that can lead, until its removal is committed.
         let committed = self.log.voters_at(self.commit);
-        if self.log.voters().contains(&self.member_id) || committed.contains(&self.member_id) {
+        let is_voter = self.log.voters().contains(&self.member_id) || committed.contains(&self.member_id);
+        // A vote that waits for the disk would never be sent if a new term began.
+        if is_voter && self.asked.ballot_save.is_none() {
             self.role = Role::PreCandidate {
                 yes: vec![self.member_id],
             };

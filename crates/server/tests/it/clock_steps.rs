@@ -107,7 +107,7 @@ fn writes_go_on_and_later_ones_win_also_after_restarts() {
 fn a_deleted_hash_stays_deleted_after_all_nodes_crash_and_start_with_earlier_clocks() {
     let (mut cluster, lead) = an_hour_ahead();
     make_hash(&cluster, "a");
-    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.kill_all();
     std::fs::remove_file(lead).expect("removed");
     cluster.start_all();
     replace_and_delete(&cluster, 1, "a");
