@@ -44,6 +44,8 @@ pub struct Moment {
     pub has_old_members: bool,
     /// Some member would not keep the feed, so no topic may be opened.
     pub lacks_feed: bool,
+    /// No member is of a release before 0.4.0, which would misread the newer records and requests of split buckets.
+    pub has_split_recovery: bool,
     /// A job that finds nothing may wait.
     pub may_wait: bool,
     /// A key whose ttl has ended stays. For a reader that can't log its deletion.

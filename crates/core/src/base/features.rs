@@ -28,6 +28,19 @@ pub const FEED: u64 = 1 << 8;
 /// digests.
 pub const SPLITS: u64 = 1 << 9;
 
+/// Split buckets bear the loss of nodes: a split that waits for one is reassigned (`cluster/splits.rs`). The ids of
+/// streams' shards carry the dates of their splits.
+pub const SPLIT_RECOVERY: u64 = 1 << 10;
+
 /// The features of this release.
-pub const ALL: u64 =
-    DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE | FEED | SPLITS;
+pub const ALL: u64 = DATABASES
+    | LARGE_JOBS
+    | SHORT_CURSORS
+    | ACCESS
+    | TABLES
+    | JOINED_HSETS
+    | STREAM_GROUPS
+    | KEYSPACE
+    | FEED
+    | SPLITS
+    | SPLIT_RECOVERY;

@@ -63,6 +63,7 @@ pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) ->
         majority_has_room: true,
         has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
         lacks_feed: !cluster.has_feature(features::FEED),
+        has_split_recovery: cluster.has_feature(features::SPLIT_RECOVERY),
         may_wait: false,
         keeps_expired: false,
         may_split: bucket.id == POOL_ID,

@@ -203,12 +203,7 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
         return Ok(Reply::Lost);
     }
     state.root.revision += 1;
-    let fork = Fork {
-        parent: state.group().slots().first,
-        child: slots.first,
-        revision: state.root.revision,
-        wall_ms: state.moment.wall_ms,
-    };
+    let fork = state.fork_at(slots.first);
     state.note_fork(fork.parent, fork);
     let handover = Handover {
         fork,
