@@ -31,8 +31,19 @@ pub struct GroupView {
     pub proposals: u64,
     /// At the leader of a split bucket's group: the size of its keys, if that is known.
     pub bytes: Option<u64>,
+    /// The same: why it stays above `group_bytes_max`.
+    pub oversize: Option<Oversize>,
     /// The same: how many transactions hold or await locks.
     pub locks: usize,
+}
+
+/// Why a group is not split although it is too large.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Oversize {
+    /// This slot has nearly all of its bytes.
+    Slot(u16),
+    /// The cluster has as many groups as it may.
+    TooManyGroups,
 }
 
 impl GroupView {

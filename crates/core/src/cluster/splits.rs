@@ -67,10 +67,11 @@ impl Cluster {
         children.filter_map(|(id, child)| Some((self.parent_of(child)?, id, child.slots.first)))
     }
 
-    /// False while the bucket has as many splits under way as it may. They can wait for long, if a node is down.
+    /// False while the bucket has as many splits under way as it may, or the cluster as many groups.
     #[must_use]
     pub(crate) fn has_room_for_split(&self, bucket: BucketId) -> bool {
-        self.groups_of(bucket).filter(|(_, group)| !group.is_serving).count() < SPLITS_MAX
+        let children = self.groups_of(bucket).filter(|(_, group)| !group.is_serving);
+        children.count() < SPLITS_MAX && self.slot_groups.len() < GROUPS_MAX.into()
     }
 
     /// True for the child of a split that is under way, unless the bucket is empty and awaits a restore.

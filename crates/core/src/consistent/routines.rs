@@ -314,8 +314,9 @@ impl Groups {
                 self.splits.on_median(group);
                 self.proposals.push(cluster::Command::Split { group, first });
             }
+            (Report::Indivisible(slot), Some(&Chore::Measure(group))) => self.splits.on_indivisible(group, slot),
             (Report::Split, Some(&Chore::Split(_, child))) => self.proposals.push(cluster::Command::SplitDone(child)),
-            (Report::Median(_) | Report::Split, _) => unreachable!("only chores report that"),
+            (Report::Median(_) | Report::Indivisible(_) | Report::Split, _) => unreachable!("only chores report that"),
         }
     }
 

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use torc_txn::groups::{Errand, Routine};
 
 use crate::base::id::{BucketId, GroupId};
+use crate::base::limits::GROUPS_MAX;
 use crate::base::time::Time;
+use crate::cluster::group_view::Oversize;
 use crate::consistent::routines::Chore;
 use crate::consistent::{Groups, part_of};
 use crate::model::bucket::POOL_ID;
@@ -23,8 +25,26 @@ const MEASURE_MS: u64 = 2_000;
 #[derive(Debug)]
 pub(crate) struct Splits {
     pub look_at: Time,
-    /// When each group was last measured, and its size then unless that found where to split it.
-    measured: BTreeMap<GroupId, (Time, u64)>,
+    measured: BTreeMap<GroupId, Measurement>,
+}
+
+/// The last search for the slot at which to split a group.
+#[derive(Debug)]
+struct Measurement {
+    at: Time,
+    /// The group's size then.
+    bytes: u64,
+    /// It has found that no split would help.
+    is_indivisible: bool,
+    /// The slot that then had nearly all bytes.
+    large_slot: Option<u16>,
+}
+
+impl Measurement {
+    /// A group that can't be split is read again only once it has grown by half, or shrunk by a third.
+    fn holds_at(&self, bytes: u64) -> bool {
+        self.is_indivisible && (self.bytes - self.bytes / 3..=self.bytes + self.bytes / 2).contains(&bytes)
+    }
 }
 
 impl Default for Splits {
@@ -45,11 +65,27 @@ impl Splits {
     }
 
     pub(crate) fn on_median(&mut self, group: GroupId) {
-        self.measured.entry(group).and_modify(|(_, bytes)| *bytes = 0);
+        self.measured
+            .entry(group)
+            .and_modify(|measured| measured.large_slot = None);
+    }
+
+    pub(crate) fn on_indivisible(&mut self, group: GroupId, large_slot: Option<u16>) {
+        if let Some(measured) = self.measured.get_mut(&group) {
+            (measured.is_indivisible, measured.large_slot) = (true, large_slot);
+        }
     }
 }
 
 impl Groups {
+    /// Why a group of this size, which this node leads, stays above `group_bytes_max`.
+    pub(super) fn oversize(&self, id: GroupId, bytes: u64, site: &Site) -> Option<Oversize> {
+        let large_slot = self.splits.measured.get(&id).and_then(|measured| measured.large_slot);
+        let has_no_room = site.routing.ring().cluster().slot_groups().count() >= GROUPS_MAX.into();
+        let why = (large_slot.map(Oversize::Slot)).or(has_no_room.then_some(Oversize::TooManyGroups));
+        why.filter(|_| bytes > self.settings.group_bytes_max)
+    }
+
     pub(super) fn look_after_splits(&mut self, site: &mut Site) {
         let now = site.now.time;
         if now < self.splits.look_at {
@@ -116,8 +152,7 @@ impl Groups {
             self.settings.group_bytes_max,
             site.routing.ring().cluster(),
         );
-        // One that can't be split is read again only once it has grown by half.
-        let is_news = |(at, before): &(Time, u64)| at.plus_ms(MEASURE_MS) <= now && bytes > before + before / 2;
+        let is_news = |last: &Measurement| last.at.plus_ms(MEASURE_MS) <= now && !last.holds_at(bytes);
         if bytes <= bytes_max / EARLY_SHARE || !self.splits.measured.get(&id).is_none_or(is_news) {
             return;
         }
@@ -127,7 +162,15 @@ impl Groups {
         // Measuring reads all its records, which is in vain if the cluster would refuse the split.
         let may_split = !is_restored && cluster.has_room_for_split(bucket);
         if (bytes > bytes_max || has_few) && may_split && !self.routines.is_doing(&Chore::Measure(id)) {
-            self.splits.measured.insert(id, (now, bytes));
+            // The operator goes on being told of a large slot while it is measured again.
+            let large_slot = self.splits.measured.get(&id).and_then(|last| last.large_slot);
+            let measurement = Measurement {
+                at: now,
+                bytes,
+                is_indivisible: false,
+                large_slot,
+            };
+            self.splits.measured.insert(id, measurement);
             self.begin_chore(Chore::Measure(id), bucket, site, |map, moment| {
                 Routine::measure(map, moment, id.0)
             });

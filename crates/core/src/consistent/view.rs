@@ -40,6 +40,7 @@ impl Groups {
             .map(|member| member.journal.raft.voters())
             .filter(|voters| !voters.is_empty());
         let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
+        let bytes = service.and_then(|service| service.database.group_bytes());
         GroupView {
             bucket,
             id,
@@ -55,7 +56,8 @@ impl Groups {
             calls: group.map_or(0, |group| group.calls.len()),
             waiters: service.map_or(0, |service| service.queue.waiters()),
             proposals: service.map_or(0, |service| service.proposals),
-            bytes: service.and_then(|service| service.database.group_bytes()),
+            bytes,
+            oversize: bytes.and_then(|bytes| self.oversize(id, bytes, site)),
             locks: service.map_or(0, |service| service.database.lock_count()),
         }
     }

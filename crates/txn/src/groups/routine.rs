@@ -48,6 +48,8 @@ pub enum Report {
     Published(Bytes, Bytes),
     /// The group should be split at this slot.
     Median(u16),
+    /// No split would help: this slot has nearly all of the group's bytes, or no slot has any.
+    Indivisible(Option<u16>),
     /// The new group serves.
     Split,
 }

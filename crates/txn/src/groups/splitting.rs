@@ -36,7 +36,7 @@ impl Routine {
         })
     }
 
-    /// Reads the group's records, and reports [`Report::Median`] unless one slot has nearly all bytes.
+    /// Reads the group's records, and reports [`Report::Median`] or [`Report::Indivisible`], unless a call fails.
     pub fn measure(map: Rc<Map>, moment: Moment, group: GroupNumber) -> Self {
         Self::new(map, moment, async move |link| {
             let (mut sizes, mut next) = (BTreeMap::<u16, u64>::new(), Some(Name::new()));
@@ -49,9 +49,8 @@ impl Routine {
                 }
                 next = rest;
             }
-            median(&sizes)
-                .into_iter()
-                .for_each(|slot| link.report(Report::Median(slot)));
+            let largest = sizes.iter().max_by_key(|(_, bytes)| **bytes).map(|(slot, _)| *slot);
+            link.report(median(&sizes).map_or(Report::Indivisible(largest), Report::Median));
         })
     }
 }

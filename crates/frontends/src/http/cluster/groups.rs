@@ -166,6 +166,7 @@ mod tests {
             waiters: 0,
             proposals: 0,
             bytes: None,
+            oversize: None,
             locks: 0,
         };
         let (_, words) = state_of(&group, &[], NodeId(4), &preview.expect("n3 is dead").after);
