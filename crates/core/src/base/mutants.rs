@@ -321,6 +321,12 @@ pub enum Mutant {
     SecretsOnAnyLink,
     /// A leader drops the change feed as soon as its own disk is full.
     OneFullDiskDropsFeed,
+    /// A peer whose messages wait behind a large one is taken for silent.
+    LagIsSilence,
+    /// A leader is excused for as long as its link lags, even if its later messages have no heartbeat among them.
+    LagExcusesForEver,
+    /// A page of a snapshot transfer is given up while it arrives.
+    SlowPageGivenUp,
     /// A peer whose clock has stepped back is taken for one whose messages are late.
     StepBackUnnoticed,
     /// A hybrid clock ignores readings that are far ahead of the wall clock, even those of a majority.
@@ -337,7 +343,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 105] = [
+    pub const ALL: [Self; 108] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -437,6 +443,9 @@ impl Mutant {
         Self::BatchCheckedOnce,
         Self::SecretsOnAnyLink,
         Self::OneFullDiskDropsFeed,
+        Self::LagIsSilence,
+        Self::LagExcusesForEver,
+        Self::SlowPageGivenUp,
         Self::StepBackUnnoticed,
         Self::MajorityClockIgnored,
         Self::ClockAheadStandsStill,
