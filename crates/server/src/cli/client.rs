@@ -15,7 +15,7 @@ use crate::http_client::{ConnectError, Connection, Credentials, Endpoint, SendEr
 /// Longer than any deadline a request may ask for.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
 /// A watch gets an event every 5 s, and a failure within 20 s.
-const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
+pub const EVENT_TIME_MAX: Duration = Duration::from_secs(25);
 /// The timeout of a liveness probe.
 const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
 

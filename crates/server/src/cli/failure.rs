@@ -15,7 +15,7 @@ pub const USAGE: u8 = 2;
 /// The write may or may not have been done.
 pub const UNKNOWN: u8 = 3;
 
-const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
+pub const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// Whether the request could have changed something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,12 +4,12 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::Method;
 
-use super::client::{Answer, CallError, Client};
+use super::client::{Answer, CallError, Client, EVENT_TIME_MAX};
 use super::failure::{FAILED, Failure, Intent};
 use super::terminal::note;
 use super::{denial, wrong_port};
@@ -132,8 +132,14 @@ impl Nodes {
 
     /// The next line of the events that the last call has begun.
     pub fn next_line(&mut self) -> Result<String, Failure> {
-        let line = self.client.next_line();
-        line.ok_or_else(|| Failure::local("connection_lost", format!("{} has ended the watch", self.endpoint())))
+        let began = Instant::now();
+        self.client.next_line().ok_or_else(|| {
+            let why = match began.elapsed() < EVENT_TIME_MAX {
+                true => "has ended the watch".into(),
+                false => format!("has sent nothing for {} s", EVENT_TIME_MAX.as_secs()),
+            };
+            Failure::local("connection_lost", format!("{} {why}", self.endpoint()))
+        })
     }
 
     fn pass_over(&self, at: usize, why: &str) {

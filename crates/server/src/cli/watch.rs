@@ -1,7 +1,6 @@
-//! `torc watch`: prints the changes of a consistent bucket as they happen. When a node fails it goes on at the next,
-//! from the last revision that it has printed.
+//! `torc watch`: prints the changes of a consistent bucket as they happen. When a node fails it says so, and goes on
+//! at the next one from the last revision that it has printed.
 
-use std::cell::Cell;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
@@ -12,7 +11,7 @@ use http::Method;
 use serde_json::Value;
 use torc_frontends::http::percent_decode;
 
-use super::failure::{self, Failure, Intent};
+use super::failure::{Failure, Intent, TRY_AGAIN_AFTER};
 use super::terminal::{note, one_line, print_bytes};
 use super::{Session, percent, print_line};
 
@@ -37,47 +36,78 @@ pub struct WatchArgs {
     limit: Option<u64>,
 }
 
+/// How far a watch has come.
+struct Progress {
+    last_id: String,
+    commits_left: u64,
+    /// When a node last stopped serving it, until one does again.
+    lost_at: Option<Instant>,
+}
+
 pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
-    let (mut last_id, mut left, heard_at) = (String::new(), args.limit.unwrap_or(u64::MAX), Cell::new(None));
-    let follow = || {
-        let pairs = [
-            ("key", args.key.clone()),
-            ("prefix", args.prefix.clone()),
-            ("from", args.from.map(|revision| revision.to_string())),
-        ];
-        let target = format!(
-            "/v1/watch/{}{}",
-            percent::encode(args.bucket.as_bytes()),
-            percent::query(&pairs)
-        );
-        let headers = [("last-event-id", &*last_id)];
-        session.call(Intent::Read, Method::GET, &target, &headers, Default::default(), &[200])?;
-        while left > 0 {
-            let (name, data) = next_event(session, &mut last_id)?;
-            match name.as_str() {
-                "failure" => return Err(Failure::told(data)),
-                "start" if heard_at.get().is_none() && !session.json && std::io::stderr().is_terminal() => {
-                    note(&format!(
-                        "Watching from revision {}.",
-                        data["revision"].as_str().unwrap_or_default()
-                    ));
-                }
-                "" => {
-                    match session.json {
-                        true => print_line(&data.to_string()),
-                        false => print_bytes(lines(&data).as_bytes()),
-                    }
-                    left -= 1;
-                }
-                _ => {}
-            }
-            heard_at.set(Some(Instant::now()));
-        }
-        Ok(())
+    let mut progress = Progress {
+        last_id: String::new(),
+        commits_left: args.limit.unwrap_or(u64::MAX),
+        lost_at: None,
     };
-    failure::retry(follow, |why| {
-        why.is_inconclusive() && heard_at.get().is_some_and(|at: Instant| at.elapsed() < OUTAGE_MAX)
-    })
+    loop {
+        let Err(failure) = follow(args, session, &mut progress) else {
+            return Ok(());
+        };
+        if !failure.is_inconclusive() || progress.last_id.is_empty() {
+            return Err(failure);
+        }
+        if progress.lost_at.is_none() && !session.json {
+            let (why, seconds) = (failure.message(), OUTAGE_MAX.as_secs());
+            note(&format!(
+                "torc: the watch is interrupted, trying again for {seconds} s: {why}"
+            ));
+        }
+        let outage = progress.lost_at.get_or_insert_with(Instant::now).elapsed();
+        let Some(time_left) = OUTAGE_MAX.checked_sub(outage) else {
+            return Err(failure);
+        };
+        session.nodes.give_up_within(time_left);
+        std::thread::sleep(TRY_AGAIN_AFTER);
+    }
+}
+
+/// Prints the events of one connection.
+fn follow(args: &WatchArgs, session: &mut Session, progress: &mut Progress) -> Result<(), Failure> {
+    let pairs = [
+        ("key", args.key.clone()),
+        ("prefix", args.prefix.clone()),
+        ("from", args.from.map(|revision| revision.to_string())),
+    ];
+    let bucket = percent::encode(args.bucket.as_bytes());
+    let target = format!("/v1/watch/{bucket}{}", percent::query(&pairs));
+    let headers = [("last-event-id", &*progress.last_id)];
+    session.call(Intent::Read, Method::GET, &target, &headers, Default::default(), &[200])?;
+    while progress.commits_left > 0 {
+        let (name, data) = next_event(session, &mut progress.last_id)?;
+        match name.as_str() {
+            "failure" => return Err(Failure::told(data)),
+            "start" => {
+                let revision = data["revision"].as_str().unwrap_or_default();
+                let was_lost = progress.lost_at.take().is_some();
+                if was_lost && !session.json {
+                    let node = session.nodes.endpoint();
+                    note(&format!("torc: the watch goes on at {node}, after revision {revision}"));
+                } else if !session.json && std::io::stderr().is_terminal() {
+                    note(&format!("Watching from revision {revision}."));
+                }
+            }
+            "" => {
+                match session.json {
+                    true => print_line(&data.to_string()),
+                    false => print_bytes(lines(&data).as_bytes()),
+                }
+                progress.commits_left -= 1;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Its name and its data. `last_id` changes only once the event is whole.
