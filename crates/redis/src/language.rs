@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use torc_txn::kv::ListedPage;
 use torc_txn::{Job, Language, LanguageId, Languages};
 
 use crate::collection::field_expiry;
@@ -37,6 +38,22 @@ impl Language for Redis {
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         job::declare(job, visit)
+    }
+
+    /// See [`Operation::job_at_revision`](crate::operations::Operation::job_at_revision).
+    fn listed_page(&self, job: &Job) -> Option<ListedPage> {
+        if !job.is_transaction() || job.may_write() || !job.watched().is_empty() {
+            return None;
+        }
+        let mut commands = job.commands();
+        let is_named = |words: &[bytes::Bytes], name: &str| words.first().is_some_and(|first| first == name);
+        let list = commands.next().filter(|words| is_named(words, "TORC.KVKEYS"))?;
+        let page = if list.len() > 2 {
+            ListedPage::Later
+        } else {
+            ListedPage::First
+        };
+        commands.all(|words| is_named(&words, "TORC.WATCH")).then_some(page)
     }
 
     async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {

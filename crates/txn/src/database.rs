@@ -215,8 +215,10 @@ impl Database {
         };
         drop(state);
         let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
+        let wakes_sweep = !writes.is_empty()
+            && (self.languages.on_writes(&self.tx, &writes, are_adopted) || groups::wants_checkpoint(&self.tx));
         Done {
-            wakes_sweep: !writes.is_empty() && self.languages.on_writes(&self.tx, &writes, are_adopted),
+            wakes_sweep,
             ending,
             writes,
             signals,
@@ -249,6 +251,7 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     is_more |= languages.sweep(&tx).await;
     tx.settle();
     is_more |= feed::trim(&tx).await;
+    groups::ask_for_checkpoint(&tx);
     is_more |= groups::delete_leftovers(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }

@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use crate::feed::{FEED_LANGUAGE, FeedLanguage, Write};
 use crate::groups::{GROUP_LANGUAGE, GroupLanguage, Plan};
 use crate::job::Job;
+use crate::kv::ListedPage;
 use crate::tx::Tx;
 
 /// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
@@ -35,6 +36,12 @@ pub trait Language: 'static {
     /// For a split bucket: calls `visit` with the keys that each operation names, until that answers false. Answers the
     /// job up to there, if that is shorter. A transaction is one operation. Only speed depends on the keys.
     fn declare<'a>(&self, _job: &'a Job, _visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
+        None
+    }
+
+    /// For a split bucket: says if a job does nothing but [list](crate::kv::list) keys, and read the revision. It then
+    /// holds up no writer, and need not show one moment.
+    fn listed_page(&self, _job: &Job) -> Option<ListedPage> {
         None
     }
 
@@ -138,6 +145,7 @@ pub(crate) trait DynLanguage {
     fn check(&self, job: Job) -> Option<Job>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
+    fn listed_page(&self, job: &Job) -> Option<ListedPage>;
     fn plans(&self) -> bool;
     fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool;
@@ -157,6 +165,10 @@ impl<L: Language> DynLanguage for L {
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         Language::declare(self, job, visit)
+    }
+
+    fn listed_page(&self, job: &Job) -> Option<ListedPage> {
+        Language::listed_page(self, job)
     }
 
     fn plans(&self) -> bool {

@@ -85,6 +85,8 @@ pub enum Mutant {
     ClosedIgnoresLocks,
     /// A group forgets that it has raised its revision for a reader.
     CloseUnlogged,
+    /// A checkpoint holds for a revision that one group had reached before all had closed it.
+    CheckpointTooEarly,
     /// A reader of the feed does not notice that a group has split.
     ChildSkipped,
     /// Slots are handed over while a transaction has locked them.
@@ -128,7 +130,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 33] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 34] = [
         Self::MovedBeforeAnswer,
         Self::DecideWithoutLock,
         Self::MarkWithoutLocks,
@@ -150,6 +152,7 @@ impl Mutant {
         Self::TimeUntranslated,
         Self::ClosedIgnoresLocks,
         Self::CloseUnlogged,
+        Self::CheckpointTooEarly,
         Self::ChildSkipped,
         Self::SplitIgnoresLocks,
         Self::SplitMissesWrites,

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Http, Node, Reply, Settings, TORC, done, err, eventually, resident_kib, torc};
+use crate::harness::{Answer, Cluster, Http, Node, Reply, Settings, TORC, done, err, eventually, resident_kib, torc};
 
 const SOON: Duration = Duration::from_secs(40);
 
@@ -20,19 +20,28 @@ fn small(nodes: u16, top: &str) -> Settings<'_> {
     }
 }
 
-struct Events {
+pub(crate) struct Events {
     http: Http,
     text: String,
-    last_id: String,
+    pub last_id: String,
 }
 
 impl Events {
     fn over(mut http: Http, query: &str, headers: &[(&str, &str)]) -> Self {
         let answer = http.send("GET", &format!("/v1/watch/strong{query}"), headers, b"");
-        assert_eq!(
-            answer.expect("an answer").expect(200).header("content-type"),
-            Some("text/event-stream")
-        );
+        Self::begun(http, answer.expect("an answer"))
+    }
+
+    /// `None` if the watch is refused.
+    pub fn try_at(node: &Node, query: &str, headers: &[(&str, &str)]) -> Option<Self> {
+        let mut http = node.http();
+        let answer = http.send("GET", &format!("/v1/watch/strong{query}"), headers, b"");
+        let answer = answer.ok().filter(|answer| answer.status == 200)?;
+        Some(Self::begun(http, answer))
+    }
+
+    fn begun(http: Http, answer: Answer) -> Self {
+        assert_eq!(answer.expect(200).header("content-type"), Some("text/event-stream"));
         let mut events = Self {
             http,
             text: String::new(),
@@ -68,7 +77,7 @@ impl Events {
         Some((field("event: ").unwrap_or("message").into(), data))
     }
 
-    fn commit(&mut self) -> Value {
+    pub fn commit(&mut self) -> Value {
         loop {
             match self.next().expect("an event") {
                 (name, data) if name == "message" => return data,
@@ -89,7 +98,7 @@ impl Events {
     }
 }
 
-fn value_in(commit: &Value) -> Vec<u8> {
+pub(crate) fn value_in(commit: &Value) -> Vec<u8> {
     STANDARD
         .decode(commit["changes"][0]["value"].as_str().expect("a value"))
         .expect("base64")
@@ -101,11 +110,15 @@ fn a_watch_of_a_split_bucket_shows_transactions_whole_and_goes_on_across_splits(
     cluster.split_strong(2);
     let mut redis = cluster[0].database(1);
     (0..20).for_each(|_| redis.insist(&[b"INCR", b"b"]));
-    let revision = cluster[1].json("/v1/keys/strong")["revision"].take();
-    let mut events = Events::at(
-        &cluster[2],
-        &format!("?from={}", revision.as_str().expect("a revision")),
-    );
+    let mut events = None;
+    // An election during the listing may cost the first attempt.
+    eventually("the watch begins", SOON, || {
+        let revision = cluster[1].json("/v1/keys/strong")["revision"].take();
+        let query = format!("?from={}", revision.as_str().expect("a revision"));
+        events = Events::try_at(&cluster[2], &query, &[]);
+        events.is_some()
+    });
+    let mut events = events.expect("it has begun");
     redis.call("SET a 1");
     assert_eq!(events.changes(), "put a string");
     done(&torc(&cluster, &["bucket", "set", "strong", "--groups", "8"]));

@@ -27,6 +27,32 @@ pub enum Call {
     Load { stage: u64, writes: Bytes },
     /// Ends the restore: the bucket goes on from this mark, with revisions above the mark's and this one.
     Finish { stage: u64, mark: Mark, revision: u64 },
+    /// Only for a split bucket: keeps the feed as `Mark` does, but locks nothing. Answers an [`Opening`].
+    Open { kept_ms: u64 },
+    /// Only for a split bucket, and a revision that an opening's checkpoint does not hold for. Answers the
+    /// [`Checkpoint`] that does.
+    Rewind(u64),
+    /// Only for a split bucket, whose groups ask for it: makes a checkpoint if one is due. Answers nothing.
+    Checkpoint,
+}
+
+/// Where a watch of a split bucket must begin. Each group counts its own revisions, so a change may follow a read and
+/// still have a lower revision than the one that the read has shown.
+///
+/// All changes up to `start` were made before any group reached `since`. That stays true for ever, and the default is
+/// true of every bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checkpoint {
+    pub since: u64,
+    pub start: u64,
+}
+
+/// What a new watch needs to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Opening {
+    /// All that was acknowledged before the call has a revision up to this one, and all later changes have higher ones.
+    pub revision: u64,
+    pub checkpoint: Checkpoint,
 }
 
 /// A moment of a bucket. All that was acknowledged before it has a revision up to its own.
@@ -80,6 +106,9 @@ impl Call {
                 put_numbers(out, &[5, *stage, *revision]);
                 mark.encode(out);
             }
+            Self::Open { kept_ms } => put_numbers(out, &[6, *kept_ms]),
+            Self::Rewind(revision) => put_numbers(out, &[7, *revision]),
+            Self::Checkpoint => out.push(8),
         }
         writer.finish()
     }
@@ -101,13 +130,22 @@ impl Call {
                 revision: body.counter()?,
                 mark: Mark::decode(&mut body)?,
             },
+            6 => Self::Open {
+                kept_ms: body.counter()?,
+            },
+            7 => Self::Rewind(body.counter()?),
+            8 => Self::Checkpoint,
             _ => return None,
         };
         (body.is_empty() && call.may_write() == job.may_write()).then_some(call)
     }
 
     fn may_write(&self) -> bool {
-        !matches!(self, Self::Read(_) | Self::Page(_) | Self::Mark { kept_ms: 0 })
+        match self {
+            Self::Mark { kept_ms } | Self::Open { kept_ms } => *kept_ms > 0,
+            Self::Load { .. } | Self::Finish { .. } => true,
+            Self::Read(_) | Self::Page(_) | Self::Rewind(_) | Self::Checkpoint => false,
+        }
     }
 }
 
@@ -199,6 +237,56 @@ impl Mark {
             wall_ms: reader.number()?,
             root: reader.bytes()?,
         })
+    }
+}
+
+impl Checkpoint {
+    /// Reads the replies to [`Call::Rewind`].
+    pub fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, Self::decode)
+    }
+
+    /// Every change that follows an answer with this revision has a higher one than the result. `None` if the revision
+    /// needs an earlier checkpoint.
+    pub fn start_for(self, revision: u64) -> Option<u64> {
+        (revision >= self.since).then_some(self.start.min(revision))
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.since, self.start]);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self {
+            since: reader.counter()?,
+            start: reader.counter()?,
+        })
+    }
+}
+
+impl Opening {
+    /// For a bucket with one group, where revisions are in the order of time.
+    pub fn at(revision: u64) -> Self {
+        let checkpoint = Checkpoint {
+            since: 0,
+            start: revision,
+        };
+        Self { revision, checkpoint }
+    }
+
+    /// Reads the replies to [`Call::Open`].
+    pub fn of(replies: &Replies) -> Result<Self, Refusal> {
+        answer(replies, |reader| {
+            Some(Self {
+                revision: reader.counter()?,
+                checkpoint: Checkpoint::decode(reader)?,
+            })
+        })
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        put_number(out, self.revision);
+        self.checkpoint.encode(out);
     }
 }
 

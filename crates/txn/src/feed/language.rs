@@ -44,6 +44,7 @@ impl Language for FeedLanguage {
             }
             Call::Load { stage, writes } => load(&tx, stage, &writes),
             Call::Finish { stage, mark, revision } => finish(&mut tx.state(), stage, &mark, revision),
+            Call::Open { .. } | Call::Rewind(_) | Call::Checkpoint => Err(Refusal::Malformed),
         };
         tx.reply(|out, _| {
             match done {

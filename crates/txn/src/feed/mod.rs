@@ -19,7 +19,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use calls::encode_page;
-pub use calls::{Call, Mark, Refusal};
+pub use calls::{Call, Checkpoint, Mark, Opening, Refusal};
 pub use copier::{Copied, Copier};
 pub(crate) use entries::continued;
 pub use entries::{Write, Written, put_write, take_write, writes_in};
@@ -234,7 +234,10 @@ impl Tx {
     pub(crate) async fn open_topic(&self, topic: Topic, floor: u64) -> Result<()> {
         let old = self.topic(topic).await?;
         self.state().root.feed.topics += u64::from(old.is_none());
-        let swept = old.map_or(floor, |old| old.swept);
+        // A transaction that has its locks already may still append below the floor, and the sweep must find that.
+        let is_in_group = topic == Topic::BUCKET && self.state().scope.group().is_some();
+        let closed = if is_in_group { self.state().closed() } else { floor };
+        let swept = old.map_or(floor.min(closed), |old| old.swept);
         let closed_ms = None;
         self.put(
             topic.name(),

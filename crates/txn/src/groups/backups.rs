@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::error::Result;
 use crate::feed::{self, Position, RESTORE_STEP, Refusal, Topic, Write, is_due};
+use crate::groups::checkpoints;
 use crate::groups::effects::retimed;
 use crate::groups::requests::{Reply, is_shipped};
 use crate::head::Head;
@@ -39,7 +40,15 @@ pub(super) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
             return Ok(Reply::Refused(Refusal::TooOld { floor }));
         }
     }
-    let (slots, revision, mut closed) = close(&mut tx.state(), after, revision_min);
+    // A full disk may take no entry, and reads would wait behind it.
+    if !tx.moment().is_full {
+        checkpoints::raise(tx, revision_min);
+    }
+    let (slots, revision) = (tx.slots(), tx.last_revision());
+    let mut closed = tx.state().closed();
+    if revision <= after {
+        tx.state().draft.waits.push(feed::SIGNAL);
+    }
     let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
     'pages: while next.revision <= closed {
         let page = tx.records(Topic::BUCKET, next, PAGE_RECORDS_MAX / 4).await?;
@@ -68,27 +77,15 @@ pub(super) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
     })
 }
 
-/// Answers the group's slots, its revision, and the last one that is closed.
-fn close(state: &mut State, after: u64, revision_min: u64) -> (crate::slots::SlotRange, u64, u64) {
-    // A full disk may take no entry, and reads would wait behind it.
-    if revision_min > state.root.revision && !state.moment.is_full {
-        state.root.revision = revision_min;
-        state.draft.plain_signals.push(feed::SIGNAL);
-        if active(Mutant::CloseUnlogged) {
-            state.stored_root = Some(state.root);
+impl State {
+    /// The last revision that the group has closed.
+    pub(crate) fn closed(&mut self) -> u64 {
+        let locked = self.group().locks.floor();
+        if active(Mutant::ClosedIgnoresLocks) {
+            return self.root.revision;
         }
+        self.root.revision.min(locked)
     }
-    let (revision, group) = (state.root.revision, state.group());
-    let floor = if active(Mutant::ClosedIgnoresLocks) {
-        revision
-    } else {
-        group.locks.floor()
-    };
-    let slots = group.slots();
-    if revision <= after {
-        state.draft.waits.push(feed::SIGNAL);
-    }
-    (slots, revision, revision.min(floor))
 }
 
 pub(super) async fn records(tx: &Tx, first: u16, from: Name) -> Reply {

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use crate::answers::CallId;
 use crate::database::Database;
 use crate::error::Error;
+use crate::groups::aligning::{self, Setback};
 use crate::groups::directory::Plan;
 use crate::groups::effects::Effects;
 use crate::groups::fetcher::{Failure, Fetcher};
@@ -24,6 +25,7 @@ use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::{Link, Report, Routine, TIMEOUT_MS};
 use crate::groups::scope::{Need, Scope};
 use crate::job::Job;
+use crate::kv::ListedPage;
 use crate::language::Languages;
 use crate::mutants::{Mutant, active};
 use crate::root::{Feed, Root};
@@ -41,7 +43,7 @@ impl Routine {
         map: Rc<Map>,
         moment: Moment,
         languages: Languages,
-        (job, needs): (Job, Needs),
+        (job, mut needs): (Job, Needs),
         (wait_ms, job_ms_max): (u64, u64),
     ) -> Self {
         Self::new(map, moment, async move |link| {
@@ -52,7 +54,19 @@ impl Routine {
                     true
                 });
             }
+            let page = (languages.find(job.language())).and_then(|language| language.listed_page(&job));
+            let page = page.filter(|_| moment.has_split_recovery);
+            if page.is_some() {
+                needs = Needs::default();
+                needs.add(Need::Survey);
+            }
+            // If a group refuses the checkpoint, a watch from the listing begins at an earlier one.
+            while page == Some(ListedPage::First)
+                && !link.is_cancelled()
+                && matches!(aligning::cover_all(&link).await, Err(Setback::Again))
+            {}
             let mut transaction = Transaction {
+                is_listing: page.is_some(),
                 waits_until_ms: link.now_ms().saturating_add(wait_ms),
                 coordinator: Coordinator::new(link),
                 languages,
@@ -280,6 +294,8 @@ struct Transaction {
     job: Job,
     reads: Reads,
     needs: Needs,
+    /// See [`Language::listed_page`](crate::Language::listed_page).
+    is_listing: bool,
     waits_until_ms: u64,
     job_ms_max: u64,
 }
@@ -291,7 +307,10 @@ impl Transaction {
             return false;
         };
         self.reads.names = names;
-        let (slots, mode) = self.needs.locks(&self.job, &self.reads, &slots);
+        let (slots, mut mode) = self.needs.locks(&self.job, &self.reads, &slots);
+        if self.is_listing && mode == Mode::Shared {
+            mode = Mode::Passing;
+        }
         let Some(mut granted) = self.coordinator.lock(&slots, mode, &self.reads).await else {
             return false;
         };

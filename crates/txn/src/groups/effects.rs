@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::answers::Answer;
 use crate::error::Result;
 use crate::feed::{Position, Write};
+use crate::groups::checkpoints;
 use crate::groups::requests::{NUMBER_MAX, are_shipped};
 use crate::head::Head;
 use crate::mutants::{Mutant, active};
@@ -40,6 +41,7 @@ impl Effects {
 
     /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
     pub(super) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
+        checkpoints::on_transaction(tx, self.revision);
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::feed::Checkpoint;
+use crate::groups::checkpoints::Alignment;
 use crate::groups::effects::Effects;
 use crate::groups::handover::Piece;
 use crate::groups::language::GROUP_LANGUAGE;
@@ -85,6 +87,9 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Records { first: 0, from },
         Request::Load { stage: 1, writes },
         Request::Finish { stage: 1, flushes: 0, revision: 9 },
+        Request::Align(Alignment { kept_ms: 9, revision_min: 9, checkpoint: Some(Checkpoint { since: 9, start: 8 }) }),
+        Request::Rewind(9),
+        Request::Turn,
     ];
     all
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::error::{Error, Result};
 use crate::groups::requests::{Reply, Request, encode};
-use crate::groups::{backups, handover, participant};
+use crate::groups::{backups, checkpoints, handover, participant};
 use crate::job::Job;
 use crate::language::{Language, LanguageId};
 use crate::tx::Tx;
@@ -80,6 +80,9 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Serves => Reply::Done,
         Request::TakeMappedSlots => handover::take_mapped_slots(&mut tx.state()),
         Request::Tail { after, revision_min } => backups::tail(tx, after, revision_min).await?,
+        Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
+        Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
+        Request::Turn => checkpoints::take_turn(tx),
         Request::Records { first, from } => backups::records(tx, first, from).await,
         Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),
         Request::Finish {

@@ -1,15 +1,17 @@
 //! Answers the feed's [`Call`]s for a split bucket, so that watchers, backups and restores know nothing of groups.
 //!
-//! A mark is a transaction over all slots. A read merges the groups' feeds by revision, and hands on what all have
-//! closed. A cursor for pages is the first slot of a group and a name, so it outlasts splits.
+//! A mark is a transaction over all slots, so watchers make none. A read merges the groups' feeds by revision, and
+//! hands on what all have closed. A cursor for pages is the first slot of a group and a name, so it outlasts splits.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
 
 use crate::codec::put_number;
-use crate::feed::{Call, Mark, Position, Record, Records, Refusal, continued, encode_page, writes_in};
+use crate::feed::{Call, Mark, Opening, Position, Record, Records, Refusal, continued, encode_page, writes_in};
+use crate::groups::aligning::{self, Setback};
 use crate::groups::coordinator::{Coordinator, Verdict};
+use crate::groups::granted::Granted;
 use crate::groups::locks::Mode;
 use crate::groups::map::Map;
 use crate::groups::requests::{NUMBER_MAX, Reads, Reply, Request, are_shipped, is_shipped};
@@ -39,6 +41,15 @@ impl Routine {
             while !link.is_cancelled() {
                 let attempt = match Call::of(&job) {
                     Some(Call::Mark { kept_ms }) => mark(&mut coordinator, kept_ms).await,
+                    Some(Call::Open { kept_ms }) => open(&mut coordinator, kept_ms).await,
+                    Some(Call::Rewind(revision)) => match aligning::rewind(&link, revision).await {
+                        Ok(checkpoint) => encoded(|out| checkpoint.encode(out)),
+                        Err(setback) => after_setback(setback),
+                    },
+                    Some(Call::Checkpoint) => {
+                        _ = aligning::in_turn(&link).await;
+                        Ok(Some(Vec::new()))
+                    }
                     Some(Call::Read(from)) => read(&link, from, waits_until_ms).await,
                     Some(Call::Page(from)) => page(&link, from).await,
                     Some(Call::Load { stage, writes }) => load(&link, stage, &writes).await,
@@ -65,23 +76,41 @@ fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Attempt {
     Ok(Some(out))
 }
 
+fn after_setback(setback: Setback) -> Attempt {
+    match setback {
+        Setback::Again => Ok(None),
+        Setback::Refused(refusal) => Err(refusal),
+    }
+}
+
+async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
+    let link = coordinator.link.clone();
+    let has_checkpoints = link.shared().moment.has_split_recovery;
+    let opening = if has_checkpoints {
+        aligning::open(&link, kept_ms).await
+    } else {
+        let granted = cut(coordinator, kept_ms).await.ok_or(Setback::Again);
+        granted.map(|granted| Opening::at(granted.root(0).revision))
+    };
+    opening.map_or_else(after_setback, |opening| encoded(|out| opening.encode(out)))
+}
+
+/// Commits a transaction over all slots, which keeps the feed on.
+async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<Granted> {
+    let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+    let granted = coordinator.lock(&all, Mode::Exclusive, &reads).await?;
+    let mut effects = granted.effects(&granted.root(0), Vec::new(), Vec::new());
+    effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
+    let is_committed = coordinator.commit(&granted, effects).await == Verdict::Committed;
+    // A read that follows must find the feed on.
+    (is_committed && coordinator.finish(&granted).await).then_some(granted)
+}
+
 async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
-    let Some(granted) = coordinator
-        .lock(&SlotRange::ALL.into(), Mode::Exclusive, &Reads::default())
-        .await
-    else {
+    let Some(granted) = cut(coordinator, kept_ms).await else {
         return Ok(None);
     };
     let (root, wall_ms) = (granted.root(0), granted.wall_ms);
-    let mut effects = granted.effects(&root, Vec::new(), Vec::new());
-    effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
-    if coordinator.commit(&granted, effects).await != Verdict::Committed {
-        return Ok(None);
-    }
-    // A read that follows must find the feed on.
-    if !coordinator.finish(&granted).await {
-        return Ok(None);
-    }
     let lowest = granted.grants.iter().map(|(_, grant)| grant.revision).min();
     let mark = Mark {
         revision: lowest

@@ -5,7 +5,9 @@
 //! transaction, finishes another node's, drives a split, or merges the feed. Its calls are jobs in [`GROUP_LANGUAGE`],
 //! so they are routed, repeated, ordered and committed like all others. No clock decides an order or an outcome.
 
+mod aligning;
 mod backups;
+mod checkpoints;
 mod coordinator;
 mod directory;
 mod effects;
@@ -29,6 +31,7 @@ mod routine;
 mod scope;
 mod splitting;
 
+pub(crate) use checkpoints::{ask_for_checkpoint, wants_checkpoint};
 pub use directory::Plan;
 pub use fuzzing::take_untrusted;
 pub use group::slots_in;

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::feed::{Record, Refusal, Write};
+use crate::feed::{Checkpoint, Record, Refusal, Write};
+use crate::groups::checkpoints::{Alignment, Standing};
 use crate::groups::effects::Effects;
 use crate::groups::granted::Grant;
 use crate::groups::handover::{Handover, Piece};
@@ -90,6 +91,14 @@ pub(super) enum Request {
     Load { stage: u64, writes: Vec<Write> },
     /// Goes through a page of the restored records. `More` or `Done`.
     Finish { stage: u64, flushes: u64, revision: u64 },
+
+    // Only with `Moment::has_split_recovery`.
+    /// `Standing`, or `Busy`.
+    Align(Alignment),
+    /// For the group of slot 0: the `Checkpoint` of this revision.
+    Rewind(u64),
+    /// For the group of slot 0: `Done` if the caller is to make the next checkpoint, else `Busy`.
+    Turn,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -115,6 +124,8 @@ pub(super) enum Reply {
     Keys(u64),
     /// The records are all that the group will ever have up to `closed`.
     Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
+    Standing(Standing),
+    Checkpoint(Checkpoint),
 }
 
 impl Reads {
@@ -172,10 +183,12 @@ impl Request {
             Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
             Self::Activate(handover) => handover.is_sound(),
             Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
+            Self::Align(alignment) => alignment.is_sound(),
+            Self::Rewind(revision) => *revision < NUMBER_MAX,
             Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),
             Self::Finish { flushes, revision, .. } => *flushes.max(revision) < NUMBER_MAX,
             Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
-            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots => true,
+            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn => true,
         }
     }
 }

@@ -68,6 +68,14 @@ pub struct Listing<T> {
     pub next: Option<Bytes>,
 }
 
+/// Which page of a listing a job reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListedPage {
+    /// A watch may begin at its revision.
+    First,
+    Later,
+}
+
 impl Revisions<'_> {
     /// True if no condition was given.
     pub fn is_empty(self) -> bool {
@@ -109,8 +117,9 @@ pub async fn delete(tx: &Tx, write: Write<'_>) -> Result<Written> {
 
 /// At most `count` keys of all kinds, in the order of their hashes. `from` is the `next` of the page before.
 pub async fn list(tx: &Tx, count: u32, from: Option<&[u8]>) -> Result<Listing<Bytes>> {
-    if from.is_none() {
-        // A watch begins at the revision of the first page.
+    // A watch begins at the revision of the first page. A coordinator that locks nothing has made a checkpoint for it.
+    let is_passing = tx.is_coordinated() && tx.moment().keeps_expired;
+    if from.is_none() && !is_passing {
         tx.align_revisions()?;
     }
     let (mut heads, mut items) = (Heads::new(tx, count, from)?, Vec::new());

@@ -29,8 +29,18 @@ static LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 pub struct Watch {
     pub bucket: BucketId,
     pub filter: Filter,
-    /// It wants the changes after this revision; `None` for those from now on.
-    pub from: Option<u64>,
+    pub start: Start,
+    pub is_split: bool,
+}
+
+/// Which changes a watcher wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    Now,
+    /// Those that follow the answer which has shown this revision. In a split bucket some may have lower ones.
+    Revision(u64),
+    /// Exactly those after the event with this revision.
+    Event(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,10 +75,16 @@ impl Watch {
         };
         let last = only(request.headers, &LAST_EVENT_ID)?.filter(|id| !id.is_empty());
         let last = last.map(|id| revision_in(id, bucket.id));
-        let (bucket, from) = (bucket.id, last.transpose()?.or(query.from));
+        let start = last.transpose()?.map(Start::Event).or(query.from.map(Start::Revision));
+        let watch = Self {
+            bucket: bucket.id,
+            filter,
+            start: start.unwrap_or(Start::Now),
+            is_split: bucket.groups > 0,
+        };
         Ok(match request.is_head {
             true => Route::Answer(Self::head()),
-            false => Route::Watch(Self { bucket, filter, from }),
+            false => Route::Watch(watch),
         })
     }
 
@@ -98,6 +114,16 @@ fn revision_in(id: &HeaderValue, bucket: BucketId) -> Result<u64, Problem> {
 fn gone(why: String) -> Problem {
     let text = format!("{why}; read or list the keys again, and watch from the revision of that answer");
     Problem::new(Code::RevisionGone, text)
+}
+
+/// Explains why a revision is gone although it may be above the feed's beginning.
+#[must_use]
+pub fn gone_below(revision: u64, mut problem: Problem) -> Problem {
+    if problem.code == Code::RevisionGone {
+        let why = "in a split bucket, changes with lower revisions may follow";
+        problem.message = format!("{why} {revision}, and {}", problem.message);
+    }
+    problem
 }
 
 /// A call of the feed, which may wait for changes for so long.

@@ -4,6 +4,7 @@ mod commands;
 mod growth;
 mod stored;
 mod tables;
+mod watches;
 
 use std::time::Duration;
 

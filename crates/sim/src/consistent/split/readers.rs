@@ -1,5 +1,6 @@
 //! A watcher and a backup of a split bucket, checked against the lists in the end. A watcher sees every append once, in
 //! order and with the rest of its transaction. A backup has each list as of its mark, which is a moment of real time.
+//! No append that follows an answer may lie before the place where a watch from that answer's revision would begin.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,19 +8,20 @@ use bytes::Bytes;
 use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::Outcome;
-use torc_txn::feed::{self, Copied, Copier, Loader, Mark, Record, Refusal, Watcher, writes_in};
+use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Record, Refusal, Watcher, writes_in};
 use torc_txn::{Head, Name, Replies, names};
 
 use super::HEADS;
-use super::history::Versions;
+use super::history::{Versions, entries_in};
 use super::language::{length_in, list_key, token_of};
 use crate::checkers::Violation;
 use crate::consistent::BUCKET;
-use crate::consistent::call::Call;
+use crate::consistent::call::{Call, Fate};
 use crate::consistent::feed::{COPIER, WATCHER};
 use crate::consistent::plan::GroupPlan;
 use crate::coverage::{self, Situation};
 use crate::rng::Rng;
+use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_046;
@@ -36,6 +38,8 @@ pub(super) struct Readers {
     /// The last one goes on, unless it has lapsed.
     watches: Vec<Watch>,
     has_lapsed: bool,
+    opened: Vec<Opened>,
+    checkpoints: Vec<Checkpoint>,
     copy: Copy,
     backups: Vec<Backup>,
 }
@@ -44,8 +48,16 @@ pub(super) struct Readers {
 enum Asked {
     Copy,
     /// It begins a watch, or keeps the feed on for one.
-    Mark,
+    Open,
+    Rewind,
     Read,
+}
+
+/// Where a watch "from now on" would have begun.
+struct Opened {
+    revision: u64,
+    sent_us: u64,
+    answered_us: u64,
 }
 
 struct Watch {
@@ -109,6 +121,17 @@ fn is_beyond(kept_ms: u64, pause_us: u64) -> bool {
     pause_us >= kept_ms * 990
 }
 
+/// The highest revision in the answers about lists: of a group, as in `Torc-Revision`, or of a write, as in an `ETag`.
+fn revision_shown_by(call: &Call) -> Option<u64> {
+    let Fate::Ran(_, answers) = &call.fate else {
+        return None;
+    };
+    // The answer about a lease is one number, and only the checker asks for all keys.
+    let of_lists = (answers.iter()).filter(|answer| answer.len() > 1 && !call.about.contains("Keys"));
+    let highest = |answer: &Vec<i64>| entries_in(answer).last().map_or(0, |last| last.1).max(answer[1] as u64);
+    of_lists.map(highest).max()
+}
+
 fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
     let mut loader = Loader::new(Mark::default(), None);
     loader.push_feed(record).expect("the feed can be read");
@@ -138,6 +161,8 @@ impl Readers {
             kept_ms,
             watches: Vec::new(),
             has_lapsed: true,
+            opened: Vec::new(),
+            checkpoints: Vec::new(),
             copy: Copy::new(plan.first_call_us, kept_ms),
             backups: Vec::new(),
         }
@@ -150,10 +175,15 @@ impl Readers {
         let (asked, job, wait_ms) = match (reader, self.watches.last()) {
             (WATCHER | COPIER, _) if world.now_us >= world.setup.hostile_us => return true,
             (COPIER, _) => (Asked::Copy, self.copy.copier.job(), 0),
-            (WATCHER, Some(watch)) if !self.has_lapsed && is_kept(watch) => {
-                (Asked::Read, watch.watcher.job(), self.rng.pick(&[0, 500]))
-            }
-            (WATCHER, _) => (Asked::Mark, feed::Call::Mark { kept_ms }.job(), 0),
+            (WATCHER, Some(watch)) if !self.has_lapsed && is_kept(watch) => match self.rng.below(10) {
+                0 => (Asked::Open, feed::Call::Open { kept_ms }.job(), 0),
+                1 => {
+                    let revision = self.rng.below(watch.watcher.revision() + 1);
+                    (Asked::Rewind, feed::Call::Rewind(revision).job(), 0)
+                }
+                _ => (Asked::Read, watch.watcher.job(), self.rng.pick(&[0, 500])),
+            },
+            (WATCHER, _) => (Asked::Open, feed::Call::Open { kept_ms }.job(), 0),
             _ => return false,
         };
         let call = command::Call {
@@ -198,13 +228,18 @@ impl Readers {
         let watched_us = (self.watches.last()).map_or(0, |watch| watch.marked_us.min(watch.current_us));
         let (needed_from_us, taken) = match asked {
             Asked::Copy => (self.copy.began_us, self.copy(replies, world.now_us)),
-            Asked::Mark => (sent_us, self.on_mark(replies, sent_us, world.now_us)),
+            Asked::Open => (sent_us, self.on_opening(replies, sent_us, world.now_us)),
+            Asked::Rewind => (
+                sent_us,
+                Checkpoint::of(replies).map(|found| self.checkpoints.push(found)),
+            ),
             Asked::Read => (watched_us, self.follow(replies, sent_us, world)),
         };
         let is_too_late = is_beyond(self.kept_ms, world.now_us - needed_from_us);
         let may_lapse = is_too_late || world.has_dropped_changes || world.setup.has_rescue();
         match taken {
             Ok(()) | Err(Refusal::Unreadable) => {}
+            Err(Refusal::DiskFull) if asked == Asked::Open && world.setup.faults.contains(&FaultKind::DiskFull) => {}
             Err(Refusal::TooOld { .. }) if may_lapse && asked == Asked::Copy => {
                 self.copy = Copy::new(world.now_us, self.kept_ms);
             }
@@ -217,8 +252,20 @@ impl Readers {
         Ok(true)
     }
 
-    fn on_mark(&mut self, replies: &Replies, sent_us: u64, now_us: u64) -> Result<(), Refusal> {
-        let from = Mark::of(replies)?.revision;
+    fn on_opening(&mut self, replies: &Replies, sent_us: u64, now_us: u64) -> Result<(), Refusal> {
+        let Opening { revision, checkpoint } = Opening::of(replies)?;
+        self.checkpoints.push(checkpoint);
+        self.opened.push(Opened {
+            revision,
+            sent_us,
+            answered_us: now_us,
+        });
+        // The feed must have all that a watch from a fresh revision needs. A short one may just have lost it.
+        let is_rewound = self.kept_ms == KEPT_MS && self.rng.percent(50);
+        let from = checkpoint
+            .start_for(revision)
+            .filter(|_| is_rewound)
+            .unwrap_or(revision);
         let has_lapsed = std::mem::take(&mut self.has_lapsed);
         match self.watches.last_mut().filter(|_| !has_lapsed) {
             Some(watch) => {
@@ -291,7 +338,38 @@ impl Readers {
                 );
             }
         }
+        self.check_beginnings(versions, calls)?;
         (self.backups.iter()).try_for_each(|backup| backup.check(versions, calls))
+    }
+
+    fn check_beginnings(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
+        let appends = Vec::from_iter((versions.iter().flatten()).map(|(call, revision)| (&calls[*call], *revision)));
+        let missed = |answered_us: u64, start: u64| {
+            let mut later = appends.iter().filter(|(call, _)| call.began_us > answered_us);
+            later.find(|(_, revision)| *revision <= start)
+        };
+        for opened in &self.opened {
+            let mut earlier = appends.iter().filter(|(call, _)| call.ended_us < opened.sent_us);
+            let shown = earlier.find(|(_, revision)| *revision > opened.revision);
+            if let Some((call, at)) = shown.or(missed(opened.answered_us, opened.revision)) {
+                let text = format!(
+                    "a watch begins at {}, on the wrong side of {at}: {call}",
+                    opened.revision
+                );
+                return Violation::new("feed", text);
+            }
+        }
+        for answer in calls {
+            let Some(revision) = revision_shown_by(answer) else {
+                continue;
+            };
+            let starts = self.checkpoints.iter().filter_map(|found| found.start_for(revision));
+            if let Some((call, at)) = starts.max().and_then(|start| missed(answer.ended_us, start)) {
+                let text = format!("a watch from {revision}, after {answer}, misses {at}: {call}");
+                return Violation::new("feed", text);
+            }
+        }
+        Ok(())
     }
 }
 

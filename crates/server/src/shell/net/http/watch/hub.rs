@@ -15,11 +15,12 @@ use torc_core::base::id::BucketId;
 use torc_frontends::http::watch::{self, Audience, Filter, events};
 use torc_frontends::http::{Code, Problem};
 use torc_frontends::resp::Ticket;
-use torc_txn::feed::{Call, Commit, Mark, Refusal, Watcher};
+use torc_txn::feed::{Call, Commit, Mark, Opening, Refusal, Watcher};
 use torc_txn::{Job, Replies};
 
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::net::clients::Client;
+use crate::shell::net::http::watch::openings::Openings;
 use crate::shell::net::shards::Shard;
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
@@ -39,6 +40,7 @@ pub struct Hubs {
     by_bucket: RefCell<BTreeMap<BucketId, Rc<Hub>>>,
     last_number: Cell<u64>,
     readers: RefCell<BTreeMap<BucketId, Rc<Semaphore>>>,
+    pub(super) openings: Openings,
 }
 
 struct Hub {
@@ -66,10 +68,11 @@ pub(super) struct Calls {
     pub shard: Rc<Shard>,
     pub client: Rc<Client>,
     pub bucket: BucketId,
+    pub is_split: bool,
 }
 
 impl Hubs {
-    pub(super) fn has(&self, bucket: BucketId) -> bool {
+    fn has(&self, bucket: BucketId) -> bool {
         self.by_bucket.borrow().contains_key(&bucket)
     }
 
@@ -100,7 +103,8 @@ impl Hubs {
 }
 
 /// False if it would miss changes there. Only one that `is_current` begins a hub, so that a hub is never far behind.
-pub(super) fn join(shard: &Rc<Shard>, bucket: BucketId, member: &Rc<Member>, is_current: bool) -> bool {
+pub(super) fn join(calls: &Calls, member: &Rc<Member>, is_current: bool) -> bool {
+    let (shard, bucket) = (&calls.shard, calls.bucket);
     let mut hubs = shard.hubs.by_bucket.borrow_mut();
     if is_current && !hubs.contains_key(&bucket) {
         let address = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
@@ -109,7 +113,12 @@ pub(super) fn join(shard: &Rc<Shard>, bucket: BucketId, member: &Rc<Member>, is_
             members: RefCell::default(),
             client: Rc::new(Client::new(Arc::clone(&shard.common.clients), address)),
         });
-        tokio::task::spawn_local(Rc::clone(&hub).run(Calls::new(shard, &hub.client, bucket)));
+        let own_calls = Calls {
+            shard: Rc::clone(shard),
+            client: Rc::clone(&hub.client),
+            ..*calls
+        };
+        tokio::task::spawn_local(Rc::clone(&hub).run(own_calls));
         hubs.insert(bucket, hub);
     }
     let hub = hubs.get(&bucket).filter(|hub| hub.revision.get() <= member.revision());
@@ -150,7 +159,8 @@ impl Hub {
         let (mut renew_at, mut progress_at) = (Instant::now(), Instant::now() + PROGRESS_EVERY);
         while !self.members.borrow().is_empty() {
             if Instant::now() >= renew_at {
-                calls.patiently(Call::Mark { kept_ms }.job(), 0, Mark::of).await?;
+                let job = calls.opening_job(kept_ms);
+                calls.patiently(job, 0, Refusal::check).await?;
                 renew_at = Instant::now() + renew_every;
                 continue;
             }
@@ -240,9 +250,26 @@ impl Member {
 }
 
 impl Calls {
-    pub(super) fn new(shard: &Rc<Shard>, client: &Rc<Client>, bucket: BucketId) -> Self {
-        let (shard, client) = (Rc::clone(shard), Rc::clone(client));
-        Self { shard, client, bucket }
+    /// Turns the feed on, unless a hub keeps it on.
+    pub(super) async fn open(&self) -> Result<Opening, Problem> {
+        let kept_ms = if self.shard.hubs.has(self.bucket) {
+            0
+        } else {
+            self.shard.common.config.feed_ms()
+        };
+        let read = |replies: &Replies| match self.is_split {
+            true => Opening::of(replies),
+            false => Mark::of(replies).map(|mark| Opening::at(mark.revision)),
+        };
+        self.once(self.opening_job(kept_ms), 0, read).await
+    }
+
+    /// In a split bucket a mark would lock all slots.
+    fn opening_job(&self, kept_ms: u64) -> Job {
+        match self.is_split {
+            true => Call::Open { kept_ms }.job(),
+            false => Call::Mark { kept_ms }.job(),
+        }
     }
 
     pub(super) async fn once<T>(

@@ -2,6 +2,7 @@
 //! all. One that is behind, or reads too slowly, leaves the hub and reads the feed at its own pace. So no queue grows.
 
 mod hub;
+mod openings;
 
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -13,8 +14,8 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, LocalBoxStream};
 use hyper::body::Frame;
 use torc_frontends::http::Problem;
-use torc_frontends::http::watch::{self, Selection, Watch, events};
-use torc_txn::feed::{Call, Mark, Refusal, Watcher};
+use torc_frontends::http::watch::{self, Selection, Start, Watch, events};
+use torc_txn::feed::{Call, Checkpoint, Opening, Refusal, Watcher};
 
 pub use hub::Hubs;
 use hub::{Calls, Member};
@@ -37,28 +38,28 @@ struct Follower {
 /// # Errors
 /// The answer to the request.
 pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Result<Events, Problem> {
-    let (Watch { bucket, filter, from }, common) = (watch, &shard.common);
-    let calls = Calls::new(shard, client, bucket);
-    let kept_ms = if shard.hubs.has(bucket) {
-        0
-    } else {
-        common.config.feed_ms()
+    let (bucket, common) = (watch.bucket, &shard.common);
+    let calls = Calls {
+        shard: Rc::clone(shard),
+        client: Rc::clone(client),
+        bucket,
+        is_split: watch.is_split,
     };
-    let last = calls.once(Call::Mark { kept_ms }.job(), 0, Mark::of).await?.revision;
-    let from = from.unwrap_or(last);
-    if from > last {
-        return Err(watch::refused(Refusal::TooNew { last }));
-    }
+    let opening = shard.hubs.openings.share(bucket, calls.open()).await?;
+    let from = beginning(&calls, opening, watch.start).await?;
     common.clients.watchers.fetch_add(1, Ordering::Relaxed);
     let mut follower = Follower {
-        member: Rc::new(shard.hubs.member(filter, from)),
+        member: Rc::new(shard.hubs.member(watch.filter, from)),
         calls,
         reader: None,
         is_over: false,
     };
     follower.member.push(events::start(bucket, from));
-    if !hub::join(shard, bucket, &follower.member, from == last) {
-        follower.catch_up().await?;
+    if !hub::join(&follower.calls, &follower.member, from == opening.revision) {
+        follower.catch_up().await.map_err(|problem| match watch.start {
+            Start::Revision(revision) if from < revision => watch::gone_below(revision, problem),
+            _ => problem,
+        })?;
     }
     client.is_watching.set(true);
     let texts = stream::unfold(follower, async |mut follower| Some((follower.next().await?, follower)));
@@ -68,6 +69,25 @@ pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Resul
         polled => polled,
     });
     Ok(until_ended.boxed_local())
+}
+
+/// The revision after which the watcher gets all changes.
+async fn beginning(calls: &Calls, opening: Opening, start: Start) -> Result<u64, Problem> {
+    let last = opening.revision;
+    match start {
+        Start::Now => Ok(last),
+        Start::Event(revision) | Start::Revision(revision) if revision > last => {
+            Err(watch::refused(Refusal::TooNew { last }))
+        }
+        Start::Event(revision) => Ok(revision),
+        Start::Revision(revision) => {
+            if let Some(from) = opening.checkpoint.start_for(revision) {
+                return Ok(from);
+            }
+            let earlier = calls.once(Call::Rewind(revision).job(), 0, Checkpoint::of).await?;
+            Ok(earlier.start.min(revision))
+        }
+    }
 }
 
 impl Follower {
@@ -113,7 +133,7 @@ impl Follower {
             text
         });
         member.advance(reader.revision());
-        if hub::join(shard, calls.bucket, member, reader.is_current()) {
+        if hub::join(calls, member, reader.is_current()) {
             self.reader = None;
         }
         Ok(())
