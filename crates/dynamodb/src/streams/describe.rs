@@ -116,12 +116,11 @@ impl Task for DescribeStream {
     async fn run(&self, pool: &Pool) -> Result<Reply> {
         let (stream, floor) = Stream::find(pool, &self.stream).await?;
         let (mut shards, mut last, mut is_cut) = (Vec::new(), None, false);
-        let mut all = Vec::from_iter(shards::all(&stream, pool.tx.forks(None).await?));
-        all.sort_by_cached_key(|(shard, _)| shard.id(&stream));
-        for (shard, Lineage { parent, end }) in all {
+        let forks = pool.tx.forks(None).await?;
+        for (shard, Lineage { parent, end }) in shards::listed(&stream, forks, &self.after_shard) {
             let (id, parent) = (shard.id(&stream), parent.map(|parent| parent.id(&stream)));
             let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < pool.tx.moment().wall_ms);
-            if is_old || id <= self.after_shard || (self.parent.is_some() && self.parent != parent) {
+            if is_old || (self.parent.is_some() && self.parent != parent) {
                 continue;
             } else if shards.len() >= self.limit.into() {
                 is_cut = true;

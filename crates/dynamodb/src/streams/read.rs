@@ -85,13 +85,11 @@ impl Open {
     /// It must have all records after this revision.
     async fn find(pool: &Pool, id: &StreamId, shard_id: &str, after: Option<u64>) -> Result<Self> {
         let (stream, topic_floor) = Stream::find(pool, id).await?;
-        let shard = Shard::of(shard_id, &stream).ok_or_else(|| messages::no_shard(shard_id))?;
-        let forks = pool.tx.forks(Some(shard.first)).await?;
-        let lineage = shards::all(&stream, forks).remove(&shard);
-        let end = lineage
-            .ok_or_else(|| messages::no_shard(shard_id))?
-            .end
-            .map(|fork| fork.revision);
+        let first = Shard::first_of(shard_id, &stream).ok_or_else(|| messages::no_shard(shard_id))?;
+        let mut of_group = shards::all(&stream, pool.tx.forks(Some(first)).await?).into_iter();
+        let found = of_group.find(|(shard, _)| shard.first == first && shard.id(&stream) == shard_id);
+        let (shard, lineage) = found.ok_or_else(|| messages::no_shard(shard_id))?;
+        let end = lineage.end.map(|fork| fork.revision);
         let last = end.unwrap_or(pool.tx.last_revision());
         let floor = topic_floor.max(shard.start).min(last);
         match after {
@@ -120,7 +118,7 @@ impl Open {
 
 async fn plan_shard(pool: &Pool, id: &StreamId, shard_id: &str, plan: &mut Plan) -> Option<()> {
     let stream = serde_json::from_slice(&pool.tx.get(&id.name()).await?).ok()?;
-    plan.touch(Shard::of(shard_id, &stream)?.first);
+    plan.touch(Shard::first_of(shard_id, &stream)?);
     Some(())
 }
 
