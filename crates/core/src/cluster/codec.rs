@@ -196,6 +196,7 @@ enums! {
         18 Job { number number change change }
         19 Split { group group first first }
         20 SplitDone { 0 group }
+        21 ReassignSplit { child child avoided avoided }
     }
     Step {
         1 Join { source source target target }
@@ -247,6 +248,11 @@ mod tests {
         let bytes = command.to_bytes();
         assert_eq!(bytes[..], [1, 9, 1, 1, 0xac, 2, 7, 1, 0, 1, 5]);
         assert_eq!(Command::from_bytes(&bytes), Some(command));
+        let (child, avoided) = (GroupId(6), vec![NodeId(5)]);
+        assert_eq!(
+            Command::ReassignSplit { child, avoided }.to_bytes()[..],
+            [1, 21, 6, 1, 5]
+        );
     }
 
     #[test]

@@ -133,6 +133,8 @@ pub enum Command {
     Split { group: GroupId, first: u16 },
     /// This new group has taken over its slots.
     SplitDone(GroupId),
+    /// The new group of a split, which is not founded yet, gives way to another one on none of these nodes.
+    ReassignSplit { child: GroupId, avoided: Vec<NodeId> },
 }
 
 impl Command {

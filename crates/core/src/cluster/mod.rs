@@ -155,6 +155,7 @@ impl Cluster {
             Command::Found { .. }
                 | Command::Split { .. }
                 | Command::SplitDone(_)
+                | Command::ReassignSplit { .. }
                 | Command::Secure { .. }
                 | Command::Access { .. }
         ) {
@@ -246,6 +247,7 @@ impl Cluster {
             Command::Found { group, after, voters } => self.found_group(index, group, after, voters),
             Command::Split { group, first } => self.order_split(index, group, first),
             Command::SplitDone(group) => self.end_split(index, group),
+            Command::ReassignSplit { child, avoided } => self.reassign_split(index, child, &avoided),
             Command::Secure { expected, authority } => self.secure(index, expected, authority),
             Command::Access { expected, change } => self.change_access(index, expected, change),
         }

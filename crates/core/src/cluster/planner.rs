@@ -4,6 +4,8 @@
 //!
 //! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves
 //! goals as they are. So plans don't chase one another.
+//!
+//! It also reassigns the splits that wait for a node which is away (`splits.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +25,8 @@ const AWAITED_MS_MAX: u64 = 300_000;
 const SILENT_MS_MAX: u64 = 10_000;
 /// Moves to a node that is away for so long are called off, in milliseconds. After a restart it goes on copying.
 const TARGET_AWAY_MS_MAX: u64 = 300_000;
+/// A split waits so long for a node that is away, in milliseconds: after a restart it should get its share.
+const SPLIT_WAIT_MS: u64 = 3_000;
 /// A leaver stays a member so long after it could go, in milliseconds: it needs its links to answer its last clients.
 const FAREWELL_MS: u64 = 1_000;
 /// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second
@@ -43,6 +47,8 @@ pub struct Planner {
     /// The leavers that could go, and since when.
     dismissible: Option<(Vec<NodeId>, Time)>,
     last: Option<Attempt>,
+    /// The last command that was to reassign a split, and when it was given.
+    reassigned: Option<(Command, Time)>,
 }
 
 /// The last chore.
@@ -67,6 +73,9 @@ impl Planner {
     /// What is to be done now. Call it several times a second, but not while a chore is being worked.
     pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
         self.note(now, cluster, survey);
+        if let Some(command) = self.reassign_split(now, cluster, survey) {
+            return Some(Chore::Propose(command));
+        }
         if matches!(cluster.phase(), Phase::Settled | Phase::Aborted) {
             self.due_since = None;
             return None;
@@ -101,6 +110,20 @@ impl Planner {
             self.dismissible = (!leavers.is_empty()).then_some((leavers, now));
         }
         self.awaits_since = (cluster.nodes_awaited() > 0).then(|| self.awaits_since.unwrap_or(now));
+    }
+
+    fn reassign_split(&mut self, now: Time, cluster: &Cluster, survey: &Survey) -> Option<Command> {
+        let long_away = (self.away_since.iter()).filter(|(_, since)| since.plus_ms(SPLIT_WAIT_MS) <= now);
+        let missing = Vec::from_iter(long_away.map(|(node, _)| *node));
+        if missing.is_empty() {
+            return None;
+        }
+        let command = cluster.to_reassign_split(&missing, survey.away.union(&survey.full).copied().collect())?;
+        if (self.reassigned.as_ref()).is_some_and(|(last, at)| *last == command && now < at.plus_ms(AGAIN_MS)) {
+            return None;
+        }
+        self.reassigned = Some((command.clone(), now));
+        Some(command)
     }
 
     fn choose(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {

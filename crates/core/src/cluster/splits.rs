@@ -3,15 +3,18 @@
 //!
 //! A new group gets a free partition whose nodes have the fewest of its bucket's slots, and then moves with that. Keys
 //! are hashed, so slots stand for bytes.
+//!
+//! The log does not say which nodes are down, so a split may be given to one. The planner then has it reassigned.
 
 use std::collections::BTreeMap;
 
 use torc_txn::slots::{SLOTS, SlotRange};
 
+use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
 use crate::base::limits::GROUPS_MAX;
 use crate::cluster::ring::{Partitions, placement_hash};
-use crate::cluster::{Answer, Cluster, Part, PlacementId, Refusal};
+use crate::cluster::{Answer, Cluster, Command, Part, PlacementId, Refusal};
 use crate::model::bucket::Bucket;
 
 /// So many groups of a bucket are split at a time.
@@ -153,14 +156,55 @@ impl Cluster {
         let child = SlotGroup {
             slots: SlotRange { first, ..parent.slots },
             partition: self
-                .emptiest_partition(parent.bucket, group, first)
+                .emptiest_partition(parent.bucket, group, first, &[])
                 .ok_or(Refusal::Unknown)?,
             is_serving: false,
             ..parent
         };
+        self.insert_child(child);
+        Ok(())
+    }
+
+    fn insert_child(&mut self, child: SlotGroup) {
         self.last_bucket += 1;
         self.slot_groups.insert(GroupId::of(BucketId(self.last_bucket)), child);
-        Ok(())
+    }
+
+    /// True for the child of a split whose founding waits for one of these nodes.
+    fn awaits_any(&self, child: GroupId, nodes: &[NodeId]) -> bool {
+        let part = self.place_of_group(child).and_then(|place| self.part(place));
+        let has_one = part.is_some_and(|part| part.replicas.iter().any(|replica| nodes.contains(replica)));
+        has_one && self.descriptor(child).is_none() && self.takes_over_keys(child)
+    }
+
+    /// The command that frees a split which waits for one of the `missing` nodes, if some partition has none of the
+    /// `avoided` ones. Those include the missing.
+    pub(super) fn to_reassign_split(&self, missing: &[NodeId], avoided: Vec<NodeId>) -> Option<Command> {
+        let mut waiting = self.splits().filter(|(_, child, _)| self.awaits_any(*child, missing));
+        let has_way_out = |&(parent, child, first): &(GroupId, GroupId, u16)| {
+            let bucket = self.slot_groups[&child].bucket;
+            self.emptiest_partition(bucket, parent, first, &avoided).is_some()
+        };
+        let (_, child, _) = waiting.find(has_way_out)?;
+        (self.has_feature(features::SPLIT_RECOVERY)).then_some(Command::ReassignSplit { child, avoided })
+    }
+
+    /// A child that is not founded has no records, and its parent has given up nothing. Its successor gets another id,
+    /// so that a late founding or a repetition of this command is refused.
+    pub(super) fn reassign_split(&mut self, index: u64, id: GroupId, avoided: &[NodeId]) -> Result<Answer, Refusal> {
+        if !self.awaits_any(id, avoided) {
+            return Err(Refusal::Stale);
+        }
+        let child = self.slot_groups[&id];
+        let parent = self.parent_of(&child).ok_or(Refusal::Unknown)?;
+        self.slot_groups.remove(&id);
+        let Some(partition) = self.emptiest_partition(child.bucket, parent, child.slots.first, avoided) else {
+            self.slot_groups.insert(id, child);
+            return Err(Refusal::TooFewNodes);
+        };
+        self.insert_child(SlotGroup { partition, ..child });
+        self.epoch = index;
+        Ok(Answer::Done)
     }
 
     /// How many slots of split buckets each partition of a placement has.
@@ -172,8 +216,14 @@ impl Cluster {
         counts
     }
 
-    /// For the child that is to get the slots of `parent` from `first` on.
-    fn emptiest_partition(&self, bucket: BucketId, parent: GroupId, first: u16) -> Option<PartitionId> {
+    /// For the child that is to get the slots of `parent` from `first` on, and no replica on the `avoided` nodes.
+    fn emptiest_partition(
+        &self,
+        bucket: BucketId,
+        parent: GroupId,
+        first: u16,
+        avoided: &[NodeId],
+    ) -> Option<PartitionId> {
         let placement = self.buckets.get(&bucket)?.1;
         let (parts, counts) = (
             &self.placements.get(&placement)?.parts,
@@ -187,7 +237,9 @@ impl Cluster {
             }
         }
         let load = |part: &Part| -> usize { part.wanted().iter().filter_map(|node| by_node.get(node)).sum() };
-        let emptiest = (0..parts.len()).min_by_key(|at| (counts[*at], load(&parts[*at])))?;
+        let is_allowed = |part: &Part| !(part.replicas.iter().chain(&part.wanted())).any(|node| avoided.contains(node));
+        let allowed = (0..parts.len()).filter(|at| is_allowed(&parts[*at]));
+        let emptiest = allowed.min_by_key(|at| (counts[*at], load(&parts[*at])))?;
         Some(PartitionId(emptiest as u16))
     }
 
@@ -228,9 +280,10 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::features;
+    use crate::base::time::Time;
     use crate::cluster::ring::Wanted;
-    use crate::cluster::{Command, Conditions, Flaw, Member, Plan};
+    use crate::cluster::{Chore, Conditions, Flaw, Member, Plan, Planner, Survey};
+    use crate::raft::MemberId;
 
     fn created(nodes: usize, features: u64, groups: u16) -> Result<(Cluster, BucketId), Refusal> {
         let member = |number| Member {
@@ -332,6 +385,74 @@ mod tests {
             1,
         ];
         assert_eq!((bytes[0], &bytes[bytes.len() - map.len()..]), (6, &map[..]));
+    }
+
+    /// A bucket whose first split is ordered, the child, and the child's replicas.
+    fn splitting(nodes: usize, features: u64) -> (Cluster, GroupId, Vec<NodeId>) {
+        let (cluster, _) = created(nodes, features, 2).unwrap();
+        let (_, child, _) = cluster.splits().next().unwrap();
+        let replicas = replicas_of(child, &cluster);
+        (cluster, child, replicas)
+    }
+
+    fn replicas_of(group: GroupId, cluster: &Cluster) -> Vec<NodeId> {
+        let part = cluster.place_of_group(group).and_then(|place| cluster.part(place));
+        part.unwrap().replicas.to_vec()
+    }
+
+    fn founding(group: GroupId, replicas: &[NodeId]) -> Command {
+        let voters = replicas.iter().map(|&node| MemberId { node, number: 1 }).collect();
+        let after = 0;
+        Command::Found { group, after, voters }
+    }
+
+    /// What a planner proposes once these nodes have been away for so long.
+    fn planned(cluster: &Cluster, away: &[NodeId], ms: u64) -> Option<Command> {
+        let (mut planner, cluster) = (Planner::default(), std::sync::Arc::new(cluster.clone()));
+        let survey = Survey {
+            away: away.iter().copied().collect(),
+            ..Survey::default()
+        };
+        assert!(planner.look(Time(0), &cluster, &survey).is_none());
+        planner
+            .look(Time(0).plus_ms(ms), &cluster, &survey)
+            .and_then(Chore::work)
+    }
+
+    #[test]
+    fn a_split_that_waits_for_a_node_is_reassigned_once() {
+        let (mut cluster, child, replicas) = splitting(5, features::ALL);
+        assert_eq!(planned(&cluster, &replicas[..1], 1_000), None);
+        let command = planned(&cluster, &replicas[..1], 10_000).unwrap();
+        apply(&mut cluster, command.clone()).unwrap();
+        let [(_, successor, first)] = Vec::from_iter(cluster.splits())[..] else {
+            panic!("one split is under way");
+        };
+        assert!(first == SLOTS / 2 && !replicas_of(successor, &cluster).contains(&replicas[0]));
+        assert_eq!(planned(&cluster, &replicas[..1], 10_000), None);
+        assert_eq!(apply(&mut cluster, command), Err(Refusal::Stale));
+        assert_eq!(apply(&mut cluster, founding(child, &replicas)), Err(Refusal::Unknown));
+    }
+
+    /// It may have the only records of its slots.
+    #[test]
+    fn a_founded_child_is_not_reassigned() {
+        let (mut cluster, child, replicas) = splitting(5, features::ALL);
+        let command = planned(&cluster, &replicas[..1], 10_000).unwrap();
+        apply(&mut cluster, founding(child, &replicas)).unwrap();
+        assert_eq!(planned(&cluster, &replicas[..1], 10_000), None);
+        assert_eq!(apply(&mut cluster, command), Err(Refusal::Stale));
+    }
+
+    #[test]
+    fn a_split_waits_if_no_other_nodes_could_take_it_or_one_could_not_read_the_command() {
+        let (cluster, _, replicas) = splitting(5, features::ALL & !features::SPLIT_RECOVERY);
+        assert_eq!(planned(&cluster, &replicas[..1], 10_000), None);
+        let (mut cluster, child, avoided) = splitting(3, features::ALL);
+        assert_eq!(planned(&cluster, &avoided[..1], 10_000), None);
+        let before = cluster.clone();
+        let refused = apply(&mut cluster, Command::ReassignSplit { child, avoided });
+        assert_eq!((refused, cluster), (Err(Refusal::TooFewNodes), before));
     }
 
     /// A node of release 0.2 could not read the cluster's state.

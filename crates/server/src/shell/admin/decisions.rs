@@ -170,6 +170,10 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             );
             tracing::info!(entry, bucket, slots, "a new group has taken over its slots");
         }
+        Command::ReassignSplit { avoided, .. } => {
+            let avoided = Vec::from_iter(avoided.iter().map(&name)).join(", ");
+            tracing::info!(entry, avoided, "a split has waited for a node, and is given to others");
+        }
         Command::Found { group, after, voters } => {
             let bucket = ring
                 .cluster()
