@@ -76,6 +76,22 @@ groups:
           summary: "a consistent bucket lacks a voter{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Start or replace the node that `torc cluster status` names, before another one fails."
           manual: "docs/operations/cluster-changes.md#consistent-buckets"
+      - alert: TorcSplitBlocked
+        expr: max by (job, bucket) (torc_finding{finding="split_blocked"} > 0)
+        for: 15m
+        labels: { severity: ticket, finding: split_blocked }
+        annotations:
+          summary: "a group of a split bucket can't split, and may outgrow its disks{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the groups that it may have, raise group_bytes_max."
+          manual: "docs/guide/split-buckets.md#splits"
+      - alert: TorcSlotTooLarge
+        expr: max by (job, bucket) (torc_finding{finding="slot_too_large"} > 0)
+        for: 15m
+        labels: { severity: ticket, finding: slot_too_large }
+        annotations:
+          summary: "one slot keeps a group above group_bytes_max, and no split can divide a slot{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Spread its data over more tags, keys or partition keys; CLUSTER KEYSLOT tells the slot of a key. If the disks have room for it, raise group_bytes_max."
+          manual: "docs/guide/split-buckets.md#splits"
       - alert: TorcChangeBlocked
         expr: torc_finding{finding="change_blocked"} > 0
         for: 15m

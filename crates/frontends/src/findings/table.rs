@@ -80,6 +80,16 @@ table! {
         alert "TorcBucketDegraded" after "15m":
         "a consistent bucket lacks a voter",
         "Start or replace the node that `torc cluster status` names, before another one fails.";
+    SPLIT_BLOCKED = "split_blocked", Warning, Cluster, "guide/split-buckets.md#splits",
+        alert "TorcSplitBlocked" after "15m":
+        "a group of a split bucket can't split, and may outgrow its disks",
+        "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the \
+         groups that it may have, raise group_bytes_max.";
+    SLOT_TOO_LARGE = "slot_too_large", Warning, Cluster, "guide/split-buckets.md#splits",
+        alert "TorcSlotTooLarge" after "15m":
+        "one slot keeps a group above group_bytes_max, and no split can divide a slot",
+        "Spread its data over more tags, keys or partition keys; CLUSTER KEYSLOT tells the slot of a key. If the \
+         disks have room for it, raise group_bytes_max.";
     CHANGE_BLOCKED = "change_blocked", Warning, Node, "operations/cluster-changes.md#troubleshooting",
         alert "TorcChangeBlocked" after "15m":
         "partitions can't move",

@@ -5,7 +5,7 @@ use torc_core::gossip::liveness::Liveness;
 use torc_frontends::findings::table;
 use torc_frontends::http::api::{Blocked, BucketGroupView, GroupState};
 
-use super::Report;
+use super::{Report, splits};
 use crate::shell::Shell;
 use crate::shell::admin::scaling;
 use crate::shell::engine::notices::name;
@@ -34,6 +34,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     BucketGroupView::all(node)
         .iter()
         .for_each(|group| check_group(group, report));
+    report.extend(splits::findings(node));
     for Blocked { message, advice } in Blocked::of_change(node) {
         let warning = format!("{message}: {advice}");
         report.add_worded(warning, table::CHANGE_BLOCKED.found(message).with_remedy(advice));

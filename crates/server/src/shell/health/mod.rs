@@ -7,6 +7,7 @@ pub mod checkup;
 mod cluster;
 mod counters;
 mod disk;
+mod splits;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

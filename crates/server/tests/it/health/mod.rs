@@ -7,6 +7,7 @@ mod doctor;
 mod members;
 mod outcomes;
 mod security;
+mod splits;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -140,6 +141,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("doctor.rs"),
         include_str!("members.rs"),
         include_str!("security.rs"),
+        include_str!("splits.rs"),
         include_str!("../backups/s3_faults.rs"),
         include_str!("../damage.rs"),
     ];

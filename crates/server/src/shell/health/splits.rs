@@ -1,0 +1,100 @@
+//! Findings about groups that can't split. Only a group's leader knows its size, and so reports that it is too large.
+
+use indicatif::HumanBytes;
+use torc_core::base::id::NodeId;
+use torc_core::base::limits::GROUPS_MAX;
+use torc_core::cluster::Survey;
+use torc_core::cluster::group_view::{GroupView, Oversize};
+use torc_core::cluster::ring::Ring;
+use torc_core::node::Node;
+use torc_frontends::findings::{Kind, table};
+use torc_frontends::http::api::Finding;
+
+use crate::shell::engine::notices::name;
+
+pub(super) fn findings(node: &Node) -> Vec<Finding> {
+    let (ring, survey) = (node.ring(), node.survey());
+    let found = |group: &GroupView| {
+        let (kind, why) = obstacle(group, &survey, ring)?;
+        let (bucket, slots) = (ring.catalog().bucket(group.bucket)?.label(), group.slots?);
+        let finding = kind.found(format!("bucket '{bucket}' (slots {slots}) {why}"));
+        Some(
+            finding
+                .about("bucket", bucket)
+                .about("first_slot", slots.first.to_string()),
+        )
+    };
+    node.groups().iter().filter_map(found).collect()
+}
+
+fn obstacle(group: &GroupView, survey: &Survey, ring: &Ring) -> Option<(&'static Kind, String)> {
+    let size = HumanBytes(group.bytes.unwrap_or(0));
+    let away = group.replicas.iter().filter(|replica| survey.away.contains(replica));
+    let away = Vec::from_iter(away.map(|replica| name(ring, *replica))).join(", ");
+    let is_full = |leader: &NodeId| survey.full.contains(leader);
+    match group.oversize {
+        Some(Oversize::Slot(slot)) => {
+            let why = format!("has {size}, most of it in slot {slot}, which no split can divide");
+            Some((&table::SLOT_TOO_LARGE, why))
+        }
+        Some(Oversize::TooManyGroups) => {
+            let why = format!("has {size}, and can't split: a cluster may have {GROUPS_MAX} groups");
+            Some((&table::SPLIT_BLOCKED, why))
+        }
+        None if !group.is_filling => None,
+        None if !group.is_founded && !away.is_empty() => {
+            Some((&table::SPLIT_BLOCKED, format!("can't be split off without {away}")))
+        }
+        None => {
+            let why = format!(
+                "can't be split off: the disk of {} is full",
+                name(ring, group.leader.filter(is_full)?)
+            );
+            Some((&table::SPLIT_BLOCKED, why))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::base::id::{BucketId, GroupId};
+    use torc_core::cluster::{Cluster, Member};
+    use torc_core::model::bucket::Bucket;
+
+    use super::*;
+
+    #[test]
+    fn a_full_disk_and_the_limit_of_groups_block_a_split() {
+        let cluster = Cluster::found(7, 16, vec![Member::named("n1")], Bucket::initial());
+        let (ring, mut survey) = (Ring::of(cluster.into()), Survey::default());
+        let mut group = GroupView {
+            bucket: BucketId(3),
+            id: GroupId(4),
+            slots: None,
+            is_filling: true,
+            is_founded: true,
+            replicas: vec![NodeId(1)],
+            leader: Some(NodeId(1)),
+            voters: vec![NodeId(1)],
+            copy: None,
+            calls: 0,
+            waiters: 0,
+            proposals: 0,
+            bytes: Some(1 << 33),
+            oversize: None,
+            locks: 0,
+        };
+        let told = |group: &GroupView, survey: &Survey| {
+            obstacle(group, survey, &ring).map(|(kind, why)| format!("{}: {why}", kind.name))
+        };
+        assert_eq!(told(&group, &survey), None);
+        survey.full.insert(NodeId(1));
+        let full = "split_blocked: can't be split off: the disk of n1 is full";
+        assert_eq!(told(&group, &survey).as_deref(), Some(full));
+        group.is_filling = false;
+        assert_eq!(told(&group, &survey), None);
+        group.oversize = Some(Oversize::TooManyGroups);
+        let limit = "split_blocked: has 8.00 GiB, and can't split: a cluster may have 4096 groups";
+        assert_eq!(told(&group, &survey).as_deref(), Some(limit));
+    }
+}

@@ -1,0 +1,48 @@
+//! Findings about groups that can't split.
+
+use serde_json::json;
+use torc_frontends::findings::table;
+
+use super::{WAIT, come, small};
+use crate::harness::{Cluster, Settings, eventually, torc};
+
+#[test]
+fn a_split_that_no_other_nodes_can_take_is_blocked() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster.split_strong(1);
+    cluster[2].kill();
+    eventually("the split is ordered", WAIT, || {
+        torc(&cluster, &["bucket", "set", "strong", "--groups", "2"])
+            .status
+            .success()
+    });
+    let seen = come(&cluster[0], &[&table::SPLIT_BLOCKED]);
+    assert!(
+        seen.cause(0)
+            .starts_with("bucket 'strong' (slots 8192-16383) can't be split off without ")
+    );
+    assert!(seen.cause(0).ends_with("n3"), "{}", seen.cause(0));
+    cluster[2].start();
+    seen.go(&cluster[0]);
+}
+
+#[test]
+fn a_tag_that_outgrows_its_group_is_named_by_its_slot() {
+    let cluster = Cluster::start(&Settings {
+        top: "partitions = 16\ngroup_bytes_max = \"1MiB\"",
+        ..small(1)
+    });
+    cluster.split_strong(1);
+    let mut redis = cluster[0].database(1);
+    for key in 0..15 {
+        redis.insist(&[b"SET", format!("{{a}}{key}").as_bytes(), &vec![b'v'; 80_000]]);
+    }
+    let seen = come(&cluster[0], &[&table::SLOT_TOO_LARGE]);
+    assert!(seen.cause(0).contains("most of it in slot 15495,"), "{}", seen.cause(0));
+    assert_eq!(
+        seen.findings[0]["subject"],
+        json!({ "bucket": "strong", "first_slot": "0" })
+    );
+    redis.insist(&[b"DEL", b"{a}0", b"{a}1", b"{a}2", b"{a}3"]);
+    seen.go(&cluster[0]);
+}
