@@ -1,6 +1,7 @@
 //! `torc bucket`: show, create, change and drop buckets.
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, TableStyle};
@@ -261,28 +262,39 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
     Ok(())
 }
 
+/// Only a terminal gets the column `split`: scripts may take the last word of a line for its storage.
 fn table(all: &BucketsView) -> String {
-    let mut table = Table::new();
+    let (mut table, is_for_person) = (Table::new(), std::io::stdout().is_terminal());
     let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
-    table.load_style(TableStyle::new()).set_header(columns);
+    let header = columns.into_iter().chain(is_for_person.then_some("split"));
+    table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
     for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
         let (name, mode, n) = (bucket.name.as_str(), bucket.mode.as_str(), bucket.n.to_string());
         let (durability, storage) = (bucket.durability.as_str(), bucket.storage.as_str());
-        table.add_row(
-            [
-                name,
-                mode,
-                conflict(bucket),
-                &n,
-                &bucket.r,
-                &bucket.w,
-                durability,
-                storage,
-            ]
-            .map(one_line),
-        );
+        let cells = [
+            name,
+            mode,
+            conflict(bucket),
+            &n,
+            &bucket.r,
+            &bucket.w,
+            durability,
+            storage,
+        ];
+        let cells = cells.into_iter().chain(is_for_person.then(|| split(bucket, all)));
+        table.add_row(Vec::from_iter(cells.map(one_line)));
     }
     table.trim_fmt()
+}
+
+/// Tables and their indexes are split with their pool.
+fn split(bucket: &BucketView, all: &BucketsView) -> &'static str {
+    let groups = match bucket.mode {
+        BucketMode::Consistent => bucket.groups,
+        BucketMode::Table | BucketMode::Index => all.pool.as_ref().and_then(|pool| pool.groups),
+        _ => return "-",
+    };
+    groups.map_or("no", |_| "yes")
 }
 
 /// Prints every field, also those that this release does not know.
