@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use http::HeaderMap;
 use torc_core::access::Identity;
+use torc_core::model::bucket::POOL_ID;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_dynamodb::{Access, Attempt, Call, Caller, Need, Operation, Plan, Response, Result};
@@ -24,6 +25,9 @@ use crate::shell::security::audit::{Begun, Refusal};
 
 /// How long a read without `ConsistentRead` waits for the leader. Many programs expect to read their writes anyway.
 const LEADER_WAIT_MS: u32 = 250;
+/// How long a change of a table may take in a split pool, where it locks all groups in turn with other changes and with
+/// splits. The least patient SDKs wait 30 s for an answer.
+const TABLE_CHANGE_MS: u32 = 20_000;
 
 pub(super) struct Request<'a> {
     /// As `X-Amz-Target` has it.
@@ -143,8 +147,8 @@ async fn perform(
     operation: Operation,
     call: &Call,
 ) -> Response {
-    let is_audited = call.needs.iter().any(|need| need.access == Access::Manage)
-        || (request.audits_scans && operation.name == "Scan");
+    let manages = call.needs.iter().any(|need| need.access == Access::Manage);
+    let is_audited = manages || (request.audits_scans && operation.name == "Scan");
     let mut audited = (is_audited && shard.common.security.is_secured()).then(|| {
         let action = frontend::action(operation.name, &call.needs);
         Begun::new(request.who, client.address(), action)
@@ -152,7 +156,9 @@ async fn perform(
     let may_write = call.job.may_write();
     let is_retry = may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
     client.holds(call.job.as_bytes().len());
-    let response = match outcome(shard, client, call, None).await {
+    let is_split = || (shard.ring().catalog().bucket(POOL_ID)).is_some_and(|pool| pool.groups > 0);
+    let timeout_ms = (manages && may_write && is_split()).then_some(TABLE_CHANGE_MS);
+    let response = match outcome(shard, client, call, timeout_ms).await {
         Ok(Outcome::Replies(replies, _)) => operation.respond(&replies),
         Ok(Outcome::Failed(failure)) => frontend::failed(&failure, is_retry).into(),
         Ok(_) => unreachable!("a call ends with replies or a failure"),
