@@ -2,6 +2,7 @@
 
 mod commands;
 mod growth;
+mod splitting;
 mod stored;
 mod tables;
 mod watches;
