@@ -281,6 +281,16 @@ impl Calls {
         self.sent_to.take_if(|leader| leader.2 == node);
     }
 
+    /// The link to a node lags: calls that were sent there, or their answers, may still be on their way.
+    pub(crate) fn on_lag(&mut self, node: NodeId, now: Time) {
+        if self.sent_to.is_some_and(|leader| leader.2 == node) {
+            let lanes = self.lanes.iter_mut().flatten();
+            for again_at in lanes.filter_map(|pending| pending.again_at.as_mut()) {
+                *again_at = now.plus_ms(AGAIN_MS).max(*again_at);
+            }
+        }
+    }
+
     /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` counts the
     /// replicas. Returns true if some call must be resent.
     pub(crate) fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {

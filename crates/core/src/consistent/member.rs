@@ -78,9 +78,21 @@ impl GroupMember {
             self.on_news(news, site);
         }
         if let Some(service) = &mut self.service {
+            (service.database).drain_wide_locks(self.journal.raft.is_about_to_hand_over(site.now.time));
             service.run(&mut self.journal, storage, site);
         }
+        self.wait_for_wide_locks(site);
         self.handover.observe(&self.journal, site.now.time);
+    }
+
+    /// A leader that a move takes away lets the transactions with wide locks finish first. It grants no further ones,
+    /// so the wait ends with their timeouts at the latest.
+    fn wait_for_wide_locks(&mut self, site: &mut Site) {
+        let holds_one = |service: &Service| service.database.holds_wide_lock();
+        let waits = !self.journal.raft.may_stay() && self.service.as_ref().is_some_and(holds_one);
+        if waits != self.journal.raft.delays_abdication() {
+            (self.journal).act(site, |raft, now, out| raft.delay_abdication(now, waits, out));
+        }
     }
 
     /// What it holds in memory.
@@ -103,7 +115,7 @@ impl GroupMember {
         let is_calm = self
             .service
             .as_ref()
-            .is_some_and(|service| !service.is_in_long_job(now));
+            .is_some_and(|service| !service.is_in_long_job(now) && !service.database.holds_wide_lock());
         is_calm && self.handover.steady_successor(node, &self.journal, now).is_some()
     }
 

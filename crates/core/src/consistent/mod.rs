@@ -16,6 +16,7 @@ mod digests;
 mod group;
 mod index;
 mod journal;
+mod lag;
 mod leadership_transfer;
 mod loader;
 mod member;
@@ -305,7 +306,7 @@ impl Groups {
             ConsistentMessage::Group(id, message) if self.groups.contains_key(&id) || part_of(id, site).is_some() => {
                 self.with(id, site, |group, site| group.on_group_message(from, *message, site));
             }
-            ConsistentMessage::Group(..) => {}
+            ConsistentMessage::Group(..) | ConsistentMessage::Lagging => {}
             ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
         }
     }

@@ -21,6 +21,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
+use crate::raft::Lag;
 use crate::site::Site;
 
 /// A page that has not arrived after this many milliseconds is requested from another member.
@@ -41,7 +42,9 @@ enum State {
     /// It reads what it has, for the [`digests`].
     Reading(Token),
     Asked {
+        source: NodeId,
         nonce: u64,
+        asked_at: Time,
         until: Time,
         own: Vec<(Bytes, Bytes)>,
     },
@@ -170,8 +173,32 @@ impl SnapshotTransfer {
             true => GroupMessage::Pull(pull),
             false => GroupMessage::Compare(pull, digests::of(nonce, &own)),
         };
-        say(&[sources[self.failures % sources.len()]], journal.group, message, site);
-        (self.state, journal.is_paused) = (State::Asked { nonce, until, own }, !active(Mutant::AppliesDuringPull));
+        let source = sources[self.failures % sources.len()];
+        say(&[source], journal.group, message, site);
+        journal.is_paused = !active(Mutant::AppliesDuringPull);
+        self.state = State::Asked {
+            source,
+            nonce,
+            asked_at: site.now.time,
+            until,
+            own,
+        };
+    }
+
+    /// The link to a node lags. A page that was recently asked of it may be what arrives.
+    pub(crate) fn on_lag(&mut self, node: NodeId, lag: Lag, now: Time) {
+        if let State::Asked {
+            source,
+            asked_at,
+            until,
+            ..
+        } = &mut self.state
+            && *source == node
+            && matches!(lag, Lag::Inbound { excuses_since } if *asked_at >= excuses_since)
+            && !active(Mutant::SlowPageGivenUp)
+        {
+            *until = now.plus_ms(LOST_MS);
+        }
     }
 
     fn retry(&mut self, journal: &mut Journal, site: &Site) {

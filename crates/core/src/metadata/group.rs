@@ -309,6 +309,11 @@ impl Group {
         self.act(site, |raft, now, _| raft.on_broken(now, node));
     }
 
+    /// The link to a node lags.
+    pub(crate) fn on_lag(&mut self, node: NodeId, lag: raft::Lag, site: &mut Site) {
+        self.act(site, |raft, now, _| raft.on_lag(now, node, lag));
+    }
+
     /// Proposes a command, here or through the leader. It may get lost, and may be proposed again.
     pub fn propose(&mut self, command: Command, site: &mut Site) {
         if !self.is_leading() {

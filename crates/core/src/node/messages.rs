@@ -11,8 +11,10 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
 use crate::model::storage::DiskSpace;
+use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
-use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, WriteResult};
+use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency, WriteResult};
+use crate::raft::Lag;
 use crate::recovery::boot::DiskFinding;
 use crate::site::backlog::Account;
 use crate::site::event::Event;
@@ -27,9 +29,10 @@ impl Node {
             session,
             message,
         } = envelope;
-        if !self.site.peers.is_known(from) {
+        let Some(progress) = self.site.peers.progress_of(from) else {
             return;
-        }
+        };
+        progress.on_message(wall.0, message.urgency() == Urgency::Control, self.site.now.time);
         // Ring numbers may differ while a change spreads: requests carry the epoch that they were planned with.
         if epoch.hash != self.site.routing.ring_epoch().hash && !active(Mutant::StaleEpochAccepted) {
             self.site.stats.wrong_epoch += 1;
@@ -132,6 +135,7 @@ impl Node {
             Message::TombstoneGc(message) => self.on_gc_message(from, message),
             Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
             Message::Raft(..) => {}
+            Message::Consistent(ConsistentMessage::Lagging) => self.on_lag(from, Lag::Outbound),
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
             Message::Presence(message) => self.on_presence(from, message),
             Message::Cluster(message) => self.group.on_message(from, message, &mut self.site),

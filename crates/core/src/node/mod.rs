@@ -5,6 +5,7 @@ mod admission;
 mod backpressure;
 mod clients;
 mod fast_reads;
+mod lag;
 mod liveness;
 mod messages;
 mod moves;
@@ -188,6 +189,7 @@ impl Node {
                 }
             }
             Input::Message { from, envelope } => self.on_message(from, *envelope),
+            Input::Arriving { from } => self.on_arriving(from),
             Input::Stored { token, reply } => self.on_stored(token, reply, None),
             Input::Peer { node, up } => self.on_peer(node, up),
             Input::Unsent { node, op, attempt } => self.on_refused(node, op, attempt, Refusal::Busy),

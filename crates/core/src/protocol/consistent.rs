@@ -15,6 +15,9 @@ pub enum ConsistentMessage {
     Group(GroupId, Box<GroupMessage>),
     /// A channel, and a message for its subscribers.
     Published(Bytes, Bytes),
+    /// The receiver's bytes reach the sender, but its recent messages wait behind older ones. It concerns all groups.
+    /// Needs [`SPLIT_RECOVERY`](crate::base::features::SPLIT_RECOVERY).
+    Lagging,
 }
 
 /// A message about one Raft group.
@@ -146,8 +149,10 @@ impl ConsistentMessage {
     /// Which messages leave first.
     #[must_use]
     pub fn urgency(&self) -> Urgency {
-        let Self::Group(_, message) = self else {
-            return Urgency::Client;
+        let message = match self {
+            Self::Group(_, message) => message,
+            Self::Published(..) => return Urgency::Client,
+            Self::Lagging => return Urgency::Control,
         };
         match **message {
             GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
@@ -171,7 +176,7 @@ structs! {
 }
 
 enums! {
-    ConsistentMessage { 1 Group { 0 group 1 message } 2 Published { 0 channel 1 message } }
+    ConsistentMessage { 1 Group { 0 group 1 message } 2 Published { 0 channel 1 message } 3 Lagging {} }
     GroupMessage {
         1 Raft { 0 header 1 message }
         2 StatusRequest { is_needed is_needed }

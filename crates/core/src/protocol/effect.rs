@@ -18,6 +18,9 @@ use crate::protocol::message::Envelope;
 use crate::protocol::presence::{self, Topology};
 use crate::protocol::work::{PaceChange, Work};
 
+/// The interval of [`Input::Arriving`] while a peer's bytes keep coming, in milliseconds.
+pub const ARRIVING_MS: u64 = 100;
+
 /// What happens to a node.
 #[derive(Clone, Debug)]
 pub enum Input {
@@ -25,6 +28,9 @@ pub enum Input {
     Request(Box<Request>),
     /// A message from another node.
     Message { from: NodeId, envelope: Box<Envelope> },
+    /// Bytes have come from another node, and all whole messages among them were handed in. The driver says so at most
+    /// once in [`ARRIVING_MS`].
+    Arriving { from: NodeId },
     /// A store effect is answered. For a synced commit this means durable.
     Stored { token: Token, reply: StoreReply },
     /// A connection to a peer came up or went away.

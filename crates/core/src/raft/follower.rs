@@ -13,6 +13,8 @@ use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 #[cfg_attr(test, derive(Clone, Hash))]
 pub(crate) struct Following {
     pub leader: Option<MemberId>,
+    /// When the leader was last heard; `None` if it is known to be gone.
+    pub heard_at: Option<Time>,
     /// This log matches the leader's up to here.
     pub matched: u64,
     /// The last heartbeat received.
@@ -52,6 +54,7 @@ impl Raft {
         self.loyal_until = now.plus_ms(PATIENCE_MS);
         self.rest(now);
         following.leader = Some(from);
+        following.heard_at = Some(now);
         if append.heartbeat >= following.heartbeat {
             following.heartbeat = append.heartbeat;
             following.keep_after = append.keep_after;

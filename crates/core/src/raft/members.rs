@@ -110,15 +110,35 @@ impl Raft {
 
     /// Transfers leadership if this member is no voter, is to be removed, or lacks records.
     pub(super) fn abdicate(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let may_stay =
-            self.is_wanted(self.member_id) && self.log.voters().contains(&self.member_id) && self.copying.is_none();
-        if may_stay {
+        if self.may_stay() || self.delays_abdication {
             return;
         }
         let successor = self.successors(now).next();
         if let Some(successor) = successor {
             self.hand_over(now, successor, out);
         }
+    }
+
+    /// False if this member is to hand over, should it lead.
+    pub(crate) fn may_stay(&self) -> bool {
+        self.is_wanted(self.member_id) && self.log.voters().contains(&self.member_id) && self.copying.is_none()
+    }
+
+    /// A leader that may not stay goes on leading while its node has work that the transfer would undo. It hands over
+    /// as soon as the delay ends.
+    pub(crate) fn delay_abdication(&mut self, now: Time, is_delayed: bool, out: &mut Vec<Effect>) {
+        self.delays_abdication = is_delayed;
+        self.abdicate(now, out);
+    }
+
+    pub(crate) fn delays_abdication(&self) -> bool {
+        self.delays_abdication
+    }
+
+    /// True at a leader that is transferring its leadership, or must and can.
+    pub(crate) fn is_about_to_hand_over(&self, now: Time) -> bool {
+        matches!(&self.role, Role::Leading(leadership) if leadership.successor.is_some())
+            || (!self.may_stay() && self.successors(now).next().is_some())
     }
 
     fn is_wanted(&self, member_id: MemberId) -> bool {

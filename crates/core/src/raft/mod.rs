@@ -6,6 +6,7 @@
 mod codec;
 mod election;
 mod follower;
+mod lag;
 mod leader;
 mod log;
 mod members;
@@ -26,6 +27,7 @@ use crate::base::time::Time;
 pub use crate::raft::codec::Head;
 pub(crate) use crate::raft::codec::{push_member_ids, read_member_id};
 use crate::raft::follower::Following;
+pub(crate) use crate::raft::lag::Lag;
 use crate::raft::leader::Leadership;
 use crate::raft::log::Log;
 pub(crate) use crate::raft::message::{Ack, Ballot, Election, Rpc, Save};
@@ -112,6 +114,8 @@ pub struct Raft {
     led_term: u64,
     deadline: Time,
     is_quiescent: bool,
+    /// See [`Raft::delay_abdication`].
+    delays_abdication: bool,
     random: Random,
     asked: Asked,
 }
@@ -169,6 +173,7 @@ impl Raft {
             led_term: stored.ballot.term,
             deadline: Time::NEVER,
             is_quiescent: false,
+            delays_abdication: false,
             random: Random::new(seed),
             asked,
         };
@@ -287,6 +292,9 @@ impl Raft {
     }
 
     fn on_leader_gone(&mut self, now: Time) {
+        if let Role::Following(following) = &mut self.role {
+            following.heard_at = None;
+        }
         self.loyal_until = now;
         self.try_soon(now);
     }

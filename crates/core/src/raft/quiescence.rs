@@ -45,6 +45,9 @@ impl Raft {
             self.deadline = now.next_multiple_of_ms(HEARTBEAT_MS);
             self.heartbeat(out);
         } else {
+            if let Role::Following(following) = &mut self.role {
+                following.heard_at = Some(now);
+            }
             // A pre-vote may have woken it. The leader gets time to show that it is there.
             self.loyal_until = now.plus_ms(2 * HEARTBEAT_MS);
             self.rest(now);

@@ -14,6 +14,7 @@ pub(crate) mod event;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
 pub(crate) mod key_locks;
+mod lag;
 pub(crate) mod local;
 pub(crate) mod memory_budget;
 pub(crate) mod merkle;

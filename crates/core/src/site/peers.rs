@@ -9,6 +9,7 @@ use crate::base::time::{Hlc, Now, Time};
 use crate::gossip::liveness::Liveness;
 use crate::site::clock_offset::ClockOffset;
 use crate::site::forwards::ForwardsSeen;
+use crate::site::lag::Progress;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
@@ -38,6 +39,7 @@ struct Peer {
     /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
     offset: ClockOffset,
+    progress: Progress,
     /// The hybrid clock reading in its last message.
     hlc: Hlc,
 }
@@ -240,6 +242,11 @@ impl Peers {
     #[must_use]
     pub(crate) fn heard_at(&self, node: NodeId) -> Time {
         self.peers.get(&node).map_or(Time(0), |peer| peer.heard_at)
+    }
+
+    /// How far the peer's messages have come; `None` if it is no member.
+    pub(crate) fn progress_of(&mut self, node: NodeId) -> Option<&mut Progress> {
+        self.peers.get_mut(&node).map(|peer| &mut peer.progress)
     }
 
     /// A peer owes an answer and is silent: commands that others can run avoid it until it is heard again.

@@ -9,6 +9,7 @@ mod members;
 mod redis_port;
 mod set;
 mod slow_disks;
+mod slow_links;
 mod stale_reads;
 
 use std::panic::catch_unwind;
@@ -80,6 +81,12 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         redis_port::presence_changes_on_a_bad_network,
     ),
     (Mutant::DeadPrimaryNamed, redis_port::the_primary_dies),
+    (Mutant::LagIsSilence, slow_links::a_large_write_and_its_read_take_long),
+    (
+        Mutant::LagExcusesForEver,
+        slow_links::a_leader_falls_silent_on_busy_links,
+    ),
+    (Mutant::SlowPageGivenUp, slow_links::each_page_of_a_snapshot_takes_long),
     (Mutant::StaleForEver, stale_reads::a_follower_is_cut_off),
     (
         Mutant::OneFullDiskDropsFeed,

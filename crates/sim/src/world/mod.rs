@@ -1,6 +1,7 @@
 //! The simulated world: hosts with a node, a disk and clocks each, and a network between them, driven by one queue of
 //! events in virtual time. Everything that happens follows from the seed.
 
+pub(crate) mod bandwidth;
 pub(crate) mod clients;
 pub(crate) mod clock;
 pub(crate) mod data_centres;
@@ -138,6 +139,8 @@ pub(crate) enum Event {
     Deliver(usize, NodeId, Parcel),
     /// A message arrives for the boot that has made its link.
     DeliverOnLink(usize, u32, NodeId, Parcel),
+    /// Some bytes of a message arrive on a slow link.
+    Arriving(usize, NodeId),
     /// A node's deadline.
     Tick(usize, u32),
     /// A read reaches the store.
@@ -421,6 +424,7 @@ impl World {
                     self.on_event(Event::Deliver(to, from, parcel));
                 }
             }
+            Event::Arriving(to, from) => self.step(to, Input::Arriving { from }),
             Event::Tick(host, boot) => {
                 if self.is_boot(host, boot) && self.hosts[host].tick_at_us <= self.now_us {
                     self.hosts[host].tick_at_us = u64::MAX;

@@ -7,6 +7,7 @@ use torc_core::base::id::GroupId;
 
 use crate::rng::Rng;
 use crate::setup::NetworkPlan;
+use crate::world::bandwidth::Bandwidth;
 
 /// One end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -21,6 +22,8 @@ pub(crate) struct End {
 pub(crate) struct Network {
     /// How messages travel now; calm once faults have stopped.
     pub plan: NetworkPlan,
+    /// If set, it takes the place of the plan's delays.
+    pub bandwidth: Option<Bandwidth>,
     ends: Vec<Vec<End>>,
     /// Directed links on which everything is dropped while connections stay up.
     cuts: BTreeSet<(usize, usize)>,
@@ -39,6 +42,7 @@ impl Network {
     pub(crate) fn new(hosts: usize, plan: NetworkPlan, seed: u64) -> Self {
         Self {
             plan,
+            bandwidth: None,
             ends: vec![vec![End::default(); hosts]; hosts],
             cuts: BTreeSet::new(),
             group_cuts: BTreeMap::new(),

@@ -53,6 +53,10 @@ impl World {
             }
             let at = self.now_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
             let arrivals = self.network.arrivals(from, to);
+            if self.network.bandwidth.is_some() && arrivals.len() > 0 {
+                self.send_slowly(from, to, parcel.open());
+                continue;
+            }
             for (parcel, delay_us) in repeat_n(parcel, arrivals.len()).zip(arrivals) {
                 let event = match self.hosts[to].has_stranger.then(|| strangers_answer(&parcel)).flatten() {
                     Some(answer) => Event::Deliver(from, node, answer),

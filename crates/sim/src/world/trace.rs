@@ -122,6 +122,7 @@ fn digest_of_input(input: &Input) -> u64 {
         Input::Unanswered { node, op, .. } => 9 ^ (u64::from(node.0) << 8) ^ op.0.rotate_left(32),
         Input::StoreHealth(health) => 5 ^ ((health.space as u64) << 10) ^ (u64::from(health.slow) << 9),
         Input::Control { work, change } => 7 ^ ((*work as u64) << 8) ^ (u64::from(change.run_now) << 16),
+        Input::Arriving { from } => 15 ^ (u64::from(from.0) << 8),
         Input::Leave => 10,
         Input::Abandon(_)
         | Input::Publish { .. }

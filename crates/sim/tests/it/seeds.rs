@@ -1,7 +1,7 @@
 //! Regression seeds, each with the failure that it found; each was seen to fail without its fix. A change of the setups
 //! or workloads gives them other runs: then they are only seeds among others.
 
-use torc_sim::consistent::{SEEDS_FROM, split, tables};
+use torc_sim::consistent::{SEEDS_FROM, split, split_tables, tables};
 use torc_sim::run::run;
 
 fn is_clean(seed: u64) {
@@ -354,4 +354,13 @@ fn the_first_seeds_about_split_tables_are_clean() {
 #[test]
 fn a_chore_ends_only_once_every_share_is_committed() {
     is_clean(torc_sim::consistent::split_tables::SEEDS_FROM + 263);
+}
+
+/// Leaders handed over, for balance or for moves, while an `UpdateTable` had locked all slots. Each transfer aborted
+/// it, until it had timed out.
+#[test]
+fn a_leader_hands_over_between_transactions_that_lock_all_slots() {
+    for seed in [5_226, 7_123, 9_014] {
+        is_clean(split_tables::SEEDS_FROM + seed);
+    }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::database::Database;
 use crate::groups::map::GroupNumber;
 use crate::slots::{SLOTS, Slots};
 
@@ -78,11 +79,38 @@ pub(crate) struct Locks {
     holders: Vec<u16>,
     /// The slots for whose signals some job waits.
     awaited: BTreeSet<u16>,
+    /// The leader is about to hand over, so it grants no [wide](is_wide) lock.
+    is_draining: bool,
+}
+
+/// Locks end with their leader's term. A transaction with a wide one has to queue for many slots again then, mostly in
+/// all groups, and would never get through while one leader after another hands over.
+fn is_wide(mode: Mode, slots: &Slots) -> bool {
+    mode != Mode::Passing && slots.ranges().iter().any(|range| range.len() > 1)
+}
+
+impl Database {
+    /// True if a change of the leader would abort a transaction that has locked a range of slots.
+    pub fn holds_wide_lock(&self) -> bool {
+        (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())
+    }
+
+    /// While the leader is about to hand over, requests for ranges of slots wait for its successor.
+    pub fn drain_wide_locks(&self, is_draining: bool) {
+        if let Some(group) = self.tx.state().scope.group_mut() {
+            group.locks.is_draining = is_draining;
+        }
+    }
 }
 
 impl Locks {
     pub(crate) fn len(&self) -> usize {
         self.held.len() + self.waiting.len()
+    }
+
+    /// A prepared lock does not count: the next leader takes it over.
+    fn holds_wide(&self) -> bool {
+        (self.held.values()).any(|lock| lock.prepared.is_none() && is_wide(lock.mode, &lock.slots))
     }
 
     /// True if a lock keeps others from using the slot so.
@@ -105,7 +133,9 @@ impl Locks {
         let began_ms = i128::from(now_ms) - i128::from(wanted.age_ms);
         let began_ms = place.map_or(began_ms, |place| self.waiting[place].began_ms);
         let arrival = place.map_or(self.arrivals + 1, |place| self.waiting[place].arrival);
-        let obstacle = if mode == Mode::Passing {
+        let obstacle = if self.is_draining && is_wide(mode, slots) {
+            Some(slots.bounds().first)
+        } else if mode == Mode::Passing {
             let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
             let mut earlier = writers.filter(|lock| lock.arrival < arrival);
             earlier.find_map(|lock| lock.slots.first_shared(slots))
@@ -212,6 +242,22 @@ mod tests {
             age_ms,
             round: 0,
         }
+    }
+
+    #[test]
+    fn a_leader_that_drains_grants_single_slots_but_no_range() {
+        let mut locks = Locks {
+            is_draining: true,
+            ..Locks::default()
+        };
+        let wide = Wanted {
+            slots: (3..6).collect(),
+            ..wanted(2, 0)
+        };
+        assert_eq!(locks.request(&wide, 0), Some(3));
+        assert_eq!(locks.request(&wanted(1, 0), 0), None);
+        locks.is_draining = false;
+        assert_eq!(locks.request(&wide, 0), None);
     }
 
     #[test]

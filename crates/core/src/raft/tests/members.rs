@@ -380,6 +380,18 @@ fn a_node_never_has_two_member_ids_among_three_copies() {
 /// A membership entry would leave the transfer target's log short. It would end the term and lose its election, and the
 /// others would wait 1.5 s.
 #[test]
+fn a_leader_that_is_to_leave_hands_over_once_its_node_lets_it() {
+    let mut world = settled();
+    world.act(0, |raft, now, out| raft.delay_abdication(now, true, out));
+    world.change(0, &[1, 2].map(member_id));
+    world.pass_ms(5_000, &ALL);
+    assert_eq!(world.leader(), Some(0));
+    world.act(0, |raft, now, out| raft.delay_abdication(now, false, out));
+    world.talk(&ALL);
+    assert_eq!(world.leader(), Some(1));
+}
+
+#[test]
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);
     world.stand(0);

@@ -274,6 +274,11 @@ impl Engine {
         }
     }
 
+    /// Bytes have come from a peer, and all its whole messages were handed over.
+    pub fn arriving(&mut self, from: NodeId) {
+        self.step(Input::Arriving { from });
+    }
+
     /// Resumes a peer's postponed reads after a write to it, as far as its queue has space for the replies, and refuses
     /// those that have waited too long. True if there is more to do in another turn.
     pub fn go_on_reading(&mut self, from: NodeId) -> bool {

@@ -12,6 +12,7 @@ use tokio::task::yield_now;
 use tokio::time::sleep;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::LinkSecurity;
+use torc_core::protocol::effect::ARRIVING_MS;
 use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
 
 use crate::shell::Shell;
@@ -72,10 +73,17 @@ async fn read(
     mut buffer: BytesMut,
     heard: &Cell<Instant>,
 ) -> anyhow::Result<Infallible> {
-    let decoder = FrameDecoder::new();
+    let (decoder, mut reported) = (FrameDecoder::new(), heard.get());
     loop {
         while hand_over(shell, node, &decoder, &mut buffer)? {
             yield_now().await;
+        }
+        if heard.get() >= reported + Duration::from_millis(ARRIVING_MS) {
+            reported = heard.get();
+            let mut engine = shell.engine.borrow_mut();
+            if !engine.links.is_deaf_to(node) {
+                engine.arriving(node);
+            }
         }
         buffer.reserve(READ_BYTES);
         anyhow::ensure!(reader.read_buf(&mut buffer).await? > 0, "the peer hung up");

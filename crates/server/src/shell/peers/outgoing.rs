@@ -75,13 +75,14 @@ impl Outgoing {
         }
     }
 
-    /// What is to be written next: the most urgent, and of the others what fits into the same write.
+    /// What is to be written next: the most urgent, and of the others what fits into the same write. Nothing
+    /// overtakes a more urgent frame: the receiver takes a message as proof that it has all earlier heartbeats.
     fn take(&self) -> Option<BytesMut> {
         let mut next: Option<BytesMut> = None;
         for lane in self.lanes.borrow_mut().iter_mut() {
             while let Some(segment) = lane.segments.front() {
                 match &mut next {
-                    Some(next) if next.len() + segment.len() > SEGMENT_BYTES => break,
+                    Some(first) if first.len() + segment.len() > SEGMENT_BYTES => return next,
                     Some(next) => {
                         next.extend_from_slice(segment);
                         lane.bytes -= segment.len();
@@ -229,6 +230,15 @@ pub mod tests {
         assert_eq!(&written[..5], &[3; 5]);
         assert_eq!(&written[5..5 + large.len()], &large[..]);
         assert_eq!(&written[5 + large.len()..], &[2; 10]);
+    }
+
+    #[test]
+    fn nothing_overtakes_a_more_urgent_frame_that_is_too_long_for_the_same_write() {
+        let outgoing = Outgoing::default();
+        outgoing.push(&[1], Urgency::Control);
+        outgoing.push_large(&vec![2; 3 * SEGMENT_BYTES], Urgency::Control);
+        outgoing.push(&[3], Urgency::Client);
+        assert!(drain(&outgoing).is_sorted());
     }
 
     /// A node that stops must not drop queued acknowledgements.

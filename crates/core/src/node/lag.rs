@@ -1,0 +1,29 @@
+//! Lagging links: tells every timer that waits for a peer that the peer's messages are on their way.
+
+use super::Node;
+use crate::base::features;
+use crate::base::id::NodeId;
+use crate::protocol::consistent::ConsistentMessage;
+use crate::protocol::message::Message;
+use crate::raft::Lag;
+
+impl Node {
+    /// Bytes have come from a peer. If its link lags, the peer is told: it waits for answers to what has not arrived.
+    pub(super) fn on_arriving(&mut self, from: NodeId) {
+        let now = self.site.now.time;
+        let progress = self.site.peers.progress_of(from);
+        let Some(excuses_since) = progress.and_then(|progress| progress.lag_excuses_since(now)) else {
+            return;
+        };
+        self.gossip.on_direct(from, now);
+        self.on_lag(from, Lag::Inbound { excuses_since });
+        if self.site.routing.ring().cluster().has_feature(features::SPLIT_RECOVERY) {
+            self.site.send(&[from], Message::Consistent(ConsistentMessage::Lagging));
+        }
+    }
+
+    pub(super) fn on_lag(&mut self, node: NodeId, lag: Lag) {
+        self.group.on_lag(node, lag, &mut self.site);
+        self.consistent.on_lag(node, lag, &mut self.site);
+    }
+}

@@ -1,0 +1,40 @@
+//! Lagging links: heartbeats and their answers may wait behind a large message for much longer than an election
+//! timeout. The node says so, and the member waits on. Only elections are put off, so none of this affects what is
+//! committed.
+
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::raft::{PATIENCE_MS, Raft, Role};
+
+/// The direction in which the link to another node carries bytes, but no recent message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Lag {
+    /// From that node. A member there that was last heard before this time is silent all the same.
+    Inbound { excuses_since: Time },
+    /// To that node, as it reports.
+    Outbound,
+}
+
+impl Raft {
+    /// To be called again and again while the link to a node lags.
+    pub(crate) fn on_lag(&mut self, now: Time, node: NodeId, lag: Lag) {
+        match (&mut self.role, lag) {
+            _ if self.is_quiescent => {}
+            (Role::Leading(leadership), _) => {
+                for peer in leadership.peers.iter_mut().filter(|peer| peer.member_id.node == node) {
+                    if peer.heard_at.is_some_and(|at| now < at.plus_ms(PATIENCE_MS)) {
+                        peer.heard_at = Some(now);
+                    }
+                }
+            }
+            (Role::Following(following), Lag::Inbound { excuses_since }) => {
+                let is_of_leader = following.leader.is_some_and(|leader| leader.node == node);
+                if is_of_leader && following.heard_at.is_some_and(|at| at >= excuses_since) {
+                    self.loyal_until = now.plus_ms(PATIENCE_MS);
+                    self.rest(now);
+                }
+            }
+            (Role::Following(_), Lag::Outbound) | (Role::PreCandidate { .. } | Role::Candidate { .. }, _) => {}
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Tells a peer whose messages wait behind a large one from a peer that is silent. Each message carries its sender's
+//! clock. If bytes arrive and that clock stands still, the link lags: what the peer has said since is yet to come.
+
+use std::collections::VecDeque;
+
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::raft::PATIENCE_MS;
+
+/// The sender's clock is followed in steps of at least so many milliseconds.
+const STEP_MS: u64 = 100;
+/// A link lags if it has brought no step for so long, in milliseconds. That is noticed before a call is resent.
+const LAG_MS: u64 = 250;
+
+/// How far the messages of one peer have come, by its own clock.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The steps that span the last [`PATIENCE_MS`] of the peer's clock, oldest first.
+    steps: VecDeque<Step>,
+}
+
+#[derive(Debug)]
+struct Step {
+    sent_ms: u64,
+    arrived_at: Time,
+}
+
+impl Progress {
+    /// Control messages overtake all others and keep their order, so only they show that a clock has stepped back.
+    pub(crate) fn on_message(&mut self, sent_ms: u64, is_control: bool, now: Time) {
+        if is_control && self.steps.back().is_some_and(|last| sent_ms < last.sent_ms) {
+            self.steps.clear();
+        }
+        let is_older_by = |step: &Step, ms| sent_ms.saturating_sub(step.sent_ms) >= ms;
+        if self.steps.back().is_some_and(|last| !is_older_by(last, STEP_MS)) {
+            return;
+        }
+        while self.steps.get(1).is_some_and(|next| is_older_by(next, PATIENCE_MS)) {
+            self.steps.pop_front();
+        }
+        let arrived_at = now;
+        self.steps.push_back(Step { sent_ms, arrived_at });
+    }
+
+    /// To be asked while bytes arrive; `None` unless the link lags. The lag excuses a silence that began at the
+    /// answered time or later. An earlier one has lasted for an election timeout by the peer's own clock.
+    pub(crate) fn lag_excuses_since(&self, now: Time) -> Option<Time> {
+        let (first, last) = self.steps.front().zip(self.steps.back())?;
+        let since = if active(Mutant::LagExcusesForEver) {
+            Time(0)
+        } else {
+            first.arrived_at
+        };
+        (now >= last.arrived_at.plus_ms(LAG_MS) && !active(Mutant::LagIsSilence)).then_some(since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Time {
+        Time(0).plus_ms(ms)
+    }
+
+    /// A message every 10 ms for five seconds, from a clock that is an hour ahead.
+    fn steady() -> Progress {
+        let mut progress = Progress::default();
+        for ms in (0..=5_000).step_by(10) {
+            progress.on_message(3_600_000 + ms, true, at(ms));
+            assert_eq!(progress.lag_excuses_since(at(ms)), None);
+        }
+        progress
+    }
+
+    #[test]
+    fn a_link_lags_while_it_brings_only_old_messages() {
+        let mut progress = steady();
+        assert_eq!(progress.steps.len(), 16);
+        progress.on_message(3_601_000, false, at(60_000));
+        assert_eq!(progress.lag_excuses_since(at(60_000)), Some(at(3_500)));
+        progress.on_message(3_605_250, true, at(60_000));
+        assert_eq!(progress.lag_excuses_since(at(60_000)), None);
+    }
+
+    #[test]
+    fn a_clock_that_steps_back_is_no_lag() {
+        let mut progress = steady();
+        for ms in (5_250..9_000).step_by(250) {
+            progress.on_message(ms, true, at(ms));
+            assert_eq!(progress.lag_excuses_since(at(ms)), None);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Links of limited bandwidth, for scenarios: a message takes time by its size, and later ones wait behind it.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use torc_core::protocol::effect::ARRIVING_MS;
+use torc_core::protocol::message::Envelope;
+use torc_core::protocol::wire::encode_frame;
+
+use crate::world::sending::Parcel;
+use crate::world::{Event, World};
+
+/// The same for each direction of each link.
+#[derive(Debug)]
+pub(crate) struct Bandwidth {
+    bytes_per_ms: u64,
+    /// By sender and receiver: when all that was sent so far has arrived, in microseconds.
+    busy_until_us: BTreeMap<(usize, usize), u64>,
+    /// What all links were given.
+    pub sent_bytes: u64,
+}
+
+impl Bandwidth {
+    pub(crate) fn new(bytes_per_ms: u64) -> Self {
+        Self {
+            bytes_per_ms,
+            busy_until_us: BTreeMap::new(),
+            sent_bytes: 0,
+        }
+    }
+}
+
+impl World {
+    /// Queues a message on its link. As in a real node, the receiver hears of the bytes while they arrive.
+    pub(super) fn send_slowly(&mut self, from: usize, to: usize, envelope: Box<Envelope>) {
+        const INTERVAL_US: u64 = ARRIVING_MS * 1_000;
+        let mut frame = BytesMut::new();
+        encode_frame(&envelope, &mut frame).expect("what a node sends can be encoded");
+        let bandwidth = self.network.bandwidth.as_mut().expect("the links are slow");
+        bandwidth.sent_bytes += frame.len() as u64;
+        let busy_until_us = bandwidth.busy_until_us.entry((from, to)).or_default();
+        let begins_us = self.now_us.max(*busy_until_us);
+        let ends_us = begins_us + 1 + frame.len() as u64 * 1_000 / bandwidth.bytes_per_ms;
+        *busy_until_us = ends_us;
+        let sender = self.hosts[from].id;
+        for interval in begins_us.div_ceil(INTERVAL_US)..ends_us.div_ceil(INTERVAL_US) {
+            self.schedule(interval * INTERVAL_US, Event::Arriving(to, sender));
+        }
+        self.schedule(ends_us, Event::Deliver(to, sender, Parcel::Frame(frame.freeze())));
+    }
+}
