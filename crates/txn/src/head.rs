@@ -54,7 +54,7 @@ pub struct Expiry {
 
 impl Head {
     /// The ttl began somewhere within a millisecond, so all of the last one must pass.
-    pub(crate) fn is_expired(&self, time_ms: u64) -> bool {
+    pub fn is_expired(&self, time_ms: u64) -> bool {
         self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
     }
 

@@ -2,9 +2,10 @@
 //! every leader, and a scan names each key that exists all along exactly once.
 
 use bytes::Bytes;
-use torc_txn::Range;
 use torc_txn::limits::PAGE_RECORDS_MAX;
-use torc_txn::names::{self, PLACES};
+use torc_txn::names::{self, Name, PLACES};
+use torc_txn::slots::{SLOTS, SlotRange};
+use torc_txn::{Head, Range};
 
 use crate::commands::keys::type_name;
 use crate::error::{Error, Result};
@@ -15,6 +16,8 @@ use crate::table::{NONE, Spec, spec};
 use crate::tx::Tx;
 use crate::word::Word;
 
+/// In a split bucket a key's place begins with its slot.
+const PLACES_OF_SLOT: u64 = PLACES / SLOTS as u64;
 /// RANDOMKEY chooses among so many neighbours. The first one alone would favour keys after wide gaps.
 const RANDOM_AMONG: u32 = 16;
 /// After so many pages it takes the keys that it has. The others lie behind tombstones or expired keys, and the bucket
@@ -33,6 +36,10 @@ struct Listing<'a> {
     pattern: Option<&'a [u8]>,
     kind: Option<&'a [u8]>,
     found: Vec<Reply>,
+    /// The cursor of a SCAN that can't delete expired keys. It ends before the first, whose group runs the next call.
+    ends_at_expired_after: Option<u64>,
+    /// It takes in no further slots: a group that gave the job up would not delete the key either.
+    has_met_expired: bool,
 }
 
 impl Listing<'_> {
@@ -41,27 +48,58 @@ impl Listing<'_> {
         if cursor >= PLACES || (!tx.is_split() && tx.key_count()? == 0) {
             return Ok(0);
         }
-        let (mut start, end) = tx.heads_from(cursor);
+        let (mut next, mut seen) = (cursor, 0);
         loop {
-            let page = tx.scan(Range::forwards(start, end.clone(), count + 1)).await;
+            (next, seen) = self.read_page(tx, next, seen, count).await?;
+            let done = SlotRange {
+                first: (cursor / PLACES_OF_SLOT) as u16,
+                end: (next / PLACES_OF_SLOT) as u16,
+            };
+            // In a split bucket a page also ends where the job's slots or a group's do.
+            let is_cut_short = seen < count && next < PLACES && next.is_multiple_of(PLACES_OF_SLOT);
+            if !is_cut_short || self.has_met_expired || !tx.may_list_on(done, seen, count)? {
+                return Ok(next % PLACES);
+            }
+        }
+    }
+
+    /// Answers the place at which the page ends, and how many of `count` keys have been seen by then.
+    async fn read_page(&mut self, tx: &Tx, cursor: u64, mut seen: u32, count: u32) -> Result<(u64, u32)> {
+        let (mut start, end) = tx.heads_from(cursor);
+        let records_max = count - seen + 1;
+        loop {
+            let page = tx.scan(Range::forwards(start, end.clone(), records_max)).await;
             start = page.next.unwrap_or_else(|| end.clone());
-            let next = if start < end {
+            let mut next = if start < end {
                 names::split_head(&start).ok_or(Error::DAMAGED)?.0
             } else {
                 PLACES
             };
+            if let Some(place) = self.first_expired(tx, &page.records).filter(|place| *place < next) {
+                (next, self.has_met_expired) = (place, true);
+            }
             for (name, record) in &page.records {
                 // Keys of one hash are answered together, because no cursor lies between them.
                 if let Some((place, key)) = names::split_head(name)
                     && (place < next || next == cursor)
                 {
+                    seen += 1;
                     self.look_at(tx, &key, record).await?;
                 }
             }
             if next > cursor {
-                return Ok(next % PLACES);
+                return Ok((next, seen));
             }
         }
+    }
+
+    /// The place of the first expired key before which the listing is to end.
+    fn first_expired(&self, tx: &Tx, records: &[(Name, Bytes)]) -> Option<u64> {
+        let (after, time_ms) = (self.ends_at_expired_after?, tx.moment().time_ms);
+        let is_expired = |record: &Bytes| Head::decode(record).is_some_and(|head| head.is_expired(time_ms));
+        let expired = records.iter().filter(|(_, record)| is_expired(record));
+        let mut places = expired.filter_map(|(name, _)| Some(names::split_head(name)?.0));
+        places.find(|place| *place > after)
     }
 
     async fn look_at(&mut self, tx: &Tx, key: &[u8], record: &Bytes) -> Result<()> {
@@ -70,10 +108,9 @@ impl Listing<'_> {
         {
             return Ok(());
         }
-        if tx
-            .meet(key, record)?
-            .is_some_and(|head| self.kind.is_none_or(|kind| kind.is(type_name(head.kind))))
-        {
+        let head = tx.meet(key, record)?;
+        self.has_met_expired |= head.is_none() && !tx.is_coordinated();
+        if head.is_some_and(|head| self.kind.is_none_or(|kind| kind.is(type_name(head.kind)))) {
             tx.hold(key.len())?;
             self.found.push(Reply::Bulk(Bytes::copy_from_slice(key)));
         }
@@ -92,6 +129,7 @@ async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             _ => return Err(Error::SYNTAX),
         }
     }
+    listing.ends_at_expired_after = tx.is_passing().then_some(cursor);
     let next = listing
         .go_on(tx, cursor, count.min(PAGE_RECORDS_MAX.into()) as u32)
         .await?;

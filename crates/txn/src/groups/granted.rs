@@ -75,6 +75,7 @@ impl Granted {
     pub(super) fn meets(&self, need: Need) -> bool {
         match need {
             Need::Slot(slot) => self.grant_of(slot).is_some(),
+            Need::Range(range) => (range.first..range.end).all(|slot| self.grant_of(slot).is_some()),
             Need::Survey => self.is_bucket,
             Need::Bucket => self.is_bucket && self.mode != Mode::Passing,
             Need::Alignment => self.is_bucket && self.is_exclusive(),

@@ -28,6 +28,7 @@ pub struct Map {
 #[derive(Clone, Debug, Default)]
 pub struct Needs {
     slots: Vec<u16>,
+    ranges: Vec<SlotRange>,
     of_bucket: Option<Need>,
     /// It has found that it must write, such as to delete an expired key.
     pub(super) writes: bool,
@@ -91,7 +92,8 @@ impl Map {
         };
         let mut groups = needs.slots.iter().chain(&plan.slots).map(|slot| self.group_of(*slot));
         let mut chosen = groups.next();
-        let mut is_spread = needs.of_bucket.is_some() || groups.any(|group| Some(group) != chosen);
+        let is_wide = needs.of_bucket.is_some() || !needs.ranges.is_empty();
+        let mut is_spread = is_wide || groups.any(|group| Some(group) != chosen);
         let mut is_first = true;
         let shorter = language.and_then(|language| {
             language.declare(job, &mut |keys| {
@@ -123,7 +125,8 @@ impl Needs {
         match need {
             Need::Slot(slot) if self.slots.contains(&slot) => return false,
             Need::Slot(slot) if self.slots.len() < MISSES_MAX => self.slots.push(slot),
-            Need::Slot(_) | Need::Bucket => self.of_bucket = Some(Need::Bucket),
+            Need::Range(range) if self.ranges.len() < MISSES_MAX => self.ranges.push(range),
+            Need::Slot(_) | Need::Range(_) | Need::Bucket => self.of_bucket = Some(Need::Bucket),
             Need::Survey => self.of_bucket = self.of_bucket.or(Some(need)),
             Need::Alignment => (self.of_bucket, self.writes) = (Some(Need::Bucket), true),
         }
@@ -145,7 +148,7 @@ impl Needs {
         let named = (reads.keys.iter().map(|key| slot_of(key))).chain(self.slots.iter().chain(planned).copied());
         let slots = match self.of_bucket {
             Some(_) => SlotRange::ALL.into(),
-            None => Slots::from_iter(named),
+            None => Slots::from_iter(named.chain(self.ranges.iter().flat_map(|range| range.first..range.end))),
         };
         (if slots.is_sound() { slots } else { Slots::from_iter([0]) }, mode)
     }

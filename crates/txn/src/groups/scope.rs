@@ -16,6 +16,9 @@ use crate::page::Range;
 use crate::slots::{SLOTS, SlotRange};
 use crate::tx::{State, Tx};
 
+/// A listing that has found too few keys in the slots that it has locked asks for at least so many times as many.
+const WIDENING_MIN: u64 = 16;
+
 /// Where a database runs its jobs.
 #[derive(Default)]
 pub(crate) enum Scope {
@@ -37,6 +40,8 @@ pub enum Need {
     Bucket,
     /// The same, and all groups at one revision.
     Alignment,
+    /// Locks on a range. Only a coordinator's job says this, so it is never sent to another node.
+    Range(SlotRange),
 }
 
 /// A group's answer to a job that it can't run.
@@ -60,7 +65,11 @@ impl Redirect {
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        decode(bytes).filter(|redirect: &Self| !matches!(redirect.need, Need::Slot(SLOTS..)))
+        decode(bytes).filter(|redirect: &Self| match redirect.need {
+            Need::Slot(slot) => slot < SLOTS,
+            Need::Range(range) => range.is_sound(),
+            Need::Survey | Need::Bucket | Need::Alignment => true,
+        })
     }
 }
 
@@ -202,6 +211,35 @@ impl Tx {
     pub fn need_survey(&self) -> Result<()> {
         let need = if self.is_nested() { Need::Bucket } else { Need::Survey };
         self.state().check_bucket(need)
+    }
+
+    /// A listing has come to the end of `done`, with fewer keys than it wants. Answers whether it goes on in the next
+    /// slot. An error ends the job, and it runs again with more slots.
+    pub fn may_list_on(&self, done: SlotRange, seen: u32, wanted: u32) -> Result<bool> {
+        let is_nested = self.is_nested();
+        let mut state = self.state();
+        let need = match &state.scope {
+            Scope::Whole => return Ok(false),
+            // At a lock, or once in a group of many pages, another call is cheaper than a transaction.
+            Scope::Group(group) if done.end < group.slots().end || state.own_keys() >= wanted.into() => {
+                return Ok(false);
+            }
+            Scope::Group(_) if is_nested => Need::Slot(done.end),
+            Scope::Group(_) => Need::Survey,
+            Scope::Transaction(granted) if granted.grant_of(done.end).is_some() => return Ok(true),
+            Scope::Transaction(_) => {
+                let factor = WIDENING_MIN.max(2 * u64::from(wanted) / (u64::from(seen) + 1));
+                let end = (u64::from(done.first) + factor * u64::from(done.len())).min(SLOTS.into()) as u16;
+                Need::Range(SlotRange { end, ..done })
+            }
+        };
+        let may_go_on = state.note_obstacle(Some(Obstacle::Needs(need)));
+        may_go_on.then_some(true).ok_or(Error::OutOfReach)
+    }
+
+    /// True if the job looks at all groups without holding up any. It can't delete the expired keys that it meets.
+    pub fn is_passing(&self) -> bool {
+        (self.state().scope.granted()).is_some_and(|granted| granted.mode == Mode::Passing)
     }
 
     /// Makes sure that all later changes of any key have revisions above [`Tx::last_revision`].
