@@ -314,6 +314,12 @@ fn the_removal_of_a_wiped_node_leaves_the_cluster_group_a_majority() {
     is_clean(torc_sim::access::LATE_RETURN_SEEDS_FROM + 4_917);
 }
 
+/// The hint of a delete stood in for the replica that had answered a put, and the put's retry was stamped again.
+#[test]
+fn a_retry_is_looked_up_at_the_replicas_although_a_fallback_answers_first() {
+    is_clean(2_533);
+}
+
 /// Other runs never fill a node's backlog.
 #[test]
 fn writes_that_are_refused_or_kept_waiting_break_no_promise() {

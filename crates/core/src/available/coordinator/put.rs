@@ -249,6 +249,8 @@ impl Putting {
             // No replica can say whether the request was answered before, so wait for the fallbacks that may hold
             // hints.
             RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => Progress::Continue,
+            // A fallback's hint may be of another write, and lack the request that a replica has answered.
+            RoundState::Ready if self.command.request.is_some() && round.awaits_replicas() => Progress::Continue,
             RoundState::Ready => {
                 let merged = round.merged();
                 self.base = merged.record(&self.plan.key).cloned();

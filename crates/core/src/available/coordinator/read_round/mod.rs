@@ -340,12 +340,20 @@ impl ReadRound {
     /// True once every replica that was asked has answered or failed.
     #[must_use]
     pub(crate) fn is_complete(&self) -> bool {
-        let is_held_back = |node: NodeId| {
-            self.held_back
-                .as_ref()
-                .is_some_and(|held| held.replicas.contains(&node))
-        };
-        self.long_answers.are_given_up() || self.tally.waiting().all(is_held_back)
+        self.long_answers.are_given_up() || self.tally.waiting().all(|node| self.is_held_back(node))
+    }
+
+    /// True while the quorum rests on a fallback, and a replica that was asked may still answer.
+    #[must_use]
+    pub(crate) fn awaits_replicas(&self) -> bool {
+        let replicas = self.replicas.iter();
+        let counted = replicas.filter(|replica| self.tally.has_counted(replica.node)).count();
+        let is_asked_replica = |node| !self.tally.is_fallback(node) && !self.is_held_back(node);
+        counted < usize::from(self.tally.needed()) && self.tally.waiting().any(is_asked_replica)
+    }
+
+    fn is_held_back(&self, node: NodeId) -> bool {
+        (self.held_back.as_ref()).is_some_and(|held| held.replicas.contains(&node))
     }
 
     /// True if this replica's answer counts.
