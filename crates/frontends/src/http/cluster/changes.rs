@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
-use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, Survey};
+use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, SlotGroup, Survey};
 use torc_core::consistent::Rescue;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::quorum::QuorumSize;
@@ -205,6 +205,31 @@ fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Opti
     }
 }
 
+/// What follows from the loss of acknowledged writes.
+const CONSEQUENCES: &str =
+    "counters may go back, and locks that are held may be given again. New tokens are greater than all old ones.";
+
+/// What the rescue of a split bucket's group loses.
+fn loss_in(group: &SlotGroup, rescue: Option<&Rescue>) -> &'static str {
+    let is_empty = rescue.is_some_and(|rescue| rescue.last == 0);
+    match (group.slots.first, is_empty) {
+        _ if !group.is_serving => {
+            "It was being split off. The older group gives it the keys again, so only writes that it has taken itself \
+             can be lost."
+        }
+        (0, true) => "ALL KEYS in these slots are lost.",
+        (0, false) => "Writes that this copy lacks are lost.",
+        (_, true) => {
+            "If one of its replicas never got the split that made it, the older group gives the keys back as they were \
+             then, and all later writes are lost. Otherwise ALL KEYS in these slots are lost."
+        }
+        (_, false) => {
+            "Writes that this copy lacks are lost. If it is older than the split that made the group, the older group \
+             gives the keys back as they were then, and only later writes are lost."
+        }
+    }
+}
+
 impl RescueView {
     /// A rescue that removes these members.
     #[must_use]
@@ -216,22 +241,30 @@ impl RescueView {
         }
     }
 
-    /// Adds a bucket. How it goes on is known only once the lost members are removed.
-    pub fn add(&mut self, bucket: &str, rescue: Option<&Rescue>, cluster: &Cluster) {
+    /// Adds a group of a bucket. How it goes on is known only once the lost members are removed.
+    pub fn add(&mut self, bucket: &str, group: GroupId, rescue: Option<&Rescue>, cluster: &Cluster) {
         let from = match rescue.map(|rescue| (name_of(cluster, rescue.survivor), rescue.last, rescue.is_caught_up)) {
             None => "the best copy that is left, if there is one".into(),
             Some((_, 0, _)) => "NO DATA, because no copy is left".into(),
             Some((name, _, false)) => format!("the INCOMPLETE copy of {name}, which may lack any key or part of one"),
             Some((name, last, true)) => format!("the copy of {name}, which ends at entry {last}"),
         };
-        if !self.buckets.iter().any(|other| other == bucket) {
-            self.buckets.push(bucket.into());
-        }
-        let is_split = cluster.bucket_named(bucket).is_some_and(|bucket| bucket.groups > 0);
-        let what = if is_split { "A group of bucket" } else { "Bucket" };
+        let is_new = !self.buckets.iter().any(|other| other == bucket);
+        self.buckets.extend(is_new.then(|| bucket.into()));
+        let Some(group) = cluster.slot_group(group) else {
+            return self.warnings.push(format!(
+                "Bucket '{bucket}' goes on with {from}. Acknowledged writes may be missing: {CONSEQUENCES}"
+            ));
+        };
+        self.warnings.extend(is_new.then(|| {
+            format!(
+                "Bucket '{bucket}' may miss acknowledged writes in the slots that are listed: transactions may be \
+                 torn, {CONSEQUENCES}"
+            )
+        }));
+        let (slots, loss) = (group.slots, loss_in(group, rescue));
         self.warnings.push(format!(
-            "{what} '{bucket}' goes on with {from}. Acknowledged writes may be missing: counters may go back, and \
-             locks that are held may be given again. New tokens are greater than all old ones."
+            "Slots {slots} of bucket '{bucket}': their group goes on with {from}. {loss}"
         ));
     }
 

@@ -1,15 +1,17 @@
 //! Rescue after the loss of a majority: first the cluster group, if it needs it, then the consistent buckets that do.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{GroupId, NodeId};
 use torc_core::cluster::Cluster;
 use torc_core::consistent::{NoRescue, Rescue};
 use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
 use torc_frontends::http::{Problem, RescueRequest, RescueView};
+use torc_txn::slots::SlotRange;
 
 use crate::shell::Shell;
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};
@@ -30,13 +32,13 @@ pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueVi
         node.rescue_plan().is_ok() || (survey.can_decide() && (knows_leader || !survey.voters.contains(&node.id())))
     };
     until(shell, LEADERLESS_TIME_MAX, is_clear).await;
-    let stopped = stopped_buckets(shell).await;
+    let stopped = stopped_groups(shell).await;
     let (lost, ring) = (shell.engine.borrow().node().rescue_plan(), shell.common.ring());
     let mut plan = RescueView::of(ring.cluster(), lost.as_deref().unwrap_or_default());
-    for (bucket, verdict) in stopped {
-        match verdict {
-            Err(why) if lost.is_err() => plan.warnings.push(not_rescued(shell, &bucket, why)),
-            verdict => plan.add(&bucket, verdict.as_ref().ok(), ring.cluster()),
+    for group in stopped {
+        match &group.verdict {
+            Err(why) if lost.is_err() => plan.warnings.push(not_rescued(shell, &group, *why)),
+            verdict => plan.add(&group.bucket, group.id, verdict.as_ref().ok(), ring.cluster()),
         }
     }
     match lost {
@@ -61,13 +63,14 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
         tracing::warn!(removed = ?agreed.remove, "an operator rescues the cluster group");
         rescue_cluster_group(shell, lost).await?;
     }
-    for (bucket, verdict) in stopped_buckets(shell).await {
-        match verdict {
-            Ok(rescue) if agreed.buckets.iter().any(|name| **name == *bucket) => {
-                tracing::warn!(%bucket, rescue.last, rescue.is_whole = rescue.is_caught_up,
+    for group in stopped_groups(shell).await {
+        let (bucket, slots) = (&group.bucket, group.slots.map(|slots| slots.to_string()));
+        match &group.verdict {
+            Ok(rescue) if agreed.buckets.iter().any(|name| **name == **bucket) => {
+                tracing::warn!(%bucket, slots, rescue.last, rescue.is_whole = rescue.is_caught_up,
                     "an operator rescues a bucket");
                 match decide(shell, rescue.command.clone()).await {
-                    Ok(_) => done.add(&bucket, Some(&rescue), shell.common.ring().cluster()),
+                    Ok(_) => done.add(bucket, group.id, Some(rescue), shell.common.ring().cluster()),
                     Err(problem) if !has_removed && done.buckets.is_empty() => return Err(problem),
                     // The operator must still learn what was done before.
                     Err(mut problem) if problem.certainty == Certainty::Unknown => {
@@ -75,15 +78,13 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
                         problem.message = format!("bucket '{bucket}': {}. Done before it: {before}", problem.message);
                         return Err(problem);
                     }
-                    Err(Problem { message, .. }) => done
-                        .warnings
-                        .push(format!("Bucket '{bucket}' is not rescued: {message}.")),
+                    Err(Problem { message, .. }) => done.warnings.push(format!("{group} is not rescued: {message}.")),
                 }
             }
             Ok(_) => done
                 .warnings
-                .push(format!("Bucket '{bucket}' is not rescued: 'buckets' does not name it.")),
-            Err(why) => done.warnings.push(not_rescued(shell, &bucket, why)),
+                .push(format!("{group} is not rescued: 'buckets' does not name it.")),
+            Err(why) => done.warnings.push(not_rescued(shell, &group, *why)),
         }
     }
     Ok(done)
@@ -100,10 +101,27 @@ async fn rescue_cluster_group(shell: &Shell, lost: Vec<NodeId>) -> Result<(), Pr
     Ok(())
 }
 
-type Verdicts = Vec<(Arc<str>, Result<Rescue, NoRescue>)>;
+/// A group without a leader, and how it can be recovered.
+struct Stopped {
+    bucket: Arc<str>,
+    id: GroupId,
+    /// `None` in a whole bucket.
+    slots: Option<SlotRange>,
+    verdict: Result<Rescue, NoRescue>,
+}
 
-/// The buckets that have no leader, and how each can be recovered. Retries for a while if more replies may come.
-async fn stopped_buckets(shell: &Shell) -> Verdicts {
+/// As the subject of a sentence.
+impl fmt::Display for Stopped {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.slots {
+            Some(slots) => write!(formatter, "The group of slots {slots} of bucket '{}'", self.bucket),
+            None => write!(formatter, "Bucket '{}'", self.bucket),
+        }
+    }
+}
+
+/// In the order of their buckets and slots. Retries for a while if more replies may come.
+async fn stopped_groups(shell: &Shell) -> Vec<Stopped> {
     let end = Instant::now() + CENSUS_TIME_MAX;
     loop {
         take_census(shell).await;
@@ -113,28 +131,33 @@ async fn stopped_buckets(shell: &Shell) -> Verdicts {
             NoRescue::Unheard(id) => node.is_reachable(*id),
             NoRescue::NotNeeded => true,
         });
-        if Instant::now() >= end || !verdicts.iter().any(|(_, verdict)| verdict.as_ref().is_err_and(is_open)) {
+        if Instant::now() >= end || !verdicts.iter().any(|group| group.verdict.as_ref().is_err_and(is_open)) {
             return verdicts;
         }
     }
 }
 
-fn verdicts(node: &Node) -> Verdicts {
+fn verdicts(node: &Node) -> Vec<Stopped> {
     let verdicts = node.groups().into_iter().filter_map(|group| {
         let (bucket, verdict) = (
             node.ring().catalog().bucket(group.bucket)?,
             node.bucket_rescue(group.id),
         );
         let is_stopped = group.is_founded && group.leader.is_none();
-        (is_stopped || verdict.is_ok()).then(|| (bucket.name.clone(), verdict))
+        (is_stopped || verdict.is_ok()).then(|| Stopped {
+            bucket: bucket.name.clone(),
+            id: group.id,
+            slots: group.slots,
+            verdict,
+        })
     });
     verdicts.collect()
 }
 
-fn not_rescued(shell: &Shell, bucket: &str, why: NoRescue) -> String {
+fn not_rescued(shell: &Shell, group: &Stopped, why: NoRescue) -> String {
     let whom = match why {
         NoRescue::Unheard(node) => format!(" That node is {}.", name(&shell.common.ring(), node)),
         NoRescue::NotNeeded => String::new(),
     };
-    format!("Bucket '{bucket}' is not rescued, because {why}.{whom}")
+    format!("{group} is not rescued, because {why}.{whom}")
 }
