@@ -96,7 +96,7 @@ impl Bug {
             Self::Command(commands::Mutant::NoRevisionWithoutKeys) => {
                 run(consistent::split_tables::SEEDS_FROM + seed, 0).violation
             }
-            Self::Command(commands::Mutant::RescueDropsSlots) => {
+            Self::Command(commands::Mutant::RescueDropsSlots | commands::Mutant::CopyDroppedEarly) => {
                 run(consistent::split::RESCUE_SEEDS_FROM + seed, 0).violation
             }
             Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,

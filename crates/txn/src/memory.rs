@@ -27,7 +27,7 @@ pub struct Memory {
     pub pauses: usize,
     /// The next job is aborted after so many steps, with [`Memory::ABORT`].
     pub abort_after: Option<usize>,
-    database: Database,
+    pub(crate) database: Database,
     calls: u64,
 }
 

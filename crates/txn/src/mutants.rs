@@ -113,6 +113,8 @@ pub enum Mutant {
     ScanPassesGroup,
     /// A rescued group that has missed a split deletes the records that its child lacks.
     RescueDropsSlots,
+    /// A parent deletes its copy as soon as the new group serves.
+    CopyDroppedEarly,
 }
 
 impl Mutant {
@@ -130,7 +132,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 34] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 35] = [
         Self::MovedBeforeAnswer,
         Self::DecideWithoutLock,
         Self::MarkWithoutLocks,
@@ -165,6 +167,7 @@ impl Mutant {
         Self::WaiterStays,
         Self::ScanPassesGroup,
         Self::RescueDropsSlots,
+        Self::CopyDroppedEarly,
     ];
 }
 

@@ -83,7 +83,8 @@ async fn count(tx: &Tx, root: Root, now_ms: u64) -> Expiring {
     if !of_index.is_whole {
         let of_head = |_: &Name, record: &Bytes| Some(Head::decode(record)?.expiry?.at_ms);
         let sample = read(tx, names::heads_from(generation, 0), of_head).await;
-        let estimate = u128::from(root.keys) * sample.times.len() as u128 / sample.records.max(1) as u128;
+        let own_keys = tx.state().own_keys();
+        let estimate = u128::from(own_keys) * sample.times.len() as u128 / sample.records.max(1) as u128;
         if estimate > keys.into() {
             (keys, times) = (estimate as u64, sample.times);
         }
@@ -115,8 +116,9 @@ async fn read(tx: &Tx, (mut start, end): (Name, Name), time_of: impl Fn(&Name, &
         let (end, records_max) = (end.clone(), PAGE_RECORDS_MAX);
         let page = tx.scan(Range::forwards(start, end, records_max)).await;
         sample.pages += 1;
-        sample.records += page.records.len();
-        let times = page.records.iter().filter_map(|(name, record)| time_of(name, record));
+        let own = Vec::from_iter(page.records.iter().filter(|(name, _)| !tx.has_left(name)));
+        sample.records += own.len();
+        let times = own.into_iter().filter_map(|(name, record)| time_of(name, record));
         sample.times.extend(times);
         sample.is_whole = page.next.is_none();
         start = page.next.unwrap_or_default();

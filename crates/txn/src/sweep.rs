@@ -136,6 +136,7 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
     for (name, _) in page.records {
         match names::split_expiry(&name) {
             Some((at_ms, _)) if at_ms >= now_ms => return (at_ms, Bytes::new()),
+            Some(_) if tx.has_left(&name) => continue,
             Some((at_ms, key)) if !tx.may_clean(&name) => return (at_ms, Bytes::copy_from_slice(key)),
             // Reading the key deletes it. A head that can't be decoded stays, and must not hold up the others.
             Some((_, key)) => drop(tx.head(key).await),
@@ -179,7 +180,9 @@ async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>) -> bool {
     let mut records_left = PAGE_RECORDS_MAX;
     for (name, record) in notes.records {
         *from = Some(name.clone());
-        if records_left == 0 || !tx.may_clean(&name) {
+        if tx.has_left(&name) {
+            continue;
+        } else if records_left == 0 || !tx.may_clean(&name) {
             return records_left == 0;
         }
         if let Some(note) = Note::decode(&record) {

@@ -1,6 +1,7 @@
 //! Group descriptors: the voters with which the Raft group of a consistent bucket was founded. From then on the group's
 //! own log names its voters.
 
+use crate::base::features;
 use crate::base::id::GroupId;
 use crate::base::limits::REPLICAS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -15,7 +16,7 @@ const RESCUE_STEP: u64 = 1 << 44;
 pub struct GroupDescriptor {
     /// The metadata log entry that created it. Members of different eras ignore one another.
     pub era: u64,
-    /// How many rescues its bucket had then.
+    /// How many rescues its bucket had then. Those of the cluster group before the bucket's first use count too.
     pub rescues: u16,
     /// The first voters.
     pub voters: Vec<MemberId>,
@@ -76,7 +77,10 @@ impl Cluster {
             .into_iter()
             .flat_map(|bucket| self.groups_of(bucket));
         let most = siblings.filter_map(|(id, _)| Some(self.descriptor(id)?.rescues)).max();
-        let rescues = before.map_or(0, |descriptor| most.unwrap_or(descriptor.rescues).saturating_add(1));
+        let rescues = match before {
+            Some(descriptor) => most.unwrap_or(descriptor.rescues).saturating_add(1),
+            None => self.rescues_at_founding(group),
+        };
         let is_once = |member_id: &MemberId| voters.iter().filter(|other| other.node == member_id.node).count() == 1;
         if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
             return Err(Refusal::Unsound);
@@ -85,12 +89,12 @@ impl Cluster {
         let part = self.part(place).ok_or(Refusal::Unknown)?;
         let is_alive = |node| !self.was_removed(node);
         let replicas = part.replicas.iter().filter(|replica| is_alive(**replica));
-        let fits = match rescues {
-            0 => {
+        let fits = match before {
+            None => {
                 voters.iter().all(|member_id| part.replicas.contains(&member_id.node))
                     && voters.len() > replicas.count() / 2
             }
-            _ => voters.len() == 1 && part.names(voters[0].node),
+            Some(_) => voters.len() == 1 && part.names(voters[0].node),
         };
         if !fits || !voters.iter().all(|member_id| is_alive(member_id.node)) {
             return Err(Refusal::Stale);
@@ -102,5 +106,57 @@ impl Cluster {
         self.descriptors.insert(group, GroupDescriptor { era, rescues, voters });
         self.epoch = era;
         Ok(Answer::Done)
+    }
+
+    /// A rescue of the cluster group may have lost an earlier founding of this bucket, which has handed out fencing
+    /// tokens. The later groups of a split bucket take their revisions over from the first.
+    fn rescues_at_founding(&self, group: GroupId) -> u16 {
+        let is_first = self.slot_group(group).is_none_or(|group| group.slots.first == 0);
+        if is_first && self.has_feature(features::SPLIT_RECOVERY) {
+            self.rescues_max()
+        } else {
+            0
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::{BucketId, NodeId};
+    use crate::cluster::ring::Wanted;
+    use crate::cluster::{Command, Member};
+    use crate::model::bucket::Bucket;
+
+    /// The lowest revision of a bucket whose first use comes after so many rescues of the cluster group.
+    fn first_revision_min(features: u64, rescues: usize) -> u64 {
+        let member = Member {
+            features,
+            ..Member::named("n1")
+        };
+        let mut cluster = Cluster::found(1, 64, vec![member], Bucket::initial());
+        let create = cluster.to_create(Bucket::consistent(BucketId(0), "locks"), Wanted::Copies(1));
+        cluster.apply(2, create).unwrap();
+        let node: NodeId = cluster.members().next().unwrap().0;
+        for _ in 0..rescues {
+            cluster = cluster.rescued(node, &[]);
+        }
+        let group = GroupId::of(cluster.bucket_named("locks").unwrap().id);
+        let (after, voters) = (0, vec![MemberId { node, number: 1 }]);
+        let found = Command::Found { group, after, voters };
+        cluster.apply(cluster.epoch() + 1, found).unwrap();
+        cluster.descriptor(group).unwrap().revision_min()
+    }
+
+    #[test]
+    fn tokens_rise_although_a_rescue_has_lost_the_first_use_of_their_bucket() {
+        let all = [0, 1, 2].map(|rescues| first_revision_min(features::ALL, rescues));
+        assert_eq!(all, [0, RESCUE_STEP, 2 * RESCUE_STEP]);
+        let of_older_release = features::ALL & !features::SPLIT_RECOVERY;
+        assert_eq!(
+            first_revision_min(of_older_release, 1),
+            0,
+            "all members must decide alike"
+        );
     }
 }

@@ -5,7 +5,7 @@
 //! acted on a ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log
 //! begins a new *era*: its entries have higher numbers than any that the old group could have written.
 
-use crate::base::id::NodeId;
+use crate::base::id::{GroupId, NodeId};
 use crate::cluster::Cluster;
 
 /// The low bits of an entry's number count within its era.
@@ -47,5 +47,19 @@ impl Cluster {
         next.last_bucket += IDS_SKIPPED;
         (next.epoch, next.decided) = (index, index);
         next
+    }
+
+    /// For a group that another group of a split bucket names: true if a rescue has lost the split that made it. Ids
+    /// are given in order, so a group that this node has yet to hear of has a higher one.
+    pub(crate) fn has_lost(&self, group: GroupId) -> bool {
+        group.0 <= u64::from(self.last_bucket) && self.slot_group(group).is_none()
+    }
+
+    /// 0 if the cluster group was never rescued. Each rescue raises it, since each skips ids of nodes.
+    pub(super) fn rescues_max(&self) -> u16 {
+        if era_of(self.epoch) == 0 {
+            return 0;
+        }
+        u16::try_from(self.last_node / IDS_SKIPPED).unwrap_or(u16::MAX)
     }
 }

@@ -86,6 +86,8 @@ pub(crate) struct Service {
     /// The nodes whose calls it has taken.
     pub askers: BTreeSet<NodeId>,
     pub shortage: Shortage,
+    /// In a split bucket: the first entry of this term up to which the log is known to give the group its slots.
+    pub filled_at: Option<u64>,
     bucket: BucketId,
     /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
     first: u64,
@@ -116,6 +118,7 @@ impl Service {
             proposals: 0,
             askers: BTreeSet::new(),
             shortage: Shortage::default(),
+            filled_at: None,
             bucket: journal.bucket(),
             first: journal.raft.last().index,
             database,
@@ -448,6 +451,9 @@ impl Service {
         // The expiry sweep goes before clients again once some of them have had their turn.
         self.has_swept &= round.answers.is_empty();
         round.index = journal.raft.last().index;
+        self.filled_at = self
+            .filled_at
+            .or_else(|| self.database.group_slots().map(|_| round.index));
         if active(Mutant::ReadUnconfirmed) {
             round.heartbeat = 0;
         } else if active(Mutant::EarlierHeartbeatConfirms) {

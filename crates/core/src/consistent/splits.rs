@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 
 use torc_txn::groups::{Errand, Routine};
 
+use crate::base::features;
 use crate::base::id::{BucketId, GroupId};
 use crate::base::limits::GROUPS_MAX;
 use crate::base::time::Time;
 use crate::cluster::group_view::Oversize;
+use crate::cluster::{Cluster, Command};
+use crate::consistent::journal::Journal;
+use crate::consistent::member::GroupMember;
 use crate::consistent::routines::Chore;
 use crate::consistent::{Groups, part_of};
 use crate::model::bucket::POOL_ID;
@@ -21,10 +25,14 @@ const GROUPS_PER_NODE: usize = 4;
 const EARLY_SHARE: u64 = 16;
 /// A group is measured this often at most, in milliseconds.
 const MEASURE_MS: u64 = 2_000;
+/// A split that a rescue has lost is ordered this often until the cluster has it, in milliseconds.
+const REORDER_MS: u64 = 2_000;
 
 #[derive(Debug)]
 pub(crate) struct Splits {
     pub look_at: Time,
+    /// No split that a rescue has lost is ordered again before then.
+    reorder_at: Time,
     measured: BTreeMap<GroupId, Measurement>,
 }
 
@@ -51,6 +59,7 @@ impl Default for Splits {
     fn default() -> Self {
         Self {
             look_at: Time::NEVER,
+            reorder_at: Time(0),
             measured: BTreeMap::new(),
         }
     }
@@ -94,11 +103,25 @@ impl Groups {
         self.splits.look_at = now.next_multiple_of_ms(HEARTBEAT_MS);
         self.resume_if_circumstances_change(site);
         self.split_pool_if_large(site);
+        self.order_lost_splits(site);
         let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
         for (id, mapped) in cluster.slot_groups() {
-            if let Some(service) = self.groups.get_mut(&id).and_then(|group| group.service()) {
+            let member = self.groups.get_mut(&id).and_then(|group| group.member.as_mut());
+            if let Some(GroupMember {
+                service: Some(service),
+                journal,
+                ..
+            }) = member
+            {
+                let is_replicated = service
+                    .filled_at
+                    .is_some_and(|index| is_at_all_replicas(index, journal, site));
                 let database = &mut service.database;
-                led.push((id, mapped.bucket, database.take_errands(), database.group_bytes()));
+                database.set_replicated(is_replicated);
+                let own_bytes = database
+                    .group_bytes()
+                    .map(|bytes| bytes.saturating_sub(database.kept_bytes()));
+                led.push((id, mapped.bucket, database.take_errands(), own_bytes));
             }
         }
         // The first call founds a group, and any of its replicas may make that.
@@ -127,10 +150,34 @@ impl Groups {
 
     fn run_errands(&mut self, id: GroupId, bucket: BucketId, errands: Vec<Errand>, site: &mut Site) {
         for errand in errands {
+            let errand = without_lost_groups(errand, site.routing.ring().cluster());
             let chore = Chore::Errand(id, errand.clone());
             self.begin_chore(chore, bucket, site, |map, moment| {
                 Routine::errand(map, moment, id.0, errand)
             });
+        }
+    }
+
+    /// A rescue of the cluster group can lose a split that the parent has made, so that no group serves its slots. The
+    /// cluster refuses the order if it is only this node that has not heard of the split.
+    fn order_lost_splits(&mut self, site: &Site) {
+        let cluster = site.routing.ring().cluster();
+        if site.now.time < self.splits.reorder_at || !cluster.has_feature(features::SPLIT_RECOVERY) {
+            return;
+        }
+        self.splits.reorder_at = site.now.time.plus_ms(REORDER_MS);
+        for (&group, state) in &mut self.groups {
+            let Some(own) = state.service().and_then(|service| service.database.group_slots()) else {
+                continue;
+            };
+            let is_parent = || cluster.splits().any(|(parent, ..)| parent == group);
+            match cluster.slot_group(group) {
+                Some(mapped) if mapped.is_serving && own.end < mapped.slots.end && !is_parent() => {
+                    self.proposals.push(Command::Split { group, first: own.end });
+                }
+                None if group == GroupId::of(POOL_ID) => self.proposals.extend(cluster.to_split_pool()),
+                Some(_) | None => {}
+            }
         }
     }
 
@@ -175,5 +222,27 @@ impl Groups {
                 Routine::measure(map, moment, id.0)
             });
         }
+    }
+}
+
+/// At a leader: true if every node from which a rescue might found the group anew has this entry, with all records.
+fn is_at_all_replicas(index: u64, journal: &Journal, site: &Site) -> bool {
+    let Some(part) = part_of(journal.group, site) else {
+        return false;
+    };
+    let voters = journal.raft.voters().iter().map(|voter| voter.node);
+    let mut nodes = voters.chain(part.replicas.iter().copied()).chain(part.next_replicas());
+    nodes.all(|node| site.routing.ring().cluster().was_removed(node) || journal.raft.is_held_at(node, index))
+}
+
+/// A group that a rescue of the cluster group has lost will never answer.
+fn without_lost_groups(errand: Errand, cluster: &Cluster) -> Errand {
+    match errand {
+        Errand::Ask { txn, home } if cluster.has_lost(GroupId(home)) => Errand::Abort(txn),
+        Errand::Tell { txn, mut others } => {
+            others.retain(|other| !cluster.has_lost(GroupId(*other)));
+            Errand::Tell { txn, others }
+        }
+        other => other,
     }
 }

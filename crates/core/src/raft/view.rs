@@ -1,5 +1,6 @@
 //! Read-only accessors: what a node may ask its Raft member about the log and the other members.
 
+use crate::base::id::NodeId;
 use crate::raft::message::{MemberId, Position};
 use crate::raft::{Raft, Role, agreed};
 
@@ -97,6 +98,24 @@ impl Raft {
                 .map(|peer| peer.matched)
                 .fold(self.commit, u64::min),
         )
+    }
+
+    /// At the leader: true if this entry is committed, and a member at that node has it and lacks no records.
+    #[must_use]
+    pub(crate) fn is_held_at(&self, node: NodeId, index: u64) -> bool {
+        let Role::Leading(leadership) = &self.role else {
+            return false;
+        };
+        if node == self.member_id.node {
+            return index <= self.commit.min(self.log.durable()) && self.copying.is_none();
+        }
+        // A node that has lost its disk is known by two member ids for a while.
+        let mut members = leadership
+            .peers
+            .iter()
+            .filter(|peer| peer.member_id.node == node)
+            .peekable();
+        members.peek().is_some() && members.all(|peer| index <= peer.matched.min(self.commit) && peer.copying.is_none())
     }
 
     /// A majority has the log up to here, not counting members that lack records. So no snapshot transfer needs these

@@ -151,7 +151,8 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     if from >= now || tx.keeps_expired() {
         return false;
     }
-    let page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_PIECE)).await;
+    let mut page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_PIECE)).await;
+    page.records.retain(|(name, _)| !tx.has_left(name));
     // Not beyond the first one, since an abort takes the deletions back.
     let first = page.records.first().map(|(name, _)| name.clone());
     let from = first.or(page.next).unwrap_or_else(|| end_of(&prefix));

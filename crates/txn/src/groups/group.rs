@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::groups::backups::Rebuild;
 use crate::groups::handover::{Copy, Handover};
+use crate::groups::kept::Kept;
 use crate::groups::ledger::{ASK_MS, Ledger};
 use crate::groups::locks::{LAPSE_MS, Locks};
 use crate::groups::recovery::Errand;
@@ -20,6 +21,8 @@ use crate::slots::SlotRange;
 use crate::tx::{State, Tx};
 
 const VERSION: u8 = 1;
+/// A record of this version goes on with a [`Recovery`].
+const VERSION_WITH_RECOVERY: u8 = 2;
 
 #[derive(Default)]
 pub(crate) struct Group {
@@ -29,6 +32,8 @@ pub(crate) struct Group {
     pub errands: Vec<Errand>,
     /// See [`Tx::set_behind`].
     pub(super) is_behind: bool,
+    /// See [`Database::set_replicated`](crate::Database::set_replicated).
+    pub(super) is_replicated: bool,
     /// The slots that it copies to a new group.
     pub(super) copy: Option<Copy>,
     pub(super) rebuild: Rebuild,
@@ -46,17 +51,43 @@ pub(crate) struct Stored {
     pub attempt: u64,
     /// Its last split, for a new group that has yet to hear of it.
     pub handover: Option<Handover>,
-    /// It still has records of slots that have left.
+    /// It has records to delete, of slots that have left.
     pub has_leftovers: bool,
     /// How many of the root's keys are such, and after how many flushes that was so.
     pub left_keys: (u64, u64),
     /// The lowest revision of its last rescue, once a transaction over all slots has followed that.
     pub aligned_min: u64,
+    #[serde(skip)]
+    pub recovery: Recovery,
+}
+
+/// What lets a split outlast a rescue. It stays empty until all members can read it.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Recovery {
+    /// Their slots don't overlap.
+    pub kept: Vec<Kept>,
+    /// In a new group: the lowest revision of its last rescue when `attempt` began.
+    pub cleared_min: u64,
 }
 
 impl Stored {
+    /// It is written in the oldest version that holds it.
+    fn encode(&self) -> Bytes {
+        if self.recovery == Recovery::default() {
+            encode(&(VERSION, self))
+        } else {
+            encode(&(VERSION_WITH_RECOVERY, self, &self.recovery))
+        }
+    }
+
     fn decode(record: &[u8]) -> Option<Self> {
-        record.strip_prefix(&[VERSION]).and_then(decode)
+        match record.split_first()? {
+            (&VERSION, rest) => decode(rest),
+            (&VERSION_WITH_RECOVERY, rest) => {
+                decode(rest).map(|(stored, recovery): (Self, _)| Self { recovery, ..stored })
+            }
+            _ => None,
+        }
     }
 }
 
@@ -71,10 +102,15 @@ impl Group {
         self.stored.slots
     }
 
-    /// Gives up the slots from `end` on.
+    /// Gives up the slots from `end` on, and keeps no copy of them.
     pub(super) fn narrow(&mut self, end: u16) {
-        (self.stored.slots.end, self.stored.has_leftovers) = (end, true);
-        (self.leftovers_from, self.copy) = (Name::new(), None);
+        (self.stored.slots.end, self.copy) = (end, None);
+        self.begin_deleting();
+    }
+
+    /// The sweep is to go through all records, and delete those of slots that the group neither has nor keeps.
+    pub(super) fn begin_deleting(&mut self) {
+        (self.stored.has_leftovers, self.leftovers_from) = (true, Name::new());
     }
 }
 
@@ -107,8 +143,8 @@ impl State {
     }
 
     pub(super) fn save_group(&mut self) {
-        let record = [&[VERSION], &encode(&self.group().stored)[..]].concat();
-        self.draft.write(names::GROUP, Some(record.into()));
+        let record = self.group().stored.encode();
+        self.draft.write(names::GROUP, Some(record));
     }
 
     #[inline]
@@ -151,8 +187,19 @@ impl State {
             own if own.is_empty() => Errand::Claim(self.mapped_slots().first),
             own => Errand::Narrow(self.mapped_slots().end, own.end),
         });
-        let errands = self.scope.group_mut().map(|group| std::mem::take(&mut group.errands));
-        errands.into_iter().flatten().chain(mending).collect()
+        let mapped = self.mapped_slots();
+        let Some(group) = self.scope.group_mut() else {
+            return Vec::new();
+        };
+        let mut errands = std::mem::take(&mut group.errands);
+        errands.extend(mending);
+        for Kept { slots, .. } in &group.stored.recovery.kept {
+            // Until the map shows the split, no other group can be asked.
+            if !mapped.is_empty() && mapped.end <= slots.first {
+                errands.push(Errand::Release(slots.first, slots.end));
+            }
+        }
+        errands
     }
 
     #[inline]
@@ -176,7 +223,8 @@ impl State {
     pub(crate) fn own_keys(&self) -> u64 {
         let left = self.scope.group().map(|group| group.stored.left_keys);
         let left = left.filter(|(_, flushes)| *flushes == self.root.flushes);
-        self.root.keys.saturating_sub(left.map_or(0, |(keys, _)| keys))
+        let kept: u64 = self.unflushed_copies().map(|kept| kept.keys).sum();
+        self.root.keys.saturating_sub(left.map_or(0, |(keys, _)| keys) + kept)
     }
 
     /// Ends the locks of silent coordinators, and lists the transactions that have been in doubt for a while.
@@ -203,7 +251,8 @@ impl State {
     }
 }
 
-/// Deletes a page of the records whose slots have left; true if more is due. It must be the last part of its job.
+/// Deletes a page of the records whose slots have left, unless they are kept; true if more is due. It must be the last
+/// part of its job.
 pub(crate) async fn delete_leftovers(tx: &Tx) -> bool {
     let (slots, from) = match tx.state().scope.group() {
         Some(group) if group.stored.has_leftovers => (group.slots(), group.leftovers_from.clone()),
@@ -217,7 +266,7 @@ pub(crate) async fn delete_leftovers(tx: &Tx) -> bool {
     state.draft.fed.is_on = false;
     let mut keys = 0;
     for (name, _) in page.records {
-        if matches!(names::home_of(&name), Home::Slot(slot) if !slots.contains(slot)) {
+        if matches!(names::home_of(&name), Home::Slot(slot) if !slots.contains(slot) && !state.group().keeps(slot)) {
             keys += u64::from(names::is_head(&name) && names::generation_of(&name) == state.root.generation());
             state.draft.write(name, None);
         }
@@ -243,5 +292,34 @@ pub(super) fn slotted_from(from: Name) -> (Range, Option<Name>) {
         )
     } else {
         names::data_from(from, PAGE_RECORDS_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::groups::history::Fork;
+
+    #[test]
+    fn the_record_of_a_group_has_these_bytes_for_ever() {
+        let mut stored = Stored {
+            slots: SlotRange { first: 1, end: 2 },
+            attempt: 3,
+            left_keys: (4, 5),
+            aligned_min: 6,
+            ..Stored::default()
+        };
+        assert_eq!(stored.encode(), [1, 1, 2, 3, 0, 0, 4, 5, 6][..]);
+        let kept = Kept {
+            slots: SlotRange { first: 2, end: 7 },
+            fork: decode::<Fork>(&[1, 2, 8, 9]).unwrap(),
+            flushes: 10,
+            keys: 11,
+            bytes: 12,
+        };
+        (stored.recovery.kept, stored.recovery.cleared_min) = (vec![kept], 13);
+        let bytes = [2, 1, 2, 3, 0, 0, 4, 5, 6, 1, 2, 7, 1, 2, 8, 9, 10, 11, 12, 13];
+        assert_eq!(stored.encode(), bytes[..]);
+        assert_eq!(Stored::decode(&bytes).unwrap().encode(), bytes[..]);
     }
 }

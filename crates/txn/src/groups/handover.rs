@@ -14,6 +14,7 @@ use crate::error::Result;
 use crate::feed::{PAGE_BYTES, Refusal, Topic, Write};
 use crate::groups::group::slotted_from;
 use crate::groups::history::Fork;
+use crate::groups::kept::Kept;
 use crate::groups::locks::Mode;
 use crate::groups::requests::{Held, NUMBER_MAX, Reply, is_shipped};
 use crate::limits::PAGE_RECORDS_MAX;
@@ -37,15 +38,21 @@ pub(super) struct Piece {
     pub backlog: Option<u64>,
 }
 
+/// What a new group takes over beside the records.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Inheritance {
+    pub(super) slots: SlotRange,
+    pub(super) attempt: u64,
+    time_ms: u64,
+    pub(super) feed_floor: Option<u64>,
+    root: Bytes,
+}
+
 /// The parent as of the entry that narrowed it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Handover {
-    pub(super) slots: SlotRange,
-    attempt: u64,
-    time_ms: u64,
-    feed_floor: Option<u64>,
-    root: Bytes,
-    fork: Fork,
+    pub(super) inheritance: Inheritance,
+    pub(super) fork: Fork,
 }
 
 pub(super) struct Copy {
@@ -55,18 +62,24 @@ pub(super) struct Copy {
     /// The records from this name on are yet to be read.
     next: Option<Name>,
     written: BTreeSet<Name>,
+    /// The size of the records that were read.
+    bytes: u64,
     /// The last piece and its number, for a call that is repeated.
     last: (u64, Piece),
 }
 
-impl Handover {
+impl Inheritance {
     pub(super) fn is_sound(&self) -> bool {
         let is_sound = |root: Root| root.revision.max(root.flushes).max(self.time_ms) < NUMBER_MAX;
         self.slots.is_sound() && Root::decode(&self.root).is_some_and(is_sound)
     }
+
+    pub(super) fn root(&self) -> Root {
+        Root::decode(&self.root).expect("it was checked")
+    }
 }
 
-fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
+pub(super) fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
     let is_foreign = matches!(names::home_of(name), Home::Slot(slot) if !slots.contains(slot));
     is_shipped(name) && !is_foreign && [0, generation].contains(&names::generation_of(name))
 }
@@ -91,6 +104,27 @@ impl State {
 
     fn copy_of(&mut self, attempt: u64) -> Option<&mut Copy> {
         self.group().copy.as_mut().filter(|copy| copy.attempt == attempt)
+    }
+
+    pub(super) fn bequeath(&self, slots: SlotRange, attempt: u64, feed_floor: Option<u64>) -> Inheritance {
+        Inheritance {
+            slots,
+            attempt,
+            time_ms: self.moment.time_ms,
+            feed_floor,
+            root: self.root.encode(),
+        }
+    }
+
+    /// In a new group: true if it may have lost pieces that it has acknowledged.
+    pub(super) fn was_rescued_since_clearing(&mut self) -> bool {
+        let cleared_min = self.group().stored.recovery.cleared_min;
+        self.moment.has_split_recovery && cleared_min != self.moment.revision_min
+    }
+
+    /// In a new group: true if it has every piece of this attempt that it has acknowledged.
+    pub(super) fn has_all_of(&mut self, attempt: u64) -> bool {
+        self.group().stored.attempt == attempt && !self.was_rescued_since_clearing()
     }
 }
 
@@ -120,7 +154,7 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
     } else if first <= own.first || own.end <= first {
         let handover = state.group().stored.handover.clone();
         return handover
-            .filter(|last| last.slots.first == first)
+            .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, Reply::Handed);
     }
     state.root.revision += 1;
@@ -131,6 +165,7 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
         flushes: state.root.flushes,
         next: Some(Name::new()),
         written: BTreeSet::new(),
+        bytes: 0,
         last: Default::default(),
     });
     Reply::Begun { attempt, slots }
@@ -171,6 +206,10 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     let mut state = tx.state();
     let copy = state.copy_of(attempt).expect("no other job has run");
     writes[new..].iter().for_each(|(name, _)| _ = copy.written.remove(name));
+    let counted = writes[..new]
+        .iter()
+        .filter(|(name, _)| names::has_weight(name, generation));
+    copy.bytes += counted.map(length).sum::<usize>() as u64;
     let piece = Piece {
         flushes,
         new: new as u32,
@@ -182,7 +221,7 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
 }
 
 /// All but expiries lie in the order of their slots, so those that stay need not be read.
-fn skip_to(from: Name, slots: SlotRange) -> Name {
+pub(super) fn skip_to(from: Name, slots: SlotRange) -> Name {
     match (&from[..], names::home_of(&from)) {
         ([0, 0, ..] | [_, _, b'X', ..], _) => from,
         (_, Home::Slot(slot)) if slot < slots.first => names::at_slot(&from, slots.first),
@@ -194,7 +233,11 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
     let is_complete = |copy: &&mut Copy| copy.next.is_none() && copy.written.is_empty() && copy.last.0 == pieces;
-    let Some(slots) = state.copy_of(attempt).filter(is_complete).map(|copy| copy.slots) else {
+    let Some((slots, bytes)) = state
+        .copy_of(attempt)
+        .filter(is_complete)
+        .map(|copy| (copy.slots, copy.bytes))
+    else {
         return Ok(Reply::Lost);
     };
     let lock = state.lock_of(held);
@@ -205,18 +248,22 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
     state.root.revision += 1;
     let fork = state.fork_at(slots.first);
     state.note_fork(fork.parent, fork);
-    let handover = Handover {
-        fork,
+    let inheritance = state.bequeath(slots, attempt, feed_floor);
+    let handover = Handover { inheritance, fork };
+    let (flushes, group) = (state.root.flushes, state.group());
+    (group.stored.slots.end, group.copy) = (slots.first, None);
+    group.stored.handover = Some(handover.clone());
+    group.stored.recovery.kept.push(Kept {
         slots,
-        attempt,
-        time_ms: state.moment.time_ms,
-        feed_floor,
-        root: state.root.encode(),
-    };
-    let left_keys = (state.root.keys - state.own_keys() + keys, state.root.flushes);
+        fork,
+        flushes,
+        keys,
+        bytes,
+    });
+    if !state.moment.has_split_recovery {
+        state.release_copy(slots.first);
+    }
     let group = state.group();
-    group.narrow(slots.first);
-    (group.stored.handover, group.stored.left_keys) = (Some(handover.clone()), left_keys);
     let passing = group.locks.held.iter().filter(|(_, lock)| lock.mode == Mode::Passing);
     for txn in Vec::from_iter(passing.map(|(txn, _)| *txn).chain([held.txn])) {
         state.unlock(txn);
@@ -230,7 +277,15 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
 pub(super) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     if !tx.state().awaits_slots() {
         return Reply::Moved(0);
-    } else if attempt < tx.state().group().stored.attempt {
+    }
+    // After a rescue any attempt may begin, since another group may give the slots, but none may go on.
+    let was_rescued = tx.state().was_rescued_since_clearing();
+    let is_outdated = if was_rescued {
+        !from.is_empty()
+    } else {
+        attempt < tx.state().group().stored.attempt
+    };
+    if is_outdated {
         return Reply::Lost;
     }
     let (range, after) = slotted_from(from);
@@ -245,6 +300,9 @@ pub(super) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     }
     state.root.bytes = None;
     state.group().stored.attempt = attempt;
+    if was_rescued {
+        state.group().stored.recovery.cleared_min = state.moment.revision_min;
+    }
     state.save_group();
     match page.next.or(after) {
         Some(next) => Reply::More(next),
@@ -256,7 +314,7 @@ pub(super) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
 }
 
 pub(super) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
-    let is_current = tx.state().group().stored.attempt == attempt || active(Mutant::LatePieceTaken);
+    let is_current = tx.state().has_all_of(attempt) || active(Mutant::LatePieceTaken);
     if !is_current || !tx.state().awaits_slots() {
         return Reply::Lost;
     } else if tx.moment().is_full {
@@ -275,13 +333,23 @@ pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
     if !tx.state().awaits_slots() {
         return Ok(Reply::Done);
     }
-    // The child has the records of this attempt, unless a rescue has lost some. There are no better ones then.
-    let parent = Root::decode(&handover.root).expect("it was checked");
-    if let Some(floor) = handover.feed_floor {
+    let Handover { inheritance, fork } = handover;
+    // Without the feature, the parent has no better records than those that a rescue has left.
+    if tx.moment().has_split_recovery && !tx.state().has_all_of(inheritance.attempt) {
+        return Ok(Reply::Lost);
+    }
+    inherit(tx, &inheritance, Some(fork)).await?;
+    Ok(Reply::Done)
+}
+
+/// The new group serves from now on. No `await` may follow it.
+pub(super) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<Fork>) -> Result<()> {
+    let parent = inheritance.root();
+    if let Some(floor) = inheritance.feed_floor {
         tx.open_topic(Topic::BUCKET, floor).await?;
     }
     let state = &mut *tx.state();
-    let time_shift_ms = handover.time_ms.wrapping_sub(state.moment.time_ms);
+    let time_shift_ms = inheritance.time_ms.wrapping_sub(state.moment.time_ms);
     state.root = Root {
         revision: if active(Mutant::ChildCountsAnew) {
             0
@@ -306,11 +374,13 @@ pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
         ..state.root
     };
     state.deletions.any = parent.revision;
-    state.group().stored.slots = handover.slots;
-    state.note_fork(handover.slots.first, handover.fork);
+    state.group().stored.slots = inheritance.slots;
+    if let Some(fork) = fork {
+        state.note_fork(inheritance.slots.first, fork);
+    }
     state.save_group();
     state.draft.wakes_all = true;
-    Ok(Reply::Done)
+    Ok(())
 }
 
 pub(super) fn take_mapped_slots(state: &mut State) -> Reply {

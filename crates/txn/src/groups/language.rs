@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::error::{Error, Result};
 use crate::groups::requests::{Reply, Request, encode};
-use crate::groups::{backups, checkpoints, handover, participant};
+use crate::groups::{backups, checkpoints, handover, kept, participant};
 use crate::job::Job;
 use crate::language::{Language, LanguageId};
 use crate::tx::Tx;
@@ -79,6 +79,11 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Serves if tx.state().awaits_slots() => Reply::Busy,
         Request::Serves => Reply::Done,
         Request::TakeMappedSlots => handover::take_mapped_slots(&mut tx.state()),
+        Request::Replicated(slots) => kept::replicated(&mut tx.state(), slots),
+        Request::Release(first) => kept::release(&mut tx.state(), first),
+        Request::Offer(slots) => kept::offer(tx, slots).await?,
+        Request::Reread { slots, from } => kept::reread(tx, slots, from).await,
+        Request::Resume { offer, is_copied } => kept::resume(tx, *offer, is_copied).await?,
         Request::Tail { after, revision_min } => backups::tail(tx, after, revision_min).await?,
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),

@@ -17,6 +17,7 @@ mod granted;
 mod group;
 mod handover;
 mod history;
+mod kept;
 mod language;
 mod ledger;
 mod locks;

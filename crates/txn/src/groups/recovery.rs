@@ -1,15 +1,21 @@
-//! What a group's leader finishes: the transactions in its ledger whose coordinators have gone silent, and the splits
-//! that a rescue has lost.
+//! What a group's leader finishes: the transactions in its ledger whose coordinators have gone silent, the copies
+//! that it keeps for new groups, and the splits that a rescue has lost.
 
 use std::rc::Rc;
 
+use crate::groups::kept::Offer;
 use crate::groups::locks::TxnId;
 use crate::groups::map::{GroupNumber, Map};
 use crate::groups::requests::{Reply, Request};
 use crate::groups::routine::{Link, Routine};
-use crate::groups::splitting::claim;
+use crate::groups::splitting::{Child, clear, split};
 use crate::mutants::{Mutant, active};
+use crate::names::Name;
+use crate::slots::SlotRange;
 use crate::step::Moment;
+
+/// A parent asks so often whether it may delete a copy, in milliseconds.
+const RELEASE_MS: u64 = 500;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Errand {
@@ -21,6 +27,10 @@ pub enum Errand {
     Claim(u16),
     /// The group still has the slots between these two, which should be others'.
     Narrow(u16, u16),
+    /// The group keeps a copy of the slots between these two, which their groups may no longer need.
+    Release(u16, u16),
+    /// The group is prepared, and a rescue of the cluster group has lost its home.
+    Abort(TxnId),
 }
 
 impl Routine {
@@ -44,6 +54,12 @@ impl Routine {
                     link.call(group, &Request::TakeMappedSlots).await;
                 }
             }
+            Errand::Release(first, end) => release(&link, group, SlotRange { first, end }).await,
+            Errand::Abort(txn) => {
+                let is_committed = false;
+                link.call(group, &Request::End { txn, is_committed }).await;
+            }
+            Errand::Tell { txn, others } if others.is_empty() => drop(link.call(group, &Request::Forget(txn)).await),
             Errand::Tell { txn, others } => {
                 // The errand comes from the leader's memory, where a decision stands before it is committed.
                 let outcome = Request::Outcome(txn);
@@ -53,6 +69,76 @@ impl Routine {
             }
         })
     }
+}
+
+async fn release(link: &Link, parent: GroupNumber, kept: SlotRange) {
+    let mut questions = Vec::new();
+    for (heir, slots) in link.map().ranges() {
+        let (first, end) = (slots.first.max(kept.first), slots.end.min(kept.end));
+        questions.extend((first < end).then_some((heir, Request::Replicated(SlotRange { first, end }))));
+    }
+    let replies = link.call_all(questions).await;
+    if replies.iter().all(|reply| *reply == Some(Reply::Done)) {
+        link.call(parent, &Request::Release(kept.first)).await;
+    } else {
+        link.sleep(RELEASE_MS).await;
+    }
+}
+
+/// Repeats a split that a rescue has lost, from the nearest group below that has the slots or keeps a copy of them. If
+/// none does, the child goes on with the records that it has. A group that lacks its own slots is busy, so the lowest
+/// goes first. `None` if this attempt has failed.
+pub(super) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
+    let (map, has_split_recovery) = (link.map(), link.shared().moment.has_split_recovery);
+    let end = map.ranges().find(|(_, slots)| slots.contains(first))?.1.end;
+    let below = Vec::from_iter(map.ranges().filter(|(_, slots)| slots.first < first));
+    let mut nearest = None;
+    for (parent, _) in below.into_iter().rev() {
+        if split(link, parent, child, first).await? == Child::Serves {
+            return Some(());
+        } else if has_split_recovery {
+            let offer = match link.call(parent, &Request::Offer(SlotRange { first, end })).await? {
+                Reply::Offer(offer) if offer.inheritance.is_sound() => offer,
+                _ => return None,
+            };
+            if offer.has_copy {
+                return take_offer(link, parent, child, offer).await;
+            }
+            nearest.get_or_insert((parent, offer));
+        }
+    }
+    let Some((parent, offer)) = nearest else {
+        return link.call(child, &Request::TakeMappedSlots).await.map(drop);
+    };
+    match resume(link, child, offer.clone(), false).await? {
+        Child::Serves => Some(()),
+        // It has nothing, and needs at least the records that all groups have.
+        Child::LacksSlots => take_offer(link, parent, child, offer).await,
+    }
+}
+
+async fn take_offer(link: &Link, parent: GroupNumber, child: GroupNumber, offer: Box<Offer>) -> Option<()> {
+    let (slots, attempt) = (offer.inheritance.slots, offer.inheritance.attempt);
+    if clear(link, child, attempt).await? == Child::Serves {
+        return Some(());
+    }
+    let (flushes, mut next) = (offer.inheritance.root().flushes, Some(Name::new()));
+    while let Some(from) = next {
+        let piece;
+        (piece, next) = match link.call(parent, &Request::Reread { slots, from }).await? {
+            Reply::Reread(piece, next) if piece.flushes == flushes => (piece, next),
+            _ => return None,
+        };
+        if !piece.writes.is_empty() {
+            let reply = link.call(child, &Request::Take { attempt, piece }).await?;
+            matches!(reply, Reply::Keys(_)).then_some(())?;
+        }
+    }
+    (resume(link, child, offer, true).await? == Child::Serves).then_some(())
+}
+
+async fn resume(link: &Link, child: GroupNumber, offer: Box<Offer>, is_copied: bool) -> Option<Child> {
+    Child::of(&link.call(child, &Request::Resume { offer, is_copied }).await?)
 }
 
 /// The home forgets the decision only when all others have committed their parts: they would take it for aborted.

@@ -10,6 +10,7 @@ use crate::groups::checkpoints::{Alignment, Standing};
 use crate::groups::effects::Effects;
 use crate::groups::granted::Grant;
 use crate::groups::handover::{Handover, Piece};
+use crate::groups::kept::Offer;
 use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{TxnId, Wanted};
 use crate::groups::map::GroupNumber;
@@ -76,7 +77,7 @@ pub(super) enum Request {
     Clear { attempt: u64, from: Name },
     /// For the new group: `Keys` or `Lost`.
     Take { attempt: u64, piece: Piece },
-    /// For the new group: it serves from now on.
+    /// For the new group: it serves from now on, or `Lost` if a rescue may have lost some of its records.
     Activate(Handover),
     /// `Done` if the group has slots, else `Busy`.
     Serves,
@@ -99,6 +100,17 @@ pub(super) enum Request {
     Rewind(u64),
     /// For the group of slot 0: `Done` if the caller is to make the next checkpoint, else `Busy`.
     Turn,
+
+    /// `Done` if the group serves these slots, and all its replicas have them; else `Busy`.
+    Replicated(SlotRange),
+    /// For a parent: deletes the copy that it keeps of the slots from this one on.
+    Release(u16),
+    /// After a rescue: the `Offer` for a group that should have these slots, or `Busy`.
+    Offer(SlotRange),
+    /// `Reread`: a page of what was offered.
+    Reread { slots: SlotRange, from: Name },
+    /// For the group that has got the offer: it serves from now on, or `Lost` if it lacks the records.
+    Resume { offer: Box<Offer>, is_copied: bool },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -126,6 +138,9 @@ pub(super) enum Reply {
     Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
     Standing(Standing),
     Checkpoint(Checkpoint),
+    Offer(Box<Offer>),
+    /// With where to go on.
+    Reread(Piece, Option<Name>),
 }
 
 impl Reads {
@@ -178,10 +193,13 @@ impl Request {
             Self::Await(_, signals) => !signals.is_empty(),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
-            Self::Begin(first) => *first < SLOTS,
+            Self::Begin(first) | Self::Release(first) => *first < SLOTS,
+            Self::Replicated(slots) | Self::Offer(slots) => slots.is_sound(),
+            Self::Reread { slots, from } => slots.is_sound() && is_bound(from),
+            Self::Resume { offer, .. } => offer.inheritance.is_sound(),
             Self::Hand { keys, .. } => *keys < NUMBER_MAX,
             Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
-            Self::Activate(handover) => handover.is_sound(),
+            Self::Activate(handover) => handover.inheritance.is_sound(),
             Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
             Self::Align(alignment) => alignment.is_sound(),
             Self::Rewind(revision) => *revision < NUMBER_MAX,

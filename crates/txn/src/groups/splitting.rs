@@ -9,6 +9,7 @@ use crate::groups::granted::Granted;
 use crate::groups::handover::Handover;
 use crate::groups::locks::Mode;
 use crate::groups::map::{GroupNumber, Map};
+use crate::groups::recovery::claim;
 use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::{Link, Report, Routine};
 use crate::mutants::{Mutant, active};
@@ -28,9 +29,12 @@ impl Routine {
     /// Makes one attempt to move the slots from `first` on, and reports [`Report::Split`] if they have moved.
     pub fn split(map: Rc<Map>, moment: Moment, parent: GroupNumber, child: GroupNumber, first: u16) -> Self {
         Self::new(map, moment, async move |link| {
-            if let Some(begun) = link.call(parent, &Request::Begin(first)).await
-                && split(&link, parent, child, first, begun).await.is_some()
-            {
+            let serves = match split(&link, parent, child, first).await {
+                Some(Child::Serves) => true,
+                Some(Child::LacksSlots) => moment.has_split_recovery && claim(&link, child, first).await.is_some(),
+                None => false,
+            };
+            if serves {
                 link.report(Report::Split);
             }
         })
@@ -66,33 +70,33 @@ fn median(sizes: &BTreeMap<u16, u64>) -> Option<u16> {
     (bytes > 0 && bytes >= total / HALF_SHARE_MIN).then_some(slot)
 }
 
-/// Repeats a split that a rescue has lost, from the nearest group below that still has the slots. If none has, the
-/// child goes on with the records that it has. A group that lacks its own slots is busy, so the lowest goes first.
-pub(super) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
-    let below = Vec::from_iter(link.map().ranges().filter(|(_, slots)| slots.first < first));
-    for (parent, _) in below.into_iter().rev() {
-        match link.call(parent, &Request::Begin(first)).await? {
-            Reply::Lost => {}
-            begun => return split(link, parent, child, first, begun).await,
-        }
-    }
-    link.call(child, &Request::TakeMappedSlots).await.map(drop)
+/// Whether a new group has its slots.
+#[derive(PartialEq)]
+pub(super) enum Child {
+    Serves,
+    LacksSlots,
 }
 
-/// `begun` is the parent's reply to [`Request::Begin`].
-async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16, begun: Reply) -> Option<()> {
-    let handover = match begun {
+impl Child {
+    /// From the child's reply to a request to serve.
+    pub(super) fn of(reply: &Reply) -> Option<Self> {
+        match reply {
+            Reply::Done => Some(Self::Serves),
+            Reply::Lost => Some(Self::LacksSlots),
+            _ => None,
+        }
+    }
+}
+
+/// One attempt; `None` if it has failed.
+pub(super) async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16) -> Option<Child> {
+    let handover = match link.call(parent, &Request::Begin(first)).await? {
+        Reply::Lost => return Some(Child::LacksSlots),
         Reply::Handed(handover) => handover,
         Reply::Begun { attempt, slots } if slots.is_sound() => {
-            let mut from = Name::new();
-            loop {
-                match link.call(child, &Request::Clear { attempt, from }).await? {
-                    Reply::More(next) => from = next,
-                    Reply::Done => break,
-                    // The child serves, and a rescue has made the parent forget that.
-                    Reply::Moved(_) => return Some(()),
-                    _ => return None,
-                }
+            // The child serves, and a rescue has made the parent forget that.
+            if clear(link, child, attempt).await? == Child::Serves {
+                return Some(Child::Serves);
             }
             let copy = Copy {
                 link,
@@ -107,7 +111,20 @@ async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16,
         _ => return None,
     };
     link.report(Report::Narrowed(parent, first));
-    (link.call(child, &Request::Activate(handover)).await? == Reply::Done).then_some(())
+    Child::of(&link.call(child, &Request::Activate(handover)).await?)
+}
+
+/// Readies the child for the pieces of this attempt, unless it serves.
+pub(super) async fn clear(link: &Link, child: GroupNumber, attempt: u64) -> Option<Child> {
+    let mut from = Name::new();
+    loop {
+        match link.call(child, &Request::Clear { attempt, from }).await? {
+            Reply::More(next) => from = next,
+            Reply::Done => return Some(Child::LacksSlots),
+            Reply::Moved(_) => return Some(Child::Serves),
+            _ => return None,
+        }
+    }
 }
 
 struct Copy<'a> {

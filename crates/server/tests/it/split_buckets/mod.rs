@@ -2,6 +2,7 @@
 
 mod commands;
 mod growth;
+mod rescue;
 mod scans;
 mod splitting;
 mod stored;
