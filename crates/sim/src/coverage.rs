@@ -34,6 +34,22 @@ pub enum Situation {
     /// A watch gets changes after a pause of nearly the feed's retention, or more.
     WatchResumesAtEdge,
     WatchLapses,
+    /// A run with a rescue is judged, and this much is excused.
+    RescueLoses(Loss),
+    /// A rescue needs the copy that a parent has kept.
+    RescueUsesKeptCopy,
+    /// A rescue of the cluster group has lost a group that had committed entries.
+    RescueForgetsGroup,
+}
+
+/// What the survivors of a rescue lack.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Loss {
+    Nothing,
+    /// Some group's last entries.
+    LatestWrites,
+    /// Some group's only survivor was in the middle of a snapshot transfer, or damaged.
+    Records,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -98,7 +114,14 @@ impl Situation {
     pub fn due_from(seed: u64) -> Vec<Self> {
         match seed {
             split_tables::SEEDS_FROM.. => vec![Self::SplitMeets(Event::DroppedTable)],
-            split::RESCUE_SEEDS_FROM.. => vec![Self::SplitMeets(Event::Rescue)],
+            split::RESCUE_SEEDS_FROM.. => vec![
+                Self::SplitMeets(Event::Rescue),
+                Self::RescueLoses(Loss::Nothing),
+                Self::RescueLoses(Loss::LatestWrites),
+                Self::RescueLoses(Loss::Records),
+                Self::RescueUsesKeptCopy,
+                Self::RescueForgetsGroup,
+            ],
             split::SEEDS_FROM.. => Self::of_split_buckets(),
             _ => Vec::new(),
         }

@@ -338,6 +338,14 @@ fn the_first_seeds_about_rescues_of_split_buckets_are_clean() {
     (split::RESCUE_SEEDS_FROM..split::RESCUE_SEEDS_FROM + 10).for_each(is_clean);
 }
 
+/// The first two need the copy that a parent has kept. In the others the map forgets a group that had entries.
+#[test]
+fn a_rescue_recovers_a_split_that_the_child_or_the_map_has_lost() {
+    for seed in [195, 309, 308, 325] {
+        is_clean(split::RESCUE_SEEDS_FROM + seed);
+    }
+}
+
 /// A late message began the snapshot transfer again, which forgot the write of its last page and ended.
 #[test]
 fn a_member_is_caught_up_only_once_its_last_page_is_stored() {

@@ -1,19 +1,20 @@
 //! Runs in which two nodes are lost for good, mostly during a split. The operator rescues the cluster group, and each
 //! group that has lost its majority.
 //!
-//! If the survivors had all that was committed, the history is checked as in any other run. Else writes are lost and
-//! transactions torn. The bucket must still serve, with all that the survivors had, with sound keys, and with
-//! revisions above all earlier ones. If a survivor lacked records, it must only be possible to empty the bucket.
+//! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
+//! run. Else writes are lost and transactions torn. Each list must still have all that the last group had of it whose
+//! surviving log knows its slot, the keys must be sound, and revisions above all earlier ones. If a survivor lacked
+//! records, the lists that depend on it are excused, and it must be possible to empty the bucket.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use torc_core::base::id::GroupId;
 use torc_core::consistent::{Rescue, records};
 use torc_core::protocol::effect::Input;
 use torc_core::raft::{Content, Entry};
+use torc_txn::Head;
 use torc_txn::groups::slots_in;
-use torc_txn::slots::{SLOTS, SlotRange, slot_of};
-use torc_txn::{Head, Name};
+use torc_txn::slots::{SlotRange, slot_of};
 
 use super::clients::Clients;
 use super::history::Versions;
@@ -22,9 +23,8 @@ use super::{HEADS, history, leases};
 use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::members::Members;
-use crate::consistent::{BUCKET, REST_US_MAX, Run, view, views};
-use crate::coverage::Event;
-use crate::world::World;
+use crate::consistent::{REST_US_MAX, Run, view, views};
+use crate::coverage::{Event, Loss, Situation};
 use crate::world::membership::Standing;
 
 /// All seeds from this one up to those about a split pool end with a rescue.
@@ -36,30 +36,22 @@ const CENSUS_US: u64 = 500_000;
 struct Remains {
     /// Each group has one with all its committed entries.
     is_whole: bool,
-    /// The group of some rescue had none that was caught up, and the operator was told so.
-    lacks_records: bool,
-    /// The cluster group's survivors had not heard that the bucket was used.
-    was_unfounded: bool,
-    /// Each replica's group, a list in its slots, and the length of that.
-    lengths: Vec<(GroupId, u8, usize)>,
+    /// The era of each group that was founded when the nodes were lost.
+    eras: BTreeMap<GroupId, u64>,
     /// The log that each rescued group has kept.
     kept: BTreeMap<GroupId, Vec<Entry>>,
+    /// The rescued groups that had no survivor that was caught up. The operator was told so.
+    incomplete: BTreeSet<GroupId>,
 }
 
-impl Remains {
-    /// Where a group's slots ended, by the entries that it has kept.
-    fn end_of(&self, members: &Members) -> u16 {
-        let committed = Vec::from_iter(members.log.iter().map(|(entry, _)| entry.clone()));
-        let mut end = SLOTS;
-        for entry in self.kept.get(&members.group()).unwrap_or(&committed) {
-            let Content::Data(data) = &entry.content else { continue };
-            _ = records::read_entry(data, |name, record| {
-                let slots = record.and_then(|record| slots_in(name, &record));
-                end = slots.filter(|slots| !slots.is_empty()).map_or(end, |slots| slots.end);
-            });
-        }
-        end
-    }
+/// What a group's surviving log has of a list.
+#[derive(Clone, Copy)]
+struct Source {
+    /// The group's first slot.
+    first: u16,
+    length: usize,
+    /// The log goes on to give the list's slot up.
+    has_given: bool,
 }
 
 impl Run<Clients> {
@@ -101,24 +93,13 @@ impl Run<Clients> {
             let mut copies = (survivors.iter()).filter_map(|host| view(*host, members.group(), &self.world)?.copy);
             members.log.is_empty() || copies.any(|copy| copy.is_caught_up && copy.committed >= members.log.len() as u64)
         };
-        let mut lengths = Vec::new();
-        for (host, members) in (survivors.iter()).flat_map(|host| self.groups().map(move |members| (*host, members))) {
-            let length = |list| {
-                Some((
-                    members.group(),
-                    list,
-                    length_at(host, members.group(), list, &self.world)?,
-                ))
-            };
-            lengths.extend((0..self.world.setup.load.keys as u8).filter_map(length));
-        }
-        let mut clusters = survivors.iter().filter_map(|host| self.world.cluster_at(*host));
+        let cluster = self.world.ring.cluster();
+        let era_of = |group| Some((group, cluster.descriptor(group)?.era));
         let remains = Remains {
             is_whole: self.groups().all(has_all),
-            lacks_records: false,
-            was_unfounded: clusters.all(|cluster| cluster.descriptor(GroupId::of(BUCKET)).is_none()),
-            lengths,
+            eras: cluster.founded().filter_map(era_of).collect(),
             kept: BTreeMap::new(),
+            incomplete: BTreeSet::new(),
         };
         self.world.network.group_cuts.clear();
         self.stop_faults();
@@ -141,7 +122,9 @@ impl Run<Clients> {
                     .entry(group.id)
                     .or_insert_with(|| self.log_of(group.id, &rescue));
                 // An empty replica is mended by another split.
-                remains.lacks_records |= !rescue.is_caught_up && rescue.last > 0;
+                remains
+                    .incomplete
+                    .extend((!rescue.is_caught_up && rescue.last > 0).then_some(group.id));
                 self.world.step(host, Input::Propose(Box::new(rescue.command)));
             }
         }
@@ -163,22 +146,18 @@ impl Run<Clients> {
         if let Some(why) = unrest {
             return Violation::new("rest", why);
         }
-        let ends = BTreeMap::from_iter(self.groups().map(|members| (members.group(), remains.end_of(members))));
-        let is_mapped = |end: &u16| {
-            self.world
-                .ring
-                .cluster()
-                .slot_groups()
-                .any(|(_, group)| group.slots.first == *end)
-        };
-        if !ends.values().all(|end| *end == SLOTS || is_mapped(end)) {
-            // A limit: the map has lost a split that the parent has kept.
-            return Ok(());
-        }
         self.check_unlocked(&hosts)?;
-        if remains.lacks_records {
+        self.check_lengths(hosts[0], remains)?;
+        if !remains.incomplete.is_empty() {
+            self.world.coverage.met.insert(Situation::RescueLoses(Loss::Records));
             return self.command(hosts[0], "FLUSHDB").map(drop);
         }
+        let loss = if remains.is_whole {
+            Loss::Nothing
+        } else {
+            Loss::LatestWrites
+        };
+        self.world.coverage.met.insert(Situation::RescueLoses(loss));
         let last = self.append_to_all(&hosts)?;
         let (calls, jobs) = (&self.clients.calls, &self.clients.jobs);
         let versions = history::versions_in(&calls[last]);
@@ -188,48 +167,108 @@ impl Run<Clients> {
             self.clients.readers.check(&versions, calls)?;
             self.clients.scans.check(&versions, calls)?;
         }
-        for (list, entries) in (0..).zip(&versions) {
-            // A group that has given the slot up ends the search for its records.
-            let (slot, cluster) = (slot_of(list_key(list).as_bytes()), self.world.ring.cluster());
-            let first_of = |group: &GroupId| cluster.slot_group(*group).map(|group| group.slots.first);
-            let givers = ends.iter().filter(|(_, end)| **end <= slot);
-            let last_giver = givers.filter_map(|(group, _)| first_of(group)).max();
-            let owners = (remains.lengths.iter()).filter(|(group, of, _)| *of == list && first_of(group) > last_giver);
-            if let Some(length) = owners
-                .map(|owner| owner.2)
-                .min()
-                .filter(|length| entries.len() <= *length)
-            {
-                return Violation::new(
-                    "durability",
-                    format!("a survivor had {length} entries before {entries:?}"),
-                );
-            }
-        }
-        if !remains.was_unfounded {
-            check_revisions(&calls[..last], jobs, &versions)?;
-        }
+        check_revisions(&calls[..last], jobs, &versions)?;
         self.check_keys(hosts[0], &versions, 0)
+    }
+
+    /// Each list can be read, and is no shorter than in the surviving logs.
+    fn check_lengths(&mut self, host: usize, remains: &Remains) -> Result<(), Violation> {
+        let sources = self.sources(remains);
+        let cluster = self.world.ring.cluster();
+        let incomplete = remains.incomplete.iter().filter_map(|group| cluster.slot_group(*group));
+        let incomplete = Vec::from_iter(incomplete.map(|group| group.slots.first));
+        for list in 0..self.world.setup.load.keys as u8 {
+            let (slot, source) = (slot_of(list_key(list).as_bytes()), sources.get(&list));
+            let on_its_way = source.map_or(0, |source| source.first)..=slot;
+            if incomplete.iter().any(|first| on_its_way.contains(first)) {
+                continue;
+            }
+            let call = self.ask(host, vec![Step::Read(list)])?;
+            let entries = history::versions_in(&self.clients.calls[call]).remove(0);
+            let Some(&Source {
+                first,
+                length,
+                has_given,
+            }) = source
+            else {
+                continue;
+            };
+            if entries.len() < length {
+                let what = format!("the group at slot {first} had {length} entries of list {list}: {entries:?}");
+                return Violation::new("durability", what);
+            }
+            self.world
+                .coverage
+                .met
+                .extend((has_given && length > 0).then_some(Situation::RescueUsesKeptCopy));
+        }
+        Ok(())
+    }
+
+    /// For each list, the last group that has had its slot, going by the logs that have survived.
+    fn sources(&mut self, remains: &Remains) -> BTreeMap<u8, Source> {
+        let (cluster, mut logs, mut is_forgotten) = (self.world.ring.cluster(), BTreeMap::new(), false);
+        for members in self.groups() {
+            let (group, committed) = (members.group(), members.log.iter().map(|(entry, _)| entry));
+            let era = cluster.descriptor(group).map(|descriptor| descriptor.era);
+            let log = match remains.kept.get(&group) {
+                Some(kept) => Vec::from_iter(kept),
+                None if era.is_some() && era == remains.eras.get(&group).copied() => committed.collect(),
+                // The cluster group has lost its founding, so no survivor was a member.
+                None => {
+                    is_forgotten |= !members.log.is_empty();
+                    continue;
+                }
+            };
+            logs.extend(cluster.slot_group(group).map(|group| (group.slots.first, log)));
+        }
+        let lists = self.world.setup.load.keys as u8;
+        let sources = logs
+            .into_iter()
+            .flat_map(|(first, log)| lists_in(first, &log, lists))
+            .collect();
+        self.world
+            .coverage
+            .met
+            .extend(is_forgotten.then_some(Situation::RescueForgetsGroup));
+        sources
     }
 }
 
-/// The length of a list in the durable records of a replica; `None` if that does not have the list's slot.
-fn length_at(host: usize, group: GroupId, list: u8, world: &World) -> Option<usize> {
-    let held = world.hosts[host].disk.durable().records.iter();
-    let own = held.filter(|(key, _)| GroupId::of(key.bucket()) == group);
-    let own = Vec::from_iter(own.map(|(key, record)| (records::name_of(key), records::value_of(record))));
-    let slots = own.iter().find_map(|(name, record)| slots_in(name, record));
+/// The lists whose slots a group has had in its log, each as it was when the group last had it.
+fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
     // The first group has no record of its own until it is split.
-    let slots = slots.or((group == GroupId::of(BUCKET) && !own.is_empty()).then_some(SlotRange::ALL))?;
-    let key = list_key(list);
-    let is_list = |name: &Name| name.starts_with(HEADS) && name[8..] == *key.as_bytes();
-    let head = own
-        .iter()
-        .find(|(name, _)| is_list(name))
-        .and_then(|(_, head)| Head::decode(head));
-    slots
-        .contains(slot_of(key.as_bytes()))
-        .then(|| head.as_ref().map_or(0, length_in))
+    let mut slots = if first == 0 {
+        SlotRange::ALL
+    } else {
+        SlotRange::default()
+    };
+    let (mut widest, mut lengths) = (slots, BTreeMap::new());
+    for entry in log {
+        let Content::Data(data) = &entry.content else { continue };
+        _ = records::read_entry(data, |name, record| {
+            // No client deletes a list, so a deletion is the sweep's or a split's.
+            let Some(record) = record else { return };
+            slots = slots_in(name, &record).unwrap_or(slots);
+            widest = if widest.is_empty() { slots } else { widest };
+            if let Some(head) = name.starts_with(HEADS).then(|| Head::decode(&record)).flatten() {
+                lengths.insert(name[8..].to_vec(), length_in(&head));
+            }
+        });
+    }
+    let source = |list| {
+        let (key, slot) = (list_key(list), slot_of(list_key(list).as_bytes()));
+        let (length, has_given) = (lengths.get(key.as_bytes()).copied().unwrap_or(0), !slots.contains(slot));
+        widest.contains(slot).then_some((
+            list,
+            Source {
+                first,
+                length,
+                has_given,
+            },
+        ))
+    };
+    (0..lists).filter_map(source).collect()
 }
 
 /// They rise in each list, and the last append's is above all that were seen before, lost or not.
