@@ -185,7 +185,7 @@ impl GroupMember {
             service.shortage.look(&self.journal, is_fit, site);
             service
                 .queue
-                .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
+                .drop_calls_of(|node| node != site.id && site.peers.sending_at(node).plus_ms(SILENT_MS) <= now);
             service.queue.drop_late(now);
             self.stale_reader.on_own_commit(self.journal.raft.committed(), now);
         }

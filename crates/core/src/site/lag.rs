@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::PATIENCE_MS;
@@ -11,6 +12,8 @@ use crate::raft::PATIENCE_MS;
 const STEP_MS: u64 = 100;
 /// A link lags if it has brought no step for so long, in milliseconds. That is noticed before a call is resent.
 const LAG_MS: u64 = 250;
+/// A longer lag counts as silence, in milliseconds: no request outlasts it, and another leader may have better links.
+const LAG_MS_MAX: u64 = TIMEOUT_MS_MAX as u64;
 
 /// How far the messages of one peer have come, by its own clock.
 #[derive(Debug, Default)]
@@ -51,7 +54,8 @@ impl Progress {
         } else {
             first.arrived_at
         };
-        (now >= last.arrived_at.plus_ms(LAG_MS) && !active(Mutant::LagIsSilence)).then_some(since)
+        let lags = (LAG_MS..LAG_MS_MAX).contains(&last.arrived_at.ms_until(now));
+        (lags && !active(Mutant::LagIsSilence)).then_some(since)
     }
 }
 
@@ -81,6 +85,12 @@ mod tests {
         assert_eq!(progress.lag_excuses_since(at(60_000)), Some(at(3_500)));
         progress.on_message(3_605_250, true, at(60_000));
         assert_eq!(progress.lag_excuses_since(at(60_000)), None);
+    }
+
+    #[test]
+    fn a_link_that_only_trickles_is_silent_after_a_minute() {
+        assert!(steady().lag_excuses_since(at(64_999)).is_some());
+        assert_eq!(steady().lag_excuses_since(at(65_000)), None);
     }
 
     #[test]

@@ -36,6 +36,8 @@ struct Peer {
     forwarded: u64,
     /// When its last message came.
     heard_at: Time,
+    /// When bytes last came from it while its link lagged.
+    lagged_at: Time,
     /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
     offset: ClockOffset,
@@ -242,6 +244,18 @@ impl Peers {
     #[must_use]
     pub(crate) fn heard_at(&self, node: NodeId) -> Time {
         self.peers.get(&node).map_or(Time(0), |peer| peer.heard_at)
+    }
+
+    pub(crate) fn note_lag(&mut self, node: NodeId, now: Time) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.lagged_at = now;
+        }
+    }
+
+    /// When the peer's last message came, or a part of one that is still on its way.
+    #[must_use]
+    pub(crate) fn sending_at(&self, node: NodeId) -> Time {
+        (self.peers.get(&node)).map_or(Time(0), |peer| peer.heard_at.max(peer.lagged_at))
     }
 
     /// How far the peer's messages have come; `None` if it is no member.

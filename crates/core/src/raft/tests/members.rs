@@ -377,8 +377,6 @@ fn a_node_never_has_two_member_ids_among_three_copies() {
     assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
 }
 
-/// A membership entry would leave the transfer target's log short. It would end the term and lose its election, and the
-/// others would wait 1.5 s.
 #[test]
 fn a_leader_that_is_to_leave_hands_over_once_its_node_lets_it() {
     let mut world = settled();
@@ -391,6 +389,8 @@ fn a_leader_that_is_to_leave_hands_over_once_its_node_lets_it() {
     assert_eq!(world.leader(), Some(1));
 }
 
+/// A membership entry would leave the transfer target's log short. It would end the term and lose its election, and the
+/// others would wait 1.5 s.
 #[test]
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);
