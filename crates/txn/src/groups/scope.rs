@@ -224,6 +224,8 @@ impl Tx {
             Scope::Group(group) if done.end < group.slots().end || state.own_keys() >= wanted.into() => {
                 return Ok(false);
             }
+            // A coordinator of release 0.3.0 would list a single slot.
+            Scope::Group(_) if !state.moment.has_split_recovery => return Ok(false),
             Scope::Group(_) if is_nested => Need::Slot(done.end),
             Scope::Group(_) => Need::Survey,
             Scope::Transaction(granted) if granted.grant_of(done.end).is_some() => return Ok(true),
