@@ -40,7 +40,8 @@ impl Groups {
             .map(|member| member.journal.raft.voters())
             .filter(|voters| !voters.is_empty());
         let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
-        let bytes = service.and_then(|service| service.database.group_bytes());
+        let database = service.map(|service| &service.database);
+        let bytes = database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.kept_bytes())));
         GroupView {
             bucket,
             id,

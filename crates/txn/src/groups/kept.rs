@@ -1,7 +1,7 @@
 //! The copies that a parent keeps of the slots that it has given up. Until every replica of the new group has them, a
 //! rescue may found that group anew from one that has not. The new group then gets them again from here.
 //!
-//! No job writes to slots that have left, so a kept copy stays as it was at its split, and is read without a lock.
+//! A kept copy is read without a lock: no client writes to it, and only flushes and dropped tables delete from it.
 
 use serde::{Deserialize, Serialize};
 
