@@ -28,8 +28,8 @@ pub const FEED: u64 = 1 << 8;
 /// digests.
 pub const SPLITS: u64 = 1 << 9;
 
-/// Split buckets bear the loss of nodes: a split that waits for one is reassigned (`cluster/splits.rs`). The ids of
-/// streams' shards carry the dates of their splits.
+/// A split that waits for a node is reassigned (`cluster/splits.rs`), and its parent keeps a copy for rescues. Splits
+/// are dated, the feeds of split buckets have checkpoints, and nodes tell one another of lagging links.
 pub const SPLIT_RECOVERY: u64 = 1 << 10;
 
 /// The features of this release.
