@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::*;
 
-const RELEASES: [&str; 1] = ["0.3.0"];
+const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 const WRITES: [&str; 6] = [
     "MSET a 1 b 2 c 3 d 4",
     "SET lease 5 EX 300000000",
