@@ -57,7 +57,7 @@ impl Target {
             .flat_map(|cluster| inside(&cluster))
             .flat_map(|folder| inside(&folder));
         let mut files = Vec::from_iter(all.filter(|path| path.to_string_lossy().ends_with(ending)));
-        files.sort_by_key(|path| std::cmp::Reverse(path.metadata().map_or(0, |file| file.len())));
+        files.sort_by_cached_key(|path| std::cmp::Reverse(path.metadata().map_or(0, |file| file.len())));
         files
     }
 }
