@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use torc_frontends::findings::table;
 
 use crate::harness::{Cluster, Settings, TORC, eventually, torc, torc_with};
-use crate::health::come;
+use crate::health::{come, come_in_time};
 
 const COUNT: usize = 1_500;
 const CONSISTENT_COUNT: usize = 50;
@@ -422,7 +422,7 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
     let warnings = cluster[1].json("/v1/status")["warnings"].to_string();
     assert!(warnings.contains("failed with an I/O error"), "{warnings}");
     come(&cluster[1], &[&table::DISK_ERRORS]).go_in_time(&cluster[1]);
-    let past = come(&cluster[1], &[&table::DISK_HAD_ERRORS]);
+    let past = come_in_time(&cluster[1], &[&table::DISK_HAD_ERRORS]);
 
     let _failing = fail();
     past.go(&cluster[1]);

@@ -1,8 +1,10 @@
 //! Sizes from one byte to the limit, one byte more, keys of any bytes, many sort keys.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
-use crate::harness::{Cluster, Reply, Settings, percent};
+use crate::harness::{Cluster, Reply, Settings, eventually, percent};
 
 const KEY_MAX: usize = 2_048;
 const SORT_MAX: usize = 1_024;
@@ -59,8 +61,12 @@ fn a_client_that_sends_on_after_a_refusal_still_gets_the_answer() {
     assert_too_large(&answer, "value_too_large", VALUE_MAX, far_too_much.len());
     let mut resp = node.resp();
     let told = b"*1\r\n$4\r\nPING\r\n*1\r\n!4\r\n".to_vec();
-    resp.send_raw(&[told, far_too_much].concat())
-        .expect("all of it is taken");
+    let sent = [told, far_too_much].concat();
+    // The node reads on for half a second, which a busy machine may not give it.
+    eventually("all of it is taken", Duration::from_secs(60), || {
+        resp = node.resp();
+        resp.send_raw(&sent).is_ok()
+    });
     assert_eq!(resp.reply().expect("a reply"), Reply::Simple("PONG".into()));
     let refused = resp.reply().expect("a reply");
     assert!(

@@ -42,6 +42,11 @@ pub fn come(node: &Node, kinds: &[&'static Kind]) -> Seen {
     come_while(node, kinds, || {})
 }
 
+/// The same for findings that come with time.
+pub fn come_in_time(node: &Node, kinds: &[&'static Kind]) -> Seen {
+    come_while(node, kinds, aging(node, json!({})))
+}
+
 /// The same for findings that need a push again and again.
 pub fn come_while(node: &Node, kinds: &[&'static Kind], mut push: impl FnMut()) -> Seen {
     let mut findings = Vec::new();
