@@ -186,6 +186,7 @@ impl Verdict {
         let failure = match outcome {
             Outcome::Failed(failure) => failure,
             Outcome::Batch(parts) => return worst(&mut parts.iter().map(|part| Self::of(part, language))),
+            Outcome::Parts(parts) => return worst(&mut parts.iter().map(|(_, part)| Self::of(part, language))),
             Outcome::Replies(replies, _) if language == Redis::ID => {
                 return worst(&mut replies.decode().iter().flatten().map(Self::of_reply));
             }

@@ -33,6 +33,8 @@ pub trait RedisJob {
     fn names(&self) -> impl Iterator<Item = &[u8]>;
     /// What is left of a pipeline after so many commands.
     fn after(&self, commands: usize) -> Self;
+    /// A pipeline of the commands at whose places `is_wanted` is true.
+    fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self;
     /// How many commands it has.
     fn count(&self) -> usize;
 }
@@ -80,6 +82,18 @@ impl RedisJob for Job {
             writer.set_may_write();
         }
         writer.out().extend_from_slice(&rest.unwrap_or_default());
+        writer.finish().declaring(first_key)
+    }
+
+    fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self {
+        let (mut commands, mut writer) = (Commands::new(self.body()), JobWriter::new(Redis::ID));
+        let mut place = 0;
+        while let Some(command) = commands.read() {
+            if is_wanted(place) {
+                command.append_to(&mut writer);
+            }
+            place += 1;
+        }
         writer.finish().declaring(first_key)
     }
 
@@ -155,25 +169,18 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
 
 /// See [`Language::declare`].
 pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
-    let (mut keys, mut words, mut may_write) = (Vec::new(), Vec::new(), false);
-    let mut reader = open(job, |key, _| keys.push(key))?;
-    while !reader.is_empty() {
-        let left = reader.left().len();
-        words.clear();
-        for _ in 0..count(&mut reader)? {
-            words.push(reader.slice()?);
-        }
-        let spec = words.first().and_then(|name| find(Caller::name_in(name)));
-        if let Some(spec) = spec.filter(|spec| spec.takes(words.len())) {
-            add_keys(spec, &words, &mut keys);
-        }
+    let (mut keys, mut may_write) = (Vec::new(), false);
+    let mut commands = Commands::new(open(job, |key, _| keys.push(key))?);
+    while let Some(command) = commands.read() {
+        commands.add_keys(&command, &mut keys);
         if !job.is_transaction() {
             if !visit(&keys) {
+                let left = command.encoded.len() + commands.reader.left().len();
                 return Some(job.without_last(left, may_write).declaring(first_key));
             }
             keys.clear();
         }
-        may_write |= spec.is_some_and(Spec::may_write);
+        may_write |= command.may_write();
     }
     if job.is_transaction() {
         visit(&keys);
@@ -181,14 +188,83 @@ pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bo
     None
 }
 
-fn add_keys<'a>(spec: &Spec, words: &[&'a [u8]], keys: &mut Vec<&'a [u8]>) {
-    if spec.keys == ONE && !crate::are_movable(spec.name) {
-        keys.extend(words.get(1));
-    } else if spec.name.starts_with("torc.mc") {
-        keys.extend(memcached::keys_in(words[1]));
-    } else {
-        let places = key_places(spec.name, spec.keys, words).unwrap_or_default();
-        keys.extend(places.into_iter().filter_map(|place| words.get(place)));
+/// See [`Language::divide`].
+pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+    let (mut commands, mut keys, mut parts) = (Commands::new(job.body()), Vec::new(), Vec::new());
+    while let Some(command) = commands.read().filter(|command| !command.computes_keys()) {
+        keys.clear();
+        commands.add_keys(&command, &mut keys);
+        let Some(part) = part_of(&keys) else { break };
+        if part == parts.len() {
+            parts.push(JobWriter::new(Redis::ID));
+        }
+        command.append_to(&mut parts[part]);
+    }
+    (parts.into_iter().map(|part| part.finish().declaring(first_key))).collect()
+}
+
+/// Reads the commands of a job without copying them.
+struct Commands<'a> {
+    reader: Reader<'a>,
+    /// Those of the last command.
+    words: Vec<&'a [u8]>,
+}
+
+struct Command<'a> {
+    encoded: &'a [u8],
+    spec: Option<&'static Spec>,
+}
+
+impl<'a> Commands<'a> {
+    fn new(reader: Reader<'a>) -> Self {
+        let words = Vec::new();
+        Self { reader, words }
+    }
+
+    fn read(&mut self) -> Option<Command<'a>> {
+        let left = self.reader.left();
+        self.words.clear();
+        for _ in 0..count(&mut self.reader)? {
+            self.words.push(self.reader.slice()?);
+        }
+        Some(Command {
+            encoded: &left[..left.len() - self.reader.left().len()],
+            spec: self.words.first().and_then(|name| find(Caller::name_in(name))),
+        })
+    }
+
+    /// Adds the keys that the last command names.
+    fn add_keys(&self, last: &Command<'_>, keys: &mut Vec<&'a [u8]>) {
+        let words = &self.words;
+        let Some(spec) = last.spec.filter(|spec| spec.takes(words.len())) else {
+            return;
+        };
+        if spec.keys == ONE && !crate::are_movable(spec.name) {
+            keys.extend(words.get(1));
+        } else if spec.name.starts_with("torc.mc") {
+            keys.extend(memcached::keys_in(words[1]));
+        } else {
+            let places = key_places(spec.name, spec.keys, words).unwrap_or_default();
+            keys.extend(places.into_iter().filter_map(|place| words.get(place)));
+        }
+    }
+}
+
+impl Command<'_> {
+    fn may_write(&self) -> bool {
+        self.spec.is_some_and(Spec::may_write)
+    }
+
+    /// True if it may use keys that it does not name.
+    fn computes_keys(&self) -> bool {
+        (self.spec).is_some_and(|spec| spec.has(SCRIPT) || matches!(spec.name, "sort" | "sort_ro"))
+    }
+
+    fn append_to(&self, writer: &mut JobWriter) {
+        if self.may_write() {
+            writer.set_may_write();
+        }
+        writer.out().extend_from_slice(self.encoded);
     }
 }
 

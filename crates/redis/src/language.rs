@@ -40,6 +40,10 @@ impl Language for Redis {
         job::declare(job, visit)
     }
 
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+        job::divide(job, part_of)
+    }
+
     /// See [`Operation::job_at_revision`](crate::operations::Operation::job_at_revision).
     fn listed_page(&self, job: &Job) -> Option<ListedPage> {
         if !job.is_transaction() || job.may_write() || !job.watched().is_empty() {

@@ -39,6 +39,13 @@ pub trait Language: 'static {
         None
     }
 
+    /// For a split bucket: divides a pipeline into jobs that may run side by side. `part_of` gets the keys of each
+    /// operation, and numbers its job from 0 on without gaps. They end where it answers `None`, and before an operation
+    /// that may use keys which it does not name.
+    fn divide<'a>(&self, _job: &'a Job, _part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+        Vec::new()
+    }
+
     /// For a split bucket: says if a job does nothing but [list](crate::kv::list) keys, and read the revision. It then
     /// holds up no writer, and need not show one moment.
     fn listed_page(&self, _job: &Job) -> Option<ListedPage> {
@@ -145,6 +152,7 @@ pub(crate) trait DynLanguage {
     fn check(&self, job: Job) -> Option<Job>;
     fn later_keys<'a>(&self, job: &'a Job) -> Vec<&'a [u8]>;
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job>;
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job>;
     fn listed_page(&self, job: &Job) -> Option<ListedPage>;
     fn plans(&self) -> bool;
     fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
@@ -165,6 +173,10 @@ impl<L: Language> DynLanguage for L {
 
     fn declare<'a>(&self, job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         Language::declare(self, job, visit)
+    }
+
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+        Language::divide(self, job, part_of)
     }
 
     fn listed_page(&self, job: &Job) -> Option<ListedPage> {

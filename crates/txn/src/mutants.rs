@@ -115,6 +115,8 @@ pub enum Mutant {
     RescueDropsSlots,
     /// A parent deletes its copy as soon as the new group serves.
     CopyDroppedEarly,
+    /// A command with keys in several groups runs side by side with its neighbours in a pipeline.
+    BarrierPassed,
 }
 
 impl Mutant {
@@ -132,7 +134,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 35] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 36] = [
         Self::MovedBeforeAnswer,
         Self::DecideWithoutLock,
         Self::MarkWithoutLocks,
@@ -168,6 +170,7 @@ impl Mutant {
         Self::ScanPassesGroup,
         Self::RescueDropsSlots,
         Self::CopyDroppedEarly,
+        Self::BarrierPassed,
     ];
 }
 

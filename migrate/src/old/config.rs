@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Deserialize;
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, Size, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, PipelineOrder, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_64;
 
@@ -165,6 +165,7 @@ fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
     Bucket {
         restore: 0,
         groups: 0,
+        pipeline_order: PipelineOrder::Connection,
         is_hidden: false,
         id: BucketId(id),
         name: name.into(),

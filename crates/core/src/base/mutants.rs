@@ -275,6 +275,8 @@ pub enum Mutant {
     DigestOfNameAlone,
     /// A call without an answer is routed anew when the map changes.
     RepeatRerouted,
+    /// A divided pipeline is answered when its first part is.
+    PartsUnawaited,
     /// The new group of a split is founded without a replica that is down.
     ChildLacksVoter,
     /// A member serves pages of records that it lacks.
@@ -495,6 +497,7 @@ impl Mutant {
         Self::LatePageTaken,
         Self::DigestOfNameAlone,
         Self::RepeatRerouted,
+        Self::PartsUnawaited,
         Self::ChildLacksVoter,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,

@@ -13,7 +13,7 @@ use crate::cluster::{
     Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
     PlacementId, SlotGroup, Stage, Step,
 };
-use crate::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
+use crate::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass};
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
@@ -27,6 +27,8 @@ const WITH_SIZE: u64 = 1 << 32;
 const RESTORED: u64 = 1 << 33;
 /// The same for a split one, whose groups come last.
 const SPLIT: u64 = 1 << 34;
+/// Added to the id of a bucket with [`PipelineOrder::Key`].
+const ORDERED_BY_KEY: u64 = 1 << 35;
 
 impl Command {
     #[must_use]
@@ -89,8 +91,11 @@ impl Packed for Bucket {
     fn pack(&self, out: &mut Vec<u8>) {
         let has_size = self.size != Size::default();
         let is_restored = self.restore != 0 || self.is_hidden;
-        let flags = WITH_SIZE * u64::from(has_size) + RESTORED * u64::from(is_restored);
-        (u64::from(self.id.0) + flags + SPLIT * u64::from(self.groups > 0)).pack(out);
+        let flags = WITH_SIZE * u64::from(has_size)
+            + RESTORED * u64::from(is_restored)
+            + SPLIT * u64::from(self.groups > 0)
+            + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key);
+        (u64::from(self.id.0) + flags).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
         (self.r, self.w, self.conflict).pack(out);
         (self.durability, self.storage, self.ttl_seconds).pack(out);
@@ -109,7 +114,7 @@ impl Packed for Bucket {
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
         let id = BucketId(
-            (first & !(WITH_SIZE | RESTORED | SPLIT))
+            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -130,6 +135,10 @@ impl Packed for Bucket {
             Packed::unpack(from)?
         };
         let groups = if first & SPLIT == 0 { 0 } else { Packed::unpack(from)? };
+        let pipeline_order = match first & ORDERED_BY_KEY {
+            0 => PipelineOrder::Connection,
+            _ => PipelineOrder::Key,
+        };
         Ok(Self {
             id,
             name,
@@ -145,6 +154,7 @@ impl Packed for Bucket {
             siblings_max,
             size,
             groups,
+            pipeline_order,
             restore,
             is_hidden,
         })
@@ -279,6 +289,19 @@ mod tests {
         assert_eq!(
             (&cluster.to_bytes()[..], Cluster::from_bytes(&bytes)),
             (&bytes[..], Some(cluster))
+        );
+    }
+
+    #[test]
+    fn the_pipeline_order_has_these_bytes_for_ever() {
+        let bucket = Bucket {
+            pipeline_order: PipelineOrder::Key,
+            ..Bucket::consistent(BucketId(5), "c")
+        };
+        let bytes = b"\x01\x85\x80\x80\x80\x80\x01\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
         );
     }
 

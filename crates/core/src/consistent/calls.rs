@@ -420,7 +420,7 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
 pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),
-        Origin::Forwarder(..) | Origin::Child(..) | Origin::Routine(..) | Origin::Nobody => {
+        Origin::Forwarder(..) | Origin::Child(..) | Origin::Routine(..) | Origin::Part(..) | Origin::Nobody => {
             site.finish(origin, outcome)
         }
     }

@@ -22,6 +22,7 @@ mod loader;
 mod member;
 mod moment;
 mod overlay;
+mod pipelines;
 mod queue;
 mod quiescence;
 pub mod records;
@@ -52,6 +53,7 @@ use crate::consistent::budget::{Held, Share};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::index::Index;
 use crate::consistent::member::GroupMember;
+use crate::consistent::pipelines::Pipelines;
 use crate::consistent::quiescence::Circumstances;
 use crate::consistent::requests::Router;
 use crate::consistent::routines::Routines;
@@ -97,6 +99,7 @@ pub struct Groups {
     served: Option<GroupId>,
     balance: Balance,
     router: Router,
+    pipelines: Pipelines,
     routines: Routines,
     splits: Splits,
     circumstances: Circumstances,
@@ -189,6 +192,7 @@ impl Groups {
             served: None,
             balance: Balance::default(),
             router: Router::default(),
+            pipelines: Pipelines::default(),
             routines: Routines::default(),
             splits: Splits::default(),
             circumstances: Circumstances::default(),

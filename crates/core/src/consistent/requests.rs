@@ -111,6 +111,14 @@ impl Groups {
             timeout_ms: now.ms_until(deadline),
             is_stale: call.options.stale,
         };
+        if call.options.by_key
+            && let Some(map) = self.router.map(request.bucket)
+            && self.objection(&request, deadline, site).is_none()
+            && let parts = map.divide(&self.settings.languages, &request.job)
+            && parts.len() > 1
+        {
+            return self.begin_parts(&request, parts, site);
+        }
         self.route(request, deadline, site);
     }
 

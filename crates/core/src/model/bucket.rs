@@ -65,6 +65,16 @@ pub enum StorageClass {
     Memory,
 }
 
+/// Which commands of a Redis pipeline take effect in the order in which they were sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum PipelineOrder {
+    /// All of them.
+    #[default]
+    Connection,
+    /// Those of one slot. The groups of a split bucket then work side by side.
+    Key,
+}
+
 /// One bucket's definition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Bucket {
@@ -93,6 +103,8 @@ pub struct Bucket {
     pub size: Size,
     /// 0 for a whole bucket. A split one has so many groups at least.
     pub groups: u16,
+    /// Only a consistent bucket has another than the default.
+    pub pipeline_order: PipelineOrder,
     /// Drawn by the restore that made it, else 0. Seals cover it, so the contexts of its original are refused.
     pub restore: u64,
     /// A restore fills it, and no request finds it by its name, which another bucket may have.
@@ -139,6 +151,7 @@ impl Bucket {
             siblings_max: SIBLINGS_MAX,
             size: Size::default(),
             groups: 0,
+            pipeline_order: PipelineOrder::Connection,
             restore: 0,
             is_hidden: false,
         }

@@ -38,6 +38,9 @@ pub struct Options {
     pub strict: bool,
     /// A follower of a consistent bucket may answer a read from its own records. Available buckets ignore it.
     pub stale: bool,
+    /// In a split bucket, a pipeline keeps only the order of each slot, and its groups work side by side. The outcome
+    /// may then be [`Outcome::Parts`](crate::model::outcome::Outcome::Parts).
+    pub by_key: bool,
     /// Milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
 }

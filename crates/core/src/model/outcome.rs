@@ -31,6 +31,9 @@ pub enum Outcome {
     Inspected(Inspected),
     /// To `Call`.
     Replies(Replies, Answered),
+    /// To a `Call` whose pipeline was divided by group. Each part has the places of its operations in the pipeline, and
+    /// the outcome of a `Call` of them. An operation that has neither a reply nor a failure has not run.
+    Parts(Vec<(Vec<usize>, Outcome)>),
     /// It was refused, failed or is unknown.
     Failed(Failure),
 }
@@ -52,6 +55,7 @@ impl Outcome {
             },
             Self::Batch(outcomes) => outcomes.iter().map(Self::found_bytes).sum(),
             Self::Replies(replies, _) => replies.0.len(),
+            Self::Parts(parts) => parts.iter().map(|(_, part)| part.found_bytes()).sum(),
             Self::Written(_)
             | Self::Updated(..)
             | Self::Listed(_)

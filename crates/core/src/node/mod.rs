@@ -278,7 +278,7 @@ impl Node {
         let operations_max = match origin {
             Origin::Client(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
             // The items of an admitted batch are admitted too, as long as ids can tell them apart.
-            Origin::Child(..) | Origin::Routine(..) | Origin::Nobody => usize::MAX,
+            Origin::Child(..) | Origin::Routine(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
         };
         let Some(id) = self.operations.reserve(operations_max) else {
             self.site.stats.busy += 1;
@@ -525,6 +525,7 @@ impl Node {
             }
             Origin::Child(parent, index) => self.site.notify(parent, Event::Child(index, outcome)),
             Origin::Routine(id, call) => self.consistent.on_routine_call(id, call, &outcome, &mut self.site),
+            Origin::Part(id, part) => self.consistent.on_part(id, part, outcome, &mut self.site),
             Origin::Nobody => {}
         }
     }

@@ -428,6 +428,7 @@ pub const ALL: Options = Options {
     write: Some(QuorumSize::Count(3)),
     strict: false,
     stale: false,
+    by_key: false,
     timeout_ms: None,
 };
 

@@ -15,6 +15,7 @@ const W_ALL: Options = Options {
     write: Some(QuorumSize::All),
     strict: true,
     stale: false,
+    by_key: false,
     timeout_ms: None,
 };
 

@@ -19,6 +19,7 @@ const R_ALL: Options = Options {
     write: None,
     strict: false,
     stale: false,
+    by_key: false,
     timeout_ms: None,
 };
 

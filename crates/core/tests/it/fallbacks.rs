@@ -18,6 +18,7 @@ const TWO: Options = Options {
     write: Some(QuorumSize::Count(2)),
     strict: false,
     stale: false,
+    by_key: false,
     timeout_ms: None,
 };
 

@@ -18,6 +18,7 @@ const STRICT: Options = Options {
     write: None,
     strict: true,
     stale: false,
+    by_key: false,
     timeout_ms: None,
 };
 

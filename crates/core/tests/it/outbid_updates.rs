@@ -21,6 +21,7 @@ const ONE_AND_ALL: Options = Options {
     write: Some(QuorumSize::All),
     strict: true,
     stale: false,
+    by_key: false,
     timeout_ms: None,
 };
 

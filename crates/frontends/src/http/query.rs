@@ -235,6 +235,7 @@ impl Query {
             write: self.w,
             strict: self.strict == Some(true),
             stale: self.stale,
+            by_key: false,
             timeout_ms: self.timeout_ms,
         };
         if let Some(consistency) = self.consistency {

@@ -34,7 +34,7 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use answer::KeyCounts;
+pub use answer::{EarlyReplies, KeyCounts};
 pub use channels::{Channels, SHORT_INBOX_BYTES};
 pub use connection::Connection;
 pub use discovery::{Discovery, RedisNode};

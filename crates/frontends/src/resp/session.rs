@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
-use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL, POOL_ID};
+use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL, POOL_ID, PipelineOrder};
 use torc_core::model::command::{Options, Target};
 
 use bytes::Bytes;
@@ -47,6 +47,8 @@ pub(crate) struct Session {
     pub options: Options,
     /// READONLY: followers may answer its reads.
     pub reads_stale: bool,
+    /// Its pipelines need keep only the order of each slot, whatever the bucket says.
+    pub orders_by_key: bool,
     /// Nodes that hold the last acknowledged write.
     pub last_written_at: u8,
     /// Between MULTI and EXEC.
@@ -227,6 +229,7 @@ impl Session {
                 ..Options::default()
             },
             reads_stale: false,
+            orders_by_key: false,
             last_written_at: 0,
             transaction: None,
             watches: Watches::default(),
@@ -321,6 +324,13 @@ impl Session {
     pub(crate) fn consistent_bucket(&mut self, catalog: &Arc<Catalog>) -> Option<BucketId> {
         let bucket = self.bucket(catalog).ok()?;
         (bucket.mode == Mode::Consistent).then_some(bucket.id)
+    }
+
+    /// True if the groups of the chosen bucket may work side by side on a pipeline.
+    pub(crate) fn pipelines_by_key(&mut self, catalog: &Arc<Catalog>) -> bool {
+        let is_asked = self.orders_by_key;
+        let is_by_key = |bucket: &Arc<Bucket>| is_asked || bucket.pipeline_order == PipelineOrder::Key;
+        (self.bucket(catalog)).is_ok_and(|bucket| bucket.groups > 0 && is_by_key(bucket))
     }
 
     /// The refusal of what only a consistent bucket can do. It names one that the client may see, and the ways to it.

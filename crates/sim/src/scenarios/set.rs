@@ -242,6 +242,7 @@ impl Set {
             write: Some(size),
             strict: self.is_strict,
             stale: false,
+            by_key: false,
             timeout_ms: Some(TIMEOUT_MS_MAX),
         };
         (Target { bucket, key, sort }, options)

@@ -374,6 +374,7 @@ impl Clients {
                 write: None,
                 strict,
                 stale: false,
+                by_key: false,
                 timeout_ms: Some(timeout_ms as u32),
             };
             let target = history.keys[key].target.clone();
@@ -487,6 +488,7 @@ impl Clients {
             write: Some(put.size),
             strict: put.strict,
             stale: false,
+            by_key: false,
             timeout_ms: Some(timeout_ms as u32),
         }
     }

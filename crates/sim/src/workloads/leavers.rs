@@ -267,6 +267,7 @@ fn command_of(id: PutId, history: &History) -> Command {
             write: Some(put.size),
             strict: put.strict,
             stale: false,
+            by_key: false,
             timeout_ms: Some(TIMEOUT_MS as u32),
         },
     })

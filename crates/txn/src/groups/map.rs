@@ -1,12 +1,15 @@
 //! Routing: which group has which slots, as far as a node knows, and so where a job goes. A map is only a hint. Groups
 //! never get slots back, so one that is out of date costs a redirect and no more.
 
+use std::collections::BTreeMap;
+
 use crate::groups::directory::{Directory, Plan};
 use crate::groups::locks::Mode;
 use crate::groups::requests::Reads;
 use crate::groups::scope::Need;
 use crate::job::Job;
 use crate::language::Languages;
+use crate::mutants::{Mutant, active};
 use crate::slots::{SLOTS, SlotRange, Slots, slot_of};
 
 /// After so many redirects a job locks the whole bucket: it finds ever new keys.
@@ -43,6 +46,15 @@ pub enum Route {
     Transaction,
 }
 
+/// The operations of a pipeline that are for one group.
+#[derive(Debug)]
+pub struct GroupJob {
+    pub group: GroupNumber,
+    pub job: Job,
+    /// The place of each in the pipeline.
+    pub places: Vec<usize>,
+}
+
 impl Map {
     pub fn new(groups: impl IntoIterator<Item = (u16, GroupNumber)>, is_changing: bool) -> Self {
         let mut groups = Vec::from_iter(groups);
@@ -76,6 +88,36 @@ impl Map {
             .take_while(|(_, range)| range.first < bounds.end);
         let parts = near.map(|(group, range)| (group, slots.within(range)));
         parts.filter(|(_, slots)| !slots.ranges().is_empty()).collect()
+    }
+
+    /// Divides a pipeline by group, up to its first barrier: an operation that has no key, has keys in several groups,
+    /// or may use keys that it does not name. No two parts share a slot, so they may run side by side even if the map
+    /// is out of date. They share the pipeline's limit on replies.
+    pub fn divide(&self, languages: &Languages, job: &Job) -> Vec<GroupJob> {
+        let Some(language) = languages.find(job.language()).filter(|_| !job.is_transaction()) else {
+            return Vec::new();
+        };
+        let (mut numbers, mut parts, mut count) = (BTreeMap::new(), Vec::<(GroupNumber, Vec<usize>)>::new(), 0);
+        let jobs = language.divide(job, &mut |keys| {
+            let mut groups = keys.iter().map(|key| self.group_of(slot_of(key)));
+            let group = groups.next()?;
+            if groups.any(|other| other != group) && !active(Mutant::BarrierPassed) {
+                return None;
+            }
+            let number = *numbers.entry(group).or_insert_with(|| {
+                parts.push((group, Vec::new()));
+                parts.len() - 1
+            });
+            parts[number].1.push(count);
+            count += 1;
+            Some(number)
+        });
+        let bytes_each = job.replies_bytes_max() / count.max(1);
+        let part = |((group, places), mut job): ((GroupNumber, Vec<usize>), Job)| {
+            job.limit_replies(bytes_each * places.len());
+            GroupJob { group, job, places }
+        };
+        parts.into_iter().zip(jobs).map(part).collect()
     }
 
     /// Cuts a pipeline where its group changes, and says how what is left is to run. The client's connection submits

@@ -40,7 +40,7 @@ pub(crate) use group::{delete_leftovers, open};
 pub use history::Fork;
 pub use language::GROUP_LANGUAGE;
 pub(crate) use language::GroupLanguage;
-pub use map::{GroupNumber, Map, Needs, Route};
+pub use map::{GroupJob, GroupNumber, Map, Needs, Route};
 pub use recovery::Errand;
 pub use routine::{Outgoing, Report, Routine};
 pub use scope::{Need, Redirect};

@@ -256,6 +256,7 @@ fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
             | Outcome::Keys(_)
             | Outcome::Batch(_)
             | Outcome::Replies(..)
+            | Outcome::Parts(_)
             | Outcome::Inspected(_) => {
                 certainty = Certainty::Unknown;
                 let cause = Cause::Unavailable("a peer answered a put with something else".into());

@@ -48,6 +48,7 @@ pub(super) fn pack(reply: &ForwardReply) -> Result<v1::ForwardReply, EncodeError
         | Outcome::Keys(_)
         | Outcome::Batch(_)
         | Outcome::Replies(..)
+        | Outcome::Parts(_)
         | Outcome::Inspected(_) => return Err(EncodeError::NeverForwarded),
     };
     let answered = answered.map(|answered| v1::Answered {

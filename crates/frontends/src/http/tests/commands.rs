@@ -67,6 +67,7 @@ fn deadlines_and_w_reach_the_core() {
             write: Some(QuorumSize::All),
             strict: true,
             stale: false,
+            by_key: false,
             timeout_ms: Some(7),
         };
         assert_eq!(got, expected);

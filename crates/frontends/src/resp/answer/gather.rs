@@ -252,6 +252,7 @@ impl Gather {
             | Outcome::Keys(_)
             | Outcome::Batch(_)
             | Outcome::Inspected(_)
+            | Outcome::Parts(_)
             | Outcome::Replies(..)) => {
                 let text = format!("the node answered a part of a command with {other:?}");
                 self.fail(Failure::refused(Cause::Unavailable(text)));

@@ -7,11 +7,16 @@ use torc_core::base::time::Wall;
 use torc_core::model::command::{Call, Options};
 use torc_redis::{Job, JobBuilder};
 
+use crate::resp::answer::EarlyReplies;
 use crate::resp::args::{Args, OwnedArgs};
 
 /// With less time than this a job is not sent, in milliseconds. Its client learns that it was not applied, instead of
 /// that it may be.
 const LEFT_MS_MIN: u64 = 200;
+
+/// The most that the groups of a pipeline may answer side by side, and that may wait for earlier replies meanwhile. With
+/// longer replies a round trip for each group costs little.
+pub(crate) const DIVIDED_BYTES_MAX: usize = 2 << 20;
 
 /// A job that has not been answered yet.
 #[derive(Debug)]
@@ -33,6 +38,9 @@ pub(crate) struct Run {
     pub purpose: Purpose,
     /// A follower may run it.
     pub is_stale: bool,
+    /// It need keep only the order of each slot.
+    pub by_key: bool,
+    pub early: EarlyReplies,
 }
 
 /// What becomes of a job's replies.
@@ -61,6 +69,8 @@ impl Run {
             reply_bytes_min: 0,
             purpose,
             is_stale: false,
+            by_key: false,
+            early: EarlyReplies::default(),
         }
     }
 
@@ -90,6 +100,12 @@ impl Run {
         self.wait_ms > 0 && self.reply_bytes_min == 0
     }
 
+    /// True if the groups may work side by side in its next attempt.
+    pub(crate) fn may_divide(&self) -> bool {
+        let is_short = self.reply_bytes_min.max(self.early.bytes()) <= DIVIDED_BYTES_MAX;
+        self.by_key && self.replies_due() > 1 && is_short
+    }
+
     /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a
     /// whole pipeline as much time as one command, and then sends all of it again.
     pub(crate) fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
@@ -98,7 +114,7 @@ impl Run {
         let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
         Call {
             bucket: self.bucket,
-            job: self.job.clone(),
+            job: self.early.unanswered(&self.job),
             wait_ms: if self.may_wait() {
                 self.wait_ms.saturating_sub(waited_ms)
             } else {
@@ -107,6 +123,7 @@ impl Run {
             options: Options {
                 timeout_ms: Some(if left_ms < LEFT_MS_MIN { 0 } else { left_ms as u32 }),
                 stale: self.is_stale,
+                by_key: self.may_divide(),
                 ..Options::default()
             },
         }
@@ -128,6 +145,6 @@ impl Run {
             Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),
             Purpose::Watch(words) | Purpose::Pin(words) => words.weight(),
         };
-        self.job.as_bytes().len() + beside
+        self.job.as_bytes().len() + self.early.bytes() + beside
     }
 }

@@ -1,6 +1,7 @@
 //! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further
 //! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
 
+mod early;
 mod gather;
 mod hash;
 mod hash_scan;
@@ -30,13 +31,14 @@ use crate::resp::scope::Scope;
 use crate::resp::session::Session;
 use crate::resp::writer::Writer;
 
+pub use early::EarlyReplies;
+pub(crate) use early::MISFIT;
 pub(crate) use gather::{Gather, Gathering};
 pub(crate) use hash::AllFields;
 pub(crate) use hash::{Fields, HashPart};
 pub(crate) use hash_scan::HashScan;
 pub(crate) use items::Items;
-pub(crate) use job::Purpose;
-pub(crate) use job::Run;
+pub(crate) use job::{DIVIDED_BYTES_MAX, Purpose, Run};
 pub(crate) use joined::Joined;
 pub use keyspace::KeyCounts;
 pub(crate) use keyspace::Keyspace;
@@ -256,7 +258,11 @@ impl Answer {
                 Self::Walk(walk) => walk.on(page, turn),
                 other => Err(misfit(&other)),
             },
-            Outcome::Listed(_) | Outcome::Batch(_) | Outcome::Inspected(_) | Outcome::Replies(..) => Err(misfit(&self)),
+            Outcome::Listed(_)
+            | Outcome::Batch(_)
+            | Outcome::Inspected(_)
+            | Outcome::Replies(..)
+            | Outcome::Parts(_) => Err(misfit(&self)),
         }
     }
 

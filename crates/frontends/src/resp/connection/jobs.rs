@@ -1,6 +1,6 @@
 //! Pipelining for consistent buckets: batches a connection's commands into jobs. At most one job is in flight, and
 //! commands that arrive meanwhile form the next. Each job is a barrier among the connection's slots, so its replies go
-//! straight to the output.
+//! straight to the output. That holds too if the core divides it among the groups of a split bucket.
 //!
 //! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the
 //! leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or
@@ -12,13 +12,13 @@ use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
-use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, RedisReplies, Reply};
+use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, Reply};
 
 use super::Connection;
 use super::backlog::{Backlog, Step};
 use super::held::SHORT_REPLY_BYTES;
 use crate::resp::access;
-use crate::resp::answer::{Answer, Purpose, Run};
+use crate::resp::answer::{Answer, DIVIDED_BYTES_MAX, MISFIT, Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::mailbox::ClientOrder;
@@ -35,7 +35,9 @@ const UNREAD_BYTES_MAX: usize = 256 << 10;
 /// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and
 /// of a large job.
 const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
-const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
+/// The groups of a divided pipeline share so many times the usual reply budget: their shares are rounded down, and
+/// their replies differ in length.
+const DIVIDED_FACTOR: usize = 4;
 
 /// The next job. It stands behind all slots.
 #[derive(Debug)]
@@ -45,6 +47,7 @@ pub(super) struct Gathered {
     came_at: Wall,
     since_us: u64,
     is_stale: bool,
+    by_key: bool,
 }
 
 impl Connection {
@@ -98,10 +101,12 @@ impl Connection {
         let (ticket, left) = (Ticket(self.slots.ticket_of(0)), self.bytes_left());
         let slot = self.slots.slot(0);
         let Answer::Job(run) = &mut slot.answer else { return };
+        let usual = self.job_size.bytes().next_power_of_two();
         let wanted = if run.may_wait() {
             0
+        } else if run.may_divide() {
+            (DIVIDED_FACTOR * usual).clamp(run.reply_bytes_min, DIVIDED_BYTES_MAX)
         } else {
-            let usual = self.job_size.bytes().next_power_of_two();
             usual.max(run.reply_bytes_min).min(reply_bytes_max(host.job_limits()))
         };
         run.job.limit_replies(wanted.min(left).max(SHORT_REPLY_BYTES));
@@ -157,6 +162,7 @@ impl Connection {
             came_at: host.now(),
             since_us: host.time_us(),
             is_stale: self.session.reads_stale,
+            by_key: self.session.pipelines_by_key(host.catalog()),
         });
         next.builder.push_for(caller.as_ref(), args.words());
     }
@@ -173,6 +179,7 @@ impl Connection {
                 came_at: Some(next.came_at),
                 since_us: next.since_us,
                 is_stale: next.is_stale,
+                by_key: next.by_key,
                 ..Run::new(next.bucket, next.builder.finish(), purpose)
             });
         }
@@ -193,7 +200,7 @@ impl Connection {
     }
 
     /// Takes the outcome of the job at the front.
-    pub(super) fn settle_job(&mut self, run: Run, outcome: Outcome, host: &mut dyn Host) {
+    pub(super) fn settle_job(&mut self, mut run: Run, outcome: Outcome, host: &mut dyn Host) {
         self.reserved_bytes = 0;
         if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
             (self.slots, self.gathered, self.backlog) = (Slots::default(), None, Backlog::default());
@@ -202,12 +209,12 @@ impl Connection {
         }
         let protocol = self.slots.slot(0).protocol;
         self.slots.hold(0, run.held_bytes(), 0);
-        self.has_timed_out = matches!(&outcome, Outcome::Failed(failure) if is_timeout(&failure.cause));
+        self.has_timed_out = is_timeout(&outcome);
         let is_void = matches!(&outcome, Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied);
         let replies = match self.unblocked.take().filter(|_| is_void) {
             Some(ClientOrder::Error) => vec![Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")],
             Some(_) => vec![Reply::NilArray],
-            None => self.replies_of(outcome, &run),
+            None => self.replies_of(outcome, &mut run),
         };
         let before = self.output.len();
         let rest = if replies.is_empty() {
@@ -235,6 +242,15 @@ impl Connection {
             run.job.replies_bytes_max(),
             self.bytes_left().saturating_sub(run.held_bytes()),
         );
+        if run.may_divide() {
+            // The command had only a share of the budget.
+            let (by_key, reply_bytes_min) = (run.reply_bytes_min < DIVIDED_BYTES_MAX, DIVIDED_BYTES_MAX);
+            return Some(Run {
+                by_key,
+                reply_bytes_min,
+                ..run
+            });
+        }
         if had >= reply_bytes_max(limits) {
             let words = format!(
                 "TOOLARGE the reply may have {} bytes, so nothing was written; ask for less at a time",
@@ -254,22 +270,16 @@ impl Connection {
         )
     }
 
-    /// No more replies than are due. A failure answers every command of the job.
-    fn replies_of(&mut self, outcome: Outcome, run: &Run) -> Vec<Reply> {
-        let due = run.replies_due();
-        if let Outcome::Failed(failure) = &outcome {
-            return vec![Reply::error(of_failure(failure)); due];
-        }
-        if let Outcome::Replies(encoded, answered) = outcome
-            && let Some(replies) = encoded.decode().filter(|replies| replies.len() <= due)
-        {
+    /// The replies that the client may get now.
+    fn replies_of(&mut self, outcome: Outcome, run: &mut Run) -> Vec<Reply> {
+        if let Some(copies) = copies_in(&outcome) {
             if run.job.may_write() {
-                self.session.last_written_at = answered.answered;
+                self.session.last_written_at = copies;
             }
-            self.job_size.note(encoded.0.len());
-            return replies;
+            self.job_size.note(outcome.found_bytes());
         }
-        vec![Reply::error(MISFIT); due]
+        let due = run.replies_due();
+        run.early.take(outcome, due)
     }
 
     /// Writes the client's replies. Returns the job that must follow in the same slot.
@@ -297,10 +307,10 @@ impl Connection {
                 }
                 let left = due - replies.len();
                 return (left > 0).then(|| Run {
+                    job: run.job.after(replies.len()),
+                    purpose: Purpose::Pipeline(left),
                     reply_bytes_min: REPLY_LIMITS[0],
-                    since_us: run.since_us,
-                    is_stale: run.is_stale,
-                    ..Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left))
+                    ..run
                 });
             }
             (Purpose::Watch(keys), Reply::Integer(revision)) => {
@@ -357,6 +367,19 @@ fn reply_bytes_max(limits: JobLimits) -> usize {
     fitting.unwrap_or(limits.replies_bytes)
 }
 
-fn is_timeout(cause: &Cause) -> bool {
-    matches!(cause, Cause::Deadline { .. } | Cause::NotEnoughReplicas { .. })
+/// How many nodes hold what a job has written; `None` if it has no replies.
+fn copies_in(outcome: &Outcome) -> Option<u8> {
+    match outcome {
+        Outcome::Replies(_, answered) => Some(answered.answered),
+        Outcome::Parts(parts) => parts.iter().filter_map(|(_, part)| copies_in(part)).min(),
+        _ => None,
+    }
+}
+
+fn is_timeout(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Failed(failure) => matches!(failure.cause, Cause::Deadline { .. } | Cause::NotEnoughReplicas { .. }),
+        Outcome::Parts(parts) => parts.iter().any(|(_, part)| is_timeout(part)),
+        _ => false,
+    }
 }

@@ -73,6 +73,7 @@ fn options() -> impl Strategy<Value = Options> {
         write,
         strict,
         stale: false,
+        by_key: false,
         timeout_ms,
     })
 }
