@@ -92,7 +92,7 @@ impl State {
         let before = changed.end();
         if self
             .stored_root
-            .is_some_and(|stored| stored.flushes != self.root.flushes)
+            .is_some_and(|stored| stored.flushes != self.root.flushes && !active(Mutant::FlushUntracked))
         {
             // No cursor is in the list any more.
             (changed.first.number, changed.bytes) = (before.number + 1, 0);

@@ -115,6 +115,20 @@ pub enum Mutant {
     RescueDropsSlots,
     /// A parent deletes its copy as soon as the new group serves.
     CopyDroppedEarly,
+    /// A group in which a flushing transaction writes nothing keeps its keys.
+    FlushSkipsGroup,
+    /// A split goes on with the records that it has copied before a flush.
+    CopyOutlastsFlush,
+    /// A flush leaves the cursors of trackers valid.
+    FlushUntracked,
+    /// A follower answers stale reads of slots that its group does not have.
+    StaleIgnoresSlots,
+    /// A restored group keeps the names that the original gave its heads.
+    RestoreKeepsSalt,
+    /// A restored group keeps the records that a flush has deleted.
+    RestoreCountsFlushed,
+    /// A rescued group gets its slots again without the records that all groups have.
+    RereadSkipsShared,
     /// A command with keys in several groups runs side by side with its neighbours in a pipeline.
     BarrierPassed,
 }
@@ -134,7 +148,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 36] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 43] = [
         Self::MovedBeforeAnswer,
         Self::DecideWithoutLock,
         Self::MarkWithoutLocks,
@@ -170,6 +184,13 @@ impl Mutant {
         Self::ScanPassesGroup,
         Self::RescueDropsSlots,
         Self::CopyDroppedEarly,
+        Self::FlushSkipsGroup,
+        Self::CopyOutlastsFlush,
+        Self::FlushUntracked,
+        Self::StaleIgnoresSlots,
+        Self::RestoreKeepsSalt,
+        Self::RestoreCountsFlushed,
+        Self::RereadSkipsShared,
         Self::BarrierPassed,
     ];
 }

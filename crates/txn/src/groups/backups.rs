@@ -116,7 +116,7 @@ pub(super) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
         Ok(true) => (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None),
     }
     for (mut name, record) in writes {
-        if names::is_head(&name) {
+        if names::is_head(&name) && !active(Mutant::RestoreKeepsSalt) {
             // The original had another salt.
             let (generation, key) = (names::generation_of(&name), &name[8..]);
             name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
@@ -141,7 +141,8 @@ pub(super) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
     (state.root.restored.stage, state.root.flushes, state.root.bytes) = (REBUILDING, flushes, None);
     let (time_ms, wall_ms) = (state.moment.time_ms, state.moment.wall_ms);
     for (name, record) in page.records {
-        if ![0, state.root.generation()].contains(&names::generation_of(&name)) {
+        let is_flushed = ![0, state.root.generation()].contains(&names::generation_of(&name));
+        if is_flushed && !active(Mutant::RestoreCountsFlushed) {
             state.draft.write(name, None);
         } else if names::is_head(&name) {
             keys += 1;

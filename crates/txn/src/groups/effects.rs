@@ -53,7 +53,7 @@ impl Effects {
             if !self.writes.is_empty() || !active(Mutant::RevisionNotRaised) {
                 state.root.revision = state.root.revision.max(self.revision);
             }
-            if self.flushes > state.root.flushes {
+            if self.flushes > state.root.flushes && !(self.writes.is_empty() && active(Mutant::FlushSkipsGroup)) {
                 state.flush_to(self.flushes, self.revision);
             }
             if let Some(until_ms) = self.expiry_held_until_ms {

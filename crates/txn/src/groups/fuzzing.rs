@@ -44,14 +44,14 @@ fn samples(held: Held) -> Vec<Request> {
         writes: writes.clone(),
         ..Effects::default()
     };
+    let upper = SlotRange {
+        first: 8_192,
+        ..SlotRange::ALL
+    };
     let wanted = Wanted {
         txn,
         mode: Mode::Exclusive,
-        slots: SlotRange {
-            first: 8_192,
-            ..SlotRange::ALL
-        }
-        .into(),
+        slots: upper.into(),
         age_ms: 0,
         round: 0,
     };
@@ -63,6 +63,9 @@ fn samples(held: Held) -> Vec<Request> {
     of_topics.push((names::topic_change(Some(9_000), 7, 2), Some("record".into())));
     of_topics.push((names::topic_change(None, 0, 2), None));
     let (attempt, from) = (1, Bytes::new());
+    let Some(Reply::Offer(offer)) = reply_to(&Request::Offer(upper).job(), &mut group(SlotRange::ALL)) else {
+        unreachable!("a group with slots makes an offer");
+    };
     #[rustfmt::skip]
     let all = vec![
         Request::Lock(wanted, Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
@@ -90,6 +93,11 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Align(Alignment { kept_ms: 9, revision_min: 9, checkpoint: Some(Checkpoint { since: 9, start: 8 }) }),
         Request::Rewind(9),
         Request::Turn,
+        Request::Replicated(upper),
+        Request::Offer(upper),
+        Request::Reread { slots: upper, from: Bytes::new() },
+        Request::Resume { offer, is_copied: true },
+        Request::Release(upper.first),
     ];
     all
 }

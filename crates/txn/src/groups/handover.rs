@@ -97,7 +97,8 @@ impl State {
                 copy.written.insert(Bytes::copy_from_slice(name));
             }
         }
-        if copy.flushes != self.root.flushes || copy.written.len() > WRITTEN_MAX {
+        let is_flushed = copy.flushes != self.root.flushes && !active(Mutant::CopyOutlastsFlush);
+        if is_flushed || copy.written.len() > WRITTEN_MAX {
             group.copy = None;
         }
     }

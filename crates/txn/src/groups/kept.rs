@@ -144,6 +144,8 @@ pub(super) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     let is_released = |name: &Name| matches!(names::home_of(name), Home::Slot(slot) if !group.keeps(slot));
     let records = page.records.into_iter();
     let records = records.filter(|(name, _)| is_copied(name, slots, generation) && !is_released(name));
+    let records =
+        records.filter(|(name, _)| !active(Mutant::RereadSkipsShared) || names::home_of(name) != Home::Everywhere);
     let writes = Vec::from_iter(records.map(|(name, record)| (name, Some(record))));
     let piece = Piece {
         flushes,

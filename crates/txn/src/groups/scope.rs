@@ -118,7 +118,9 @@ impl Scope {
 
 impl State {
     fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
-        let obstacle = obstacle.filter(|_| !self.draft.is_unchecked);
+        let is_careless =
+            active(Mutant::StaleIgnoresSlots) && self.moment.keeps_expired && self.scope.group().is_some();
+        let obstacle = obstacle.filter(|_| !self.draft.is_unchecked && !is_careless);
         self.draft.obstacle = self.draft.obstacle.or(obstacle);
         self.draft.obstacle.is_none()
     }
