@@ -307,3 +307,28 @@ fn large_waiters_leave_memory_for_usual_ones() {
     client.world.pass_ms(20);
     assert!(usual.into_iter().all(|id| client.world.has_answered(id)));
 }
+
+#[test]
+fn replies_of_groups_wait_for_their_turn_and_only_the_commands_without_one_are_sent_again() {
+    let mut client = client();
+    let counts = |counts: &[i64]| {
+        let replies = Vec::from_iter(counts.iter().copied().map(Reply::Integer));
+        Outcome::Replies(Replies::of(&replies), Answered::default())
+    };
+    client.give(b"INCR a\r\nINCR b\r\nINCR c\r\nINCR d\r\nINCR e\r\nINCR f\r\nPING\r\n");
+    // The first group has ended early, the second has failed, and a barrier has kept `f` back.
+    let parts = vec![
+        (vec![2, 4], counts(&[30, 50])),
+        (vec![0, 1], counts(&[10])),
+        (vec![3], late(Certainty::Unknown)),
+    ];
+    answer(&mut client, Outcome::Parts(parts));
+    assert_eq!(client.taken(), ":10\r\n");
+    let keys = calls(&client)[1].job.commands().map(|words| words[1].clone());
+    assert_eq!(Vec::from_iter(keys), ["b", "f"]);
+
+    answer(&mut client, counts(&[20, 60]));
+    let taken = client.taken();
+    let prefixes = Vec::from_iter(taken.lines().filter_map(|line| line.split(' ').next()));
+    assert_eq!(prefixes, [":20", ":30", "-UNKNOWN", ":50", ":60", "+PONG"]);
+}
