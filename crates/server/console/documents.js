@@ -107,6 +107,7 @@
  * @property {number | null} ttl
  * @property {number} value_bytes_max
  * @property {number} [groups]
+ * @property {string} [pipeline_order]
  * @property {string | Record<string, number>} placement
  * @property {number} [items]
  * @property {number} [bytes]

@@ -9,7 +9,9 @@ use crate::base::limits::{
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, pool};
-use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, POOL, POOL_ID, Size, StorageClass};
+use crate::model::bucket::{
+    Bucket, Catalog, Conflict, Databases, Durability, Mode, POOL, POOL_ID, PipelineOrder, Size, StorageClass,
+};
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
@@ -73,6 +75,15 @@ pub enum Flaw {
          anyway"
     )]
     OnlyWhole,
+    /// An available bucket was to get a pipeline order.
+    #[error(
+        "only a consistent bucket can have the 'pipeline_order' key, which lets its groups work side by side; an \
+         available bucket has no groups, so leave it out"
+    )]
+    OrderOnlyConsistent,
+    /// A member of an older release could not read the setting.
+    #[error("buckets can have the 'pipeline_order' key once all nodes are upgraded")]
+    OrderNotUpgraded,
     /// A bucket was to get or lose its `groups`.
     #[error("a whole bucket can't become split, nor a split one whole; create another bucket and copy the records")]
     WholeOrSplit,
@@ -125,6 +136,8 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
         check_consistent(bucket)?;
     } else if bucket.size != Size::default() {
         return Err(Flaw::OnlyConsistent);
+    } else if bucket.pipeline_order == PipelineOrder::Key {
+        return Err(Flaw::OrderOnlyConsistent);
     }
     if bucket.storage == StorageClass::Memory && bucket.durability == Durability::Synced {
         return Err(Flaw::SyncedMemory);
@@ -260,9 +273,15 @@ impl Cluster {
         matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
     }
 
-    fn check_size(&self, bucket: &Bucket) -> Result<(), Flaw> {
-        let is_known = bucket.size == Size::default() || self.has_feature(features::KEYSPACE);
-        is_known.then_some(()).ok_or(Flaw::KeyspaceNotUpgraded)
+    /// Checks that all members can read the bucket's settings.
+    fn check_features(&self, bucket: &Bucket) -> Result<(), Flaw> {
+        if bucket.size != Size::default() && !self.has_feature(features::KEYSPACE) {
+            return Err(Flaw::KeyspaceNotUpgraded);
+        }
+        if bucket.pipeline_order == PipelineOrder::Key && !self.has_feature(features::SPLIT_RECOVERY) {
+            return Err(Flaw::OrderNotUpgraded);
+        }
+        Ok(())
     }
 
     pub(super) fn set_events(&mut self, events: u16) -> Result<Answer, Refusal> {
@@ -294,7 +313,7 @@ impl Cluster {
         replicas: Vec<Copies>,
     ) -> Result<Answer, Refusal> {
         check(&bucket, &wanted)?;
-        self.check_size(&bucket)?;
+        self.check_features(&bucket)?;
         if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
             return Err(Flaw::NotUpgraded.into());
         }
@@ -385,7 +404,7 @@ impl Cluster {
         }
         check_fixed(old, &bucket)?;
         check(&bucket, &wanted)?;
-        self.check_size(&bucket)?;
+        self.check_features(&bucket)?;
         if (old.r, old.w) != (bucket.r, bucket.w) {
             // Replicas that are yet to be made answer no request.
             let copies = placement.parts.iter().map(|part| part.replicas.len()).min();

@@ -4,10 +4,10 @@ use torc_core::base::id::{NodeId, Place};
 use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::places_of;
-use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, StorageClass};
+use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, PipelineOrder, StorageClass};
 
 use crate::http::api::{
-    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, PartitionRow,
+    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, OrderScope, PartitionRow,
     PartitionsView, PlacementView, RingView, StorageKind,
 };
 use crate::http::names;
@@ -62,6 +62,7 @@ impl BucketView {
             bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
             eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
             groups: Some(bucket.groups).filter(|groups| *groups > 0),
+            pipeline_order: (bucket.pipeline_order == PipelineOrder::Key).then_some(OrderScope::Key),
             placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
             items: None,
             bytes: None,

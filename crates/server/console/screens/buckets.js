@@ -179,6 +179,7 @@ function settings(bucket) {
     ["Conflicts", bucket.mode === "available" && conflicts(bucket)],
     ["Storage", `${bucket.storage}, ${bucket.durability}`],
     ["Groups", bucket.groups !== undefined && `${bucket.groups} or more`],
+    ["Pipeline order", bucket.mode === "consistent" && (bucket.pipeline_order ?? "connection")],
     ["Time to live", !isTable(bucket) && (ttl === null ? "none" : duration(ttl))],
     ["Longest value", size(bucket.value_bytes_max)],
     ["Redis", databasesOf(bucket.name) || false],

@@ -78,6 +78,10 @@ pub struct Settings {
     /// buckets: one group, which never splits]
     #[arg(long, value_name = "auto|COUNT", value_parser = groups)]
     groups: Option<u16>,
+    /// All commands of a Redis pipeline keep their order, or those of one slot, so that a split bucket's groups work
+    /// side by side [new buckets: connection]
+    #[arg(long, value_parser = ["connection", "key"])]
+    pipeline_order: Option<String>,
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
@@ -112,6 +116,7 @@ impl Settings {
             bytes_max: self.bytes_max.map(|size| size.0),
             eviction: self.eviction.clone(),
             groups: self.groups,
+            pipeline_order: self.pipeline_order.as_deref().map(Into::into),
             placement: self.placement.clone(),
         }
     }

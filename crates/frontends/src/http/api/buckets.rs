@@ -58,6 +58,9 @@ pub struct BucketView {
     /// A split bucket has so many groups at least, and more as it grows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<u16>,
+    /// Which commands of a Redis pipeline keep their order. It is left out for `connection`, the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pipeline_order: Option<OrderScope>,
     /// Where the replicas are placed.
     pub placement: PlacementView,
     /// How many items a table or an index has.
@@ -100,6 +103,14 @@ words! {
     StorageKind {
         Disk = "disk",
         Memory = "memory",
+    }
+}
+
+words! {
+    /// Whether all commands of a connection take effect in order, or those of one slot.
+    OrderScope {
+        Connection = "connection",
+        Key = "key",
     }
 }
 
@@ -159,6 +170,9 @@ pub struct BucketSettings {
     /// Makes a new consistent bucket a split one, with so many groups at least. A higher number splits groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<u16>,
+    /// With `key`, the groups of a split bucket work on a Redis pipeline side by side.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pipeline_order: Option<OrderScope>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementView>,
 }

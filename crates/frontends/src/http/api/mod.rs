@@ -22,7 +22,7 @@ pub use backups::{
 };
 pub use buckets::{
     BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel, MoveStage, MoveView,
-    PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,
+    OrderScope, PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,
 };
 pub use changes::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 pub use cluster::{

@@ -11,10 +11,14 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw};
-use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Eviction, Mode, POOL, Size, StorageClass};
+use torc_core::model::bucket::{
+    Bucket, Conflict, Databases, Durability, Eviction, Mode, POOL, PipelineOrder, Size, StorageClass,
+};
 use torc_core::model::quorum::QuorumSize;
 
-use crate::http::api::{BucketMode, BucketSettings, ConflictRule, DurabilityLevel, PlacementView, StorageKind};
+use crate::http::api::{
+    BucketMode, BucketSettings, ConflictRule, DurabilityLevel, OrderScope, PlacementView, StorageKind,
+};
 use crate::http::problem::{Code, Problem};
 use crate::http::route::{Request, is_of_table};
 use crate::http::{object, percent};
@@ -85,6 +89,9 @@ impl BucketChange {
         if settings.groups > Some(0) && !cluster.has_feature(features::SPLITS) {
             return Err(Problem::bad_request(Flaw::SplitsNotUpgraded.to_string()));
         }
+        if settings.pipeline_order == Some(OrderScope::Key) && !cluster.has_feature(features::SPLIT_RECOVERY) {
+            return Err(Problem::bad_request(Flaw::OrderNotUpgraded.to_string()));
+        }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,
@@ -130,6 +137,10 @@ impl BucketSettings {
             (StorageKind::Disk, StorageClass::Disk),
             (StorageKind::Memory, StorageClass::Memory),
         ];
+        let orders = [
+            (OrderScope::Connection, PipelineOrder::Connection),
+            (OrderScope::Key, PipelineOrder::Key),
+        ];
         let storage = choice("storage", &self.storage, classes, old.storage)?;
         let durability = match storage {
             StorageClass::Disk => old.durability,
@@ -156,6 +167,7 @@ impl BucketSettings {
                 eviction,
             },
             groups: self.groups.unwrap_or(old.groups),
+            pipeline_order: choice("pipeline_order", &self.pipeline_order, orders, old.pipeline_order)?,
             ..old.clone()
         })
     }

@@ -67,6 +67,45 @@ fn a_put_changes_what_it_names_and_takes_back_what_a_get_shows() {
 }
 
 #[test]
+fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
+    use torc_core::base::features::{ALL, SPLIT_RECOVERY};
+    let having = |features| {
+        Cluster::found(
+            7,
+            16,
+            vec![Member {
+                features,
+                ..Member::named("n1")
+            }],
+            Bucket::initial(),
+        )
+    };
+    let refusal = |cluster: &mut Cluster, name, order| {
+        let reply = put(cluster, name, &json!({ "pipeline_order": order })).expect_err(order);
+        assert_eq!(reply.status, 400);
+        String::from_utf8_lossy(&reply.body).into_owned()
+    };
+    let (mut old, mut new) = (having(ALL - SPLIT_RECOVERY), having(ALL));
+    assert!(refusal(&mut old, "strong", "key").contains("once all nodes are upgraded"));
+    assert!(refusal(&mut new, "default", "key").contains("only a consistent bucket"));
+    assert!(refusal(&mut new, "strong", "slot").contains("can be connection or key"));
+    let by_key = put(&mut new, "strong", &json!({ "pipeline_order": "key" })).expect("it is consistent");
+    assert_eq!(by_key["pipeline_order"], "key");
+    assert_eq!(put(&mut new, "strong", &json!({})).expect("nothing changes"), by_key);
+    // Restores and configuration files reach the cluster group without this route.
+    let bucket = new.bucket_named("strong").expect("it is there").clone();
+    let command = old.to_adjust(bucket, torc_core::cluster::ring::Wanted::Copies(3));
+    assert!(
+        old.apply(old.epoch() + 1, command)
+            .is_err_and(|why| why.to_string().contains("upgraded"))
+    );
+    for cluster in [&mut old, &mut new] {
+        let usual = put(cluster, "strong", &json!({ "pipeline_order": "connection" })).expect("the default");
+        assert_eq!(usual.get("pipeline_order"), None);
+    }
+}
+
+#[test]
 fn a_bucket_that_cannot_be_is_refused_with_the_reason() {
     for (name, body, status, words) in [
         ("Upper", json!({}), 400, "a-z"),

@@ -145,6 +145,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             siblings_max = bucket.siblings_max,
             bytes_max = bucket.size.bytes_max,
             eviction = bucket.size.eviction.name(),
+            pipeline_order = ?bucket.pipeline_order,
             "a bucket is changed"
         ),
         Command::SetDatabases { databases, .. } if databases.is_empty() => {}

@@ -56,7 +56,7 @@ fn a_bucket_keeps_its_settings_and_its_quorums_fit_fewer_copies() {
         ),
         (
             "sized",
-            r#"{"mode":"consistent","n":2,"bytes_max":9000000,"eviction":"allkeys-lru"}"#,
+            r#"{"mode":"consistent","n":2,"bytes_max":9000000,"eviction":"allkeys-lru","pipeline_order":"key"}"#,
         ),
     ];
     for (name, settings) in buckets {
