@@ -185,7 +185,8 @@ pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bo
     if job.is_transaction() {
         visit(&keys);
     }
-    None
+    // The rest of a pipeline may have no write left. As a writer, a DBSIZE or KEYS in it would lock all slots.
+    (job.may_write() && !may_write).then(|| job.without_last(0, false).declaring(first_key))
 }
 
 /// See [`Language::divide`].

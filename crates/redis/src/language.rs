@@ -7,6 +7,7 @@ use torc_txn::{Job, Language, LanguageId, Languages};
 
 use crate::collection::field_expiry;
 use crate::commands::collections::additions::Additions;
+use crate::commands::scans;
 use crate::interpreter::Interpreter;
 use crate::job::{self, RedisJob};
 use crate::notifications::notify;
@@ -46,8 +47,10 @@ impl Language for Redis {
 
     /// See [`Operation::job_at_revision`](crate::operations::Operation::job_at_revision).
     fn listed_page(&self, job: &Job) -> Option<ListedPage> {
-        if !job.is_transaction() || job.may_write() || !job.watched().is_empty() {
+        if job.may_write() || !job.watched().is_empty() {
             return None;
+        } else if !job.is_transaction() {
+            return scans::page_of_pipeline(job);
         }
         let mut commands = job.commands();
         let is_named = |words: &[bytes::Bytes], name: &str| words.first().is_some_and(|first| first == name);

@@ -1,5 +1,7 @@
 //! The limits of commands, each with its reason. Those of all jobs are in [`torc_txn::limits`].
 
+pub use torc_txn::scripts::SCRIPTS_KEPT_MAX;
+
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
 pub(crate) const WORDS_MAX: usize = 1 << 20;
 /// Words of a job that are searched for keys to prefetch. That is done without a pause.
@@ -43,8 +45,6 @@ pub(crate) const LCS_CELLS_MAX: usize = 1 << 26;
 pub(crate) const SCRIPT_BYTES_MAX: usize = 4 << 20;
 /// The first line of a script or library, if it begins with `#!`. It is read without a pause.
 pub(crate) const SHEBANG_BYTES_MAX: usize = 1024;
-/// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
-pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
 /// The libraries of a bucket together: their texts, and what FUNCTION LIST makes of their functions. One job can list
 /// or dump them all, or delete them all and write as many.
 pub(crate) const LIBRARIES_BYTES_MAX: usize = 8 << 20;

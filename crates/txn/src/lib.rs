@@ -29,6 +29,7 @@ pub mod mutants;
 pub mod names;
 mod page;
 mod root;
+pub mod scripts;
 mod size;
 pub mod slots;
 mod statistics;

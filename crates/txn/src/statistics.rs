@@ -20,7 +20,7 @@ const KEPT_MS: u64 = 1_000;
 /// The keys of a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statistics {
-    /// Exact, with expired keys that are not deleted yet.
+    /// With expired keys that are not deleted yet. Exact, unless a group of a split bucket has not answered.
     pub keys: u64,
     /// How many have a ttl; an estimate if there are thousands.
     pub expiring_keys: u64,
@@ -41,7 +41,11 @@ pub(crate) struct Expiring {
 impl Tx {
     /// Counts the keys, with a bounded number of reads.
     pub async fn statistics(&self) -> Result<Statistics> {
-        let keys = self.key_count()?;
+        let keys = if self.is_passing() {
+            self.state().own_keys()
+        } else {
+            self.key_count()?
+        };
         let of_groups = self.state().scope.granted().map(|granted| granted.statistics(keys));
         match of_groups {
             Some(statistics) => Ok(statistics),

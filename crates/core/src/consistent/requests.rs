@@ -11,8 +11,8 @@ use crate::base::features;
 use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
-use crate::consistent::Groups;
 use crate::consistent::calls::{self, Request};
+use crate::consistent::{Groups, part_of};
 use crate::model::bucket::{Bucket, Mode, POOL_ID, language_of};
 use crate::model::command::Call;
 use crate::model::outcome::Cause;
@@ -143,6 +143,10 @@ impl Groups {
         }
         match map.route(&self.settings.languages, &mut request.job, &request.needs) {
             Route::Group(group) => self.begin(GroupId(group), request, site),
+            Route::Anywhere => {
+                let group = map.first_group(|group| has_majority(GroupId(group), site));
+                self.begin(GroupId(group), request, site);
+            }
             Route::Transaction => self.begin_routine(request, site),
         }
     }
@@ -221,4 +225,12 @@ impl Groups {
             self.routines.abandon(request, site);
         }
     }
+}
+
+/// True if this node can reach most of the group's replicas.
+fn has_majority(group: GroupId, site: &Site) -> bool {
+    part_of(group, site).is_some_and(|part| {
+        let reachable = part.replicas.iter().filter(|replica| site.is_reachable(**replica));
+        2 * reachable.count() > part.replicas.len()
+    })
 }

@@ -17,8 +17,10 @@ use crate::tx::Tx;
 
 /// Added to the kind in a cursor whose place is a row.
 const AT_ROW: u64 = 0x100;
+/// The kind of a cursor whose stamp is a slot of a split bucket.
+const AT_SLOT: u64 = 0x200;
 
-/// Where the next page begins: at a key, or after a library.
+/// Where the next page begins: at a key, at a slot, or after a library.
 #[derive(Default)]
 struct Cursor {
     key: Bytes,
@@ -75,7 +77,12 @@ pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if let Some(from) = from.take_if(|from| from.kind == LIBRARY.into()) {
         return with_library(tx, &from.key, Vec::new()).await;
     }
-    let mut heads = Heads::new(tx, page_size(&words[1])?, from.as_ref().map(|from| &from.key[..]))?;
+    let slot = from.take_if(|from| from.kind == AT_SLOT).map_or(0, |from| from.stamp);
+    let (key, slot) = (
+        from.as_ref().map(|from| &from.key[..]),
+        slot.try_into().map_err(|_| Error::SYNTAX)?,
+    );
+    let (mut heads, next_slot) = Heads::within_reach(tx, page_size(&words[1])?, key, slot)?;
     let (mut found, mut next) = (Vec::new(), None);
     while next.is_none()
         && let Some((key, record)) = heads.next(tx).await?
@@ -103,10 +110,16 @@ pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             ..at
         });
     }
-    match next.or(heads.rest.map(|key| Cursor {
+    let at_key = heads.rest.map(|key| Cursor {
         key,
         ..Cursor::default()
-    })) {
+    });
+    let at_slot = next_slot.map(|slot| Cursor {
+        kind: AT_SLOT,
+        stamp: slot.into(),
+        ..Cursor::default()
+    });
+    match next.or(at_key).or(at_slot) {
         None => with_library(tx, b"", found).await,
         next => Ok(page(next, found)),
     }

@@ -13,7 +13,7 @@ mod keyspace;
 mod lcs;
 mod locks;
 mod memory;
-mod scans;
+pub(crate) mod scans;
 pub(crate) mod scripts;
 mod server;
 pub(crate) mod strings;

@@ -2,14 +2,17 @@
 //! every leader, and a scan names each key that exists all along exactly once.
 
 use bytes::Bytes;
+use torc_txn::kv::ListedPage;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{self, Name, PLACES};
 use torc_txn::slots::{SLOTS, SlotRange};
-use torc_txn::{Head, Range};
+use torc_txn::{Head, Job, Range};
 
+use crate::caller::Caller;
 use crate::commands::keys::type_name;
 use crate::error::{Error, Result};
 use crate::flags::READ;
+use crate::job::RedisJob;
 use crate::number;
 use crate::reply::Reply;
 use crate::table::{NONE, Spec, spec};
@@ -57,7 +60,8 @@ impl Listing<'_> {
             };
             // In a split bucket a page also ends where the job's slots or a group's do.
             let is_cut_short = seen < count && next < PLACES && next.is_multiple_of(PLACES_OF_SLOT);
-            if !is_cut_short || self.has_met_expired || !tx.may_list_on(done, seen, count)? {
+            let is_next_silent = || tx.is_passing() && !tx.can_reach(done.end);
+            if !is_cut_short || self.has_met_expired || is_next_silent() || !tx.may_list_on(done, seen, count)? {
                 return Ok(next % PLACES);
             }
         }
@@ -110,11 +114,27 @@ impl Listing<'_> {
         }
         let head = tx.meet(key, record)?;
         self.has_met_expired |= head.is_none() && !tx.is_coordinated();
+        let head = head.filter(|head| !tx.hides(head));
         if head.is_some_and(|head| self.kind.is_none_or(|kind| kind.is(type_name(head.kind)))) {
             tx.hold(key.len())?;
             self.found.push(Reply::Bulk(Bytes::copy_from_slice(key)));
         }
         Ok(())
+    }
+}
+
+/// See [`Language::listed_page`](torc_txn::Language::listed_page).
+pub(crate) fn page_of_pipeline(job: &Job) -> Option<ListedPage> {
+    let mut commands = job.commands();
+    let words = commands.next().filter(|_| commands.next().is_none())?;
+    let (name, arguments) = words.split_first()?;
+    match (Caller::name_in(name), arguments) {
+        (name, [cursor, ..]) if name.is("scan") => {
+            let cursor = number::cursor(cursor).filter(|cursor| *cursor < PLACES)?;
+            Some(ListedPage::Scan((cursor / PLACES_OF_SLOT) as u16))
+        }
+        (name, []) if name.is("torc.keyspace") => Some(ListedPage::Statistics),
+        _ => None,
     }
 }
 

@@ -6,8 +6,8 @@ use crate::codec::put_number;
 use crate::feed::entries::{CONTINUES, FLUSHES, put_write};
 use crate::feed::{Position, Topic, Write, header};
 use crate::mutants::{Mutant, active};
-use crate::names;
 use crate::tx::{Savepoint, State};
+use crate::{names, scripts};
 
 /// A record ends after so many bytes, so that a reader's page is never much longer than a value.
 const RECORD_BYTES: usize = 256 << 10;
@@ -44,9 +44,12 @@ impl Fed {
 impl State {
     /// Makes an entry of what was written since the savepoint.
     pub(crate) fn feed_since(&mut self, savepoint: &Savepoint) {
+        // The groups' caches of scripts differ, and a backup has the first one's.
+        let has_scripts = self.scope.group().is_none_or(|group| group.slots().first == 0);
+        let is_fed = |name: &[u8]| names::is_data(name) && (has_scripts || !scripts::is_cached(name));
         let (root, fed) = (&mut self.root, &mut self.draft.fed);
         let writes = self.draft.writes.since(&savepoint.mark);
-        let mut writes = writes.filter(|(name, _)| names::is_data(name)).peekable();
+        let mut writes = writes.filter(|(name, _)| is_fed(name)).peekable();
         let flags = if root.flushes == savepoint.root.flushes {
             0
         } else {

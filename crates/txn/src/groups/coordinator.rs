@@ -6,6 +6,10 @@
 //! that one, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is busy. It keeps
 //! the lower locks too if a group has been split: a pool may split faster than all its groups can be locked.
 
+mod copies;
+mod surveys;
+
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -29,8 +33,10 @@ use crate::kv::ListedPage;
 use crate::language::Languages;
 use crate::mutants::{Mutant, active};
 use crate::root::{Feed, Root};
+use crate::scripts::{Misses, Script};
 use crate::slots::{SLOTS, SlotRange, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
+use surveys::AfterGap;
 
 /// A job that waits for elements in several groups looks again after so long, in milliseconds.
 const AWAIT_MS_MAX: u64 = 1_000;
@@ -66,7 +72,9 @@ impl Routine {
                 && matches!(aligning::cover_all(&link).await, Err(Setback::Again))
             {}
             let mut transaction = Transaction {
-                is_listing: page.is_some(),
+                page,
+                missed: Vec::new(),
+                sought: BTreeSet::new(),
                 waits_until_ms: link.now_ms().saturating_add(wait_ms),
                 coordinator: Coordinator::new(link),
                 languages,
@@ -295,7 +303,10 @@ struct Transaction {
     reads: Reads,
     needs: Needs,
     /// See [`Language::listed_page`](crate::Language::listed_page).
-    is_listing: bool,
+    page: Option<ListedPage>,
+    /// The scripts that the last run has missed, and that have not been sought for its home.
+    missed: Vec<Bytes>,
+    sought: BTreeSet<(GroupNumber, Bytes)>,
     waits_until_ms: u64,
     job_ms_max: u64,
 }
@@ -308,10 +319,10 @@ impl Transaction {
         };
         self.reads.names = names;
         let (slots, mut mode) = self.needs.locks(&self.job, &self.reads, &slots);
-        if self.is_listing && mode == Mode::Shared {
+        if self.page.is_some() && !self.needs.writes {
             mode = Mode::Passing;
         }
-        let Some(mut granted) = self.coordinator.lock(&slots, mode, &self.reads).await else {
+        let Some(mut granted) = self.lock(&slots, mode).await else {
             return false;
         };
         if granted.grants.iter().any(|(_, grant)| grant.is_unaligned) && !granted.meets(Need::Alignment) {
@@ -320,6 +331,11 @@ impl Transaction {
             return false;
         }
         let (link, ran) = (self.coordinator.link.clone(), self.run(&mut granted).await);
+        if ran.is_some() && !self.missed.is_empty() {
+            self.coordinator.release(&granted);
+            self.seek_scripts(granted.held(0).0).await;
+            return false;
+        }
         let (done, root, replies) = match ran {
             Some((done, root)) => match done.ending.clone() {
                 Ending::Answered(replies) | Ending::TimedOut(replies) => (done, root, replies),
@@ -355,13 +371,35 @@ impl Transaction {
             }
             return is_done;
         }
+        let new = (done.writes.iter()).filter_map(|(name, record)| Script::in_write(name, record.as_ref()));
+        let scripts = Vec::from_iter(new);
         let effects = granted.effects(&root, done.writes, done.signals);
         let verdict = self.coordinator.commit(&granted, effects).await;
         if verdict == Verdict::Committed {
+            copies::spread(&link, &granted, scripts);
             self.answer(replies, done.published);
             self.coordinator.finish(&granted).await;
         }
         verdict != Verdict::Aborted
+    }
+
+    async fn lock(&mut self, slots: &Slots, mode: Mode) -> Option<Granted> {
+        let link = self.coordinator.link.clone();
+        let asks_first = slots.is_all() && link.shared().moment.has_split_recovery && link.map().ranges().count() > 1;
+        match (mode, self.page) {
+            (Mode::Passing, Some(ListedPage::Scan(first))) => surveys::lock(&link, first, AfterGap::Stop).await,
+            (Mode::Passing, Some(ListedPage::Statistics)) => surveys::lock(&link, 0, AfterGap::GoOn).await,
+            (Mode::Shared | Mode::Exclusive, _) if asks_first && !surveys::all_answer(&link).await => None,
+            _ => self.coordinator.lock(slots, mode, &self.reads).await,
+        }
+    }
+
+    async fn seek_scripts(&mut self, home: GroupNumber) {
+        let (link, missed) = (&self.coordinator.link, std::mem::take(&mut self.missed));
+        match copies::fetch(link, home, &missed).await {
+            Some(()) => self.sought.extend(missed.into_iter().map(|sha| (home, sha))),
+            None => link.sleep(1 + link.random() % 20).await,
+        }
     }
 
     /// `None` if a group has not answered.
@@ -438,7 +476,12 @@ impl Transaction {
                     link.sleep(0).await;
                     continue;
                 }
-                Step::Done(done) => return Some((done, database.tx.state().root)),
+                Step::Done(done) => {
+                    let (home, missed) = (granted.held(0).0, database.tx.memo::<Misses>().0.take());
+                    let is_unsought = |sha: &Bytes| !self.sought.contains(&(home, sha.clone()));
+                    self.missed = missed.into_iter().filter(is_unsought).collect();
+                    return Some((done, database.tx.state().root));
+                }
             };
             match fetched {
                 Ok(fetched) => given = fetched,

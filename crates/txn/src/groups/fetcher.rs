@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::feed::Refusal;
 use crate::groups::granted::Granted;
-use crate::groups::locks::LAPSE_MS;
+use crate::groups::locks::{LAPSE_MS, Mode};
 use crate::groups::requests::{Reply, Request};
 use crate::groups::routine::Link;
 use crate::names::{self, Home, Name};
@@ -125,7 +125,7 @@ impl Failure {
 /// All names of one group in the space of `like`. `None` for the last group, where the job's range has its own end.
 fn range_of_group(granted: &Granted, place: usize, like: &Range) -> Option<Range> {
     let slots = granted.grants.get(place)?.1.slots.bounds();
-    let is_walk = granted.is_bucket && like.direction == Direction::Forwards;
+    let is_walk = (granted.is_bucket || granted.mode == Mode::Passing) && like.direction == Direction::Forwards;
     (is_walk && slots.end < SLOTS && matches!(names::home_of(&like.start), Home::Slot(_))).then(|| {
         let [start, end] = [slots.first, slots.end].map(|slot| names::at_slot(&like.start, slot));
         Range::forwards(start, end, like.records_max)

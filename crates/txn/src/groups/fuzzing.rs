@@ -15,6 +15,7 @@ use crate::language::Languages;
 use crate::memory::Memory;
 use crate::names;
 use crate::page::Range;
+use crate::scripts::{SHA_BYTES, Script, Shelf};
 use crate::slots::SlotRange;
 use crate::step::{Ending, Split};
 
@@ -66,6 +67,7 @@ fn samples(held: Held) -> Vec<Request> {
     let Some(Reply::Offer(offer)) = reply_to(&Request::Offer(upper).job(), &mut group(SlotRange::ALL)) else {
         unreachable!("a group with slots makes an offer");
     };
+    let sha = Bytes::from_static(&[b'a'; SHA_BYTES]);
     #[rustfmt::skip]
     let all = vec![
         Request::Lock(wanted, Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
@@ -92,6 +94,9 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Finish { stage: 1, flushes: 0, revision: 9 },
         Request::Align(Alignment { kept_ms: 9, revision_min: 9, checkpoint: Some(Checkpoint { since: 9, start: 8 }) }),
         Request::Rewind(9),
+        Request::KeepScript(Script { sha: sha.clone(), shelf: Shelf::Loaded, text: "return".into(), flushed: 0 }),
+        Request::HasScripts(vec![sha.clone()]),
+        Request::GetScript(sha),
         Request::Turn,
         Request::Replicated(upper),
         Request::Offer(upper),

@@ -15,7 +15,7 @@ use crate::groups::scope::Need;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Home, Name};
 use crate::root::Root;
-use crate::slots::{Slots, slot_of};
+use crate::slots::{SLOTS, Slots, slot_of};
 use crate::statistics::Statistics;
 
 /// A lock, and its group as of then.
@@ -157,15 +157,18 @@ impl Granted {
         }
     }
 
+    /// Slots that it lacks are taken to have as many keys as the others.
     pub(crate) fn statistics(&self, keys: u64) -> Statistics {
         let (mut expiring, mut sum_ms) = (0_u128, 0_u128);
         for of_group in self.each(|grant| grant.statistics) {
             let count = u128::from(of_group.expiring_keys.min(of_group.keys));
             (expiring, sum_ms) = (expiring + count, sum_ms + count * u128::from(of_group.mean_ttl_ms));
         }
+        let seen: u128 = self.each(|grant| u128::from(grant.slots.bounds().len())).sum();
+        let scaled = |count: u128| (count * u128::from(SLOTS) / seen.max(1)) as u64;
         Statistics {
-            keys,
-            expiring_keys: expiring.min(keys.into()) as u64,
+            keys: scaled(keys.into()),
+            expiring_keys: scaled(expiring.min(keys.into())),
             mean_ttl_ms: (sum_ms / expiring.max(1)) as u64,
         }
     }

@@ -21,6 +21,7 @@ use crate::limits::PAGE_RECORDS_MAX;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Home, Name};
 use crate::root::{Feed, Restored, Root};
+use crate::scripts;
 use crate::slots::SlotRange;
 use crate::tx::{State, Tx};
 
@@ -76,6 +77,14 @@ impl Inheritance {
 
     pub(super) fn root(&self) -> Root {
         Root::decode(&self.root).expect("it was checked")
+    }
+}
+
+impl Copy {
+    /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
+    fn is_complete(&self) -> bool {
+        let is_spared = |name: &Name| self.last.1.backlog == Some(0) && scripts::is_cached(name);
+        self.next.is_none() && self.written.iter().all(is_spared)
     }
 }
 
@@ -233,7 +242,7 @@ pub(super) fn skip_to(from: Name, slots: SlotRange) -> Name {
 pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u64) -> Result<Reply> {
     let feed_floor = tx.feed_floor().await?;
     let state = &mut *tx.state();
-    let is_complete = |copy: &&mut Copy| copy.next.is_none() && copy.written.is_empty() && copy.last.0 == pieces;
+    let is_complete = |copy: &&mut Copy| copy.last.0 == pieces && copy.is_complete();
     let Some((slots, bytes)) = state
         .copy_of(attempt)
         .filter(is_complete)

@@ -10,6 +10,7 @@ use crate::groups::requests::{Reply, Request, encode};
 use crate::groups::{backups, checkpoints, handover, kept, participant};
 use crate::job::Job;
 use crate::language::{Language, LanguageId};
+use crate::scripts::Script;
 use crate::tx::Tx;
 
 pub const GROUP_LANGUAGE: LanguageId = LanguageId(0x7e);
@@ -87,6 +88,9 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Tail { after, revision_min } => backups::tail(tx, after, revision_min).await?,
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
+        Request::HasScripts(shas) => participant::has_scripts(tx, &shas).await,
+        Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
+        Request::KeepScript(script) => participant::keep_script(tx, &script).await,
         Request::Turn => checkpoints::take_turn(tx),
         Request::Records { first, from } => backups::records(tx, first, from).await,
         Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),

@@ -42,6 +42,8 @@ pub struct Needs {
 pub enum Route {
     /// As in a whole bucket.
     Group(GroupNumber),
+    /// The same in any group that serves: the job names no slot.
+    Anywhere,
     /// In [`Routine::transaction`](crate::groups::Routine::transaction).
     Transaction,
 }
@@ -73,6 +75,12 @@ impl Map {
     #[inline]
     pub fn group_of(&self, slot: u16) -> GroupNumber {
         self.groups[self.groups.partition_point(|group| group.0 <= slot) - 1].1
+    }
+
+    /// The first group for which `is_up` holds, or else the very first.
+    pub fn first_group(&self, is_up: impl Fn(GroupNumber) -> bool) -> GroupNumber {
+        let mut groups = self.groups.iter().map(|(_, group)| *group);
+        groups.find(|group| is_up(*group)).unwrap_or(self.groups[0].1)
     }
 
     /// In the order of their slots.
@@ -156,7 +164,7 @@ impl Map {
         if is_spread {
             Route::Transaction
         } else {
-            Route::Group(chosen.unwrap_or(self.groups[0].1))
+            chosen.map_or(Route::Anywhere, Route::Group)
         }
     }
 }

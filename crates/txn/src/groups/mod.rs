@@ -26,6 +26,7 @@ mod merging;
 mod participant;
 #[cfg(test)]
 mod planted;
+mod reach;
 mod recovery;
 mod requests;
 mod routine;

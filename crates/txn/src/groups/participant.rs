@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use crate::error::{Error, Result};
+use crate::feed::Refusal;
 use crate::groups::effects::Effects;
 use crate::groups::granted::Grant;
 use crate::groups::ledger::{Decision, Entry};
@@ -17,6 +18,7 @@ use crate::limits::{KEY_BYTES_MAX, PIPELINE_BYTES};
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
 use crate::page::Range;
+use crate::scripts::{self, Script};
 use crate::slots::SLOTS;
 use crate::statistics::Statistics;
 use crate::tx::{State, Tx};
@@ -159,6 +161,34 @@ pub(super) async fn scan(tx: &Tx, held: Held, range: Range) -> Reply {
     Reply::Page(page, tx.state().group().slots().end)
 }
 
+pub(super) async fn has_scripts(tx: &Tx, shas: &[Bytes]) -> Reply {
+    if tx.state().awaits_slots() {
+        return Reply::Busy;
+    }
+    let mut flags = Vec::new();
+    for sha in shas {
+        flags.push(scripts::find(tx, sha).await.is_some());
+    }
+    Reply::HasScripts(flags, tx.slots().end)
+}
+
+pub(super) async fn keep_script(tx: &Tx, script: &Script) -> Reply {
+    let is_busy = {
+        let state = &mut *tx.state();
+        // A flush may be prepared. The script would follow it in the feed, and so come back with a restore.
+        state.awaits_slots() || state.root.restored.is_loading() || state.group().is_all_locked()
+    };
+    if is_busy {
+        Reply::Busy
+    } else if tx.moment().is_full {
+        Reply::Refused(Refusal::DiskFull)
+    } else if script.store(tx).await {
+        Reply::Done
+    } else {
+        Reply::Lost
+    }
+}
+
 pub(super) fn renew(state: &mut State, txn: TxnId) -> Reply {
     state.draft.is_provisional = true;
     // No ticket fits, and none is needed.
@@ -222,7 +252,7 @@ pub(super) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effect
         None if active(Mutant::DecideWithoutLock) => 0,
         _ => return Ok(Reply::Lost),
     };
-    effects.apply(tx, first_slot).await?;
+    apply(tx, effects, first_slot).await?;
     let (state, txn) = (&mut *tx.state(), held.txn);
     if !others.is_empty() {
         let (told_ms, ledger) = (state.moment.time_ms, &mut state.group().ledger);
@@ -250,7 +280,7 @@ pub(super) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply
             let Some(Entry::Prepared { slots, effects, .. }) = entry else {
                 return Err(Error::Damaged);
             };
-            effects.apply(tx, slots.bounds().first).await?;
+            apply(tx, effects, slots.bounds().first).await?;
         }
         tx.delete(name);
         tx.state().group().ledger.free_index(index);
@@ -260,6 +290,11 @@ pub(super) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply
     // Nobody waits for an abort.
     state.draft.is_provisional = !is_committed || active(Mutant::AppliedBeforeCommit);
     Ok(Reply::Done)
+}
+
+async fn apply(tx: &Tx, mut effects: Effects, first_slot: u16) -> Result<()> {
+    scripts::take_writes(tx, &mut effects.writes).await;
+    effects.apply(tx, first_slot).await
 }
 
 pub(super) fn outcome(state: &mut State, txn: TxnId) -> Reply {

@@ -18,10 +18,13 @@ use crate::job::{Job, JobWriter};
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Home, Name};
 use crate::page::{Page, Range};
+use crate::scripts::Script;
 use crate::slots::{SLOTS, SlotRange, Slots, slot_of};
 
 /// No honest revision, count or time comes this far, and sums of such numbers don't overflow.
 pub(super) const NUMBER_MAX: u64 = 1 << 61;
+/// So many scripts are sought with one request.
+pub(super) const SHAS_MAX: usize = 1_024;
 
 /// One grant of a lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +114,13 @@ pub(super) enum Request {
     Reread { slots: SlotRange, from: Name },
     /// For the group that has got the offer: it serves from now on, or `Lost` if it lacks the records.
     Resume { offer: Box<Offer>, is_copied: bool },
+
+    /// `HasScripts`, or `Busy`.
+    HasScripts(Vec<Bytes>),
+    /// The `Script` with this SHA-1.
+    GetScript(Bytes),
+    /// `Done`; `Lost` if it has been flushed on its way; or `Busy`.
+    KeepScript(Script),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -141,6 +151,9 @@ pub(super) enum Reply {
     Offer(Box<Offer>),
     /// With where to go on.
     Reread(Piece, Option<Name>),
+    /// One for each SHA-1, and the end of the group's slots.
+    HasScripts(Vec<bool>, u16),
+    Script(Option<Script>),
 }
 
 impl Reads {
@@ -176,9 +189,9 @@ impl Request {
 
     /// True if its answer is stored, and it waits while the log is backed up. All others can be repeated.
     fn runs_once(&self) -> bool {
-        use Request::{Begin, Clear, Decide, Hand, Load, Prepare, Take};
+        use Request::{Begin, Clear, Decide, Hand, KeepScript, Load, Prepare, Take};
         let is_of_split = matches!(self, Begin(_) | Hand { .. } | Clear { .. } | Take { .. });
-        is_of_split || matches!(self, Prepare { .. } | Decide { .. } | Load { .. })
+        is_of_split || matches!(self, Prepare { .. } | Decide { .. } | Load { .. } | KeepScript(_))
     }
 
     fn is_sound(&self) -> bool {
@@ -206,6 +219,9 @@ impl Request {
             Self::Load { stage, writes } => (1..NUMBER_MAX).contains(stage) && are_shipped(writes),
             Self::Finish { flushes, revision, .. } => *flushes.max(revision) < NUMBER_MAX,
             Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
+            Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
+            Self::KeepScript(script) => script.is_sound(),
+            Self::GetScript(_) => true,
             Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn => true,
         }
     }

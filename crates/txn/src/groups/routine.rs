@@ -199,13 +199,21 @@ impl Link {
 
     /// Makes a call whose answer does not matter.
     pub(super) fn tell(&self, group: GroupNumber, request: &Request) {
-        self.report(Report::Call(Outgoing {
-            number: None,
-            group,
-            job: request.job(),
-            wait_ms: 0,
-            timeout_ms: TIMEOUT_MS,
-        }));
+        self.tell_all([group], request);
+    }
+
+    /// The same for several groups. Their calls share the memory of one job.
+    pub(super) fn tell_all(&self, groups: impl IntoIterator<Item = GroupNumber>, request: &Request) {
+        let job = request.job();
+        for group in groups {
+            self.report(Report::Call(Outgoing {
+                number: None,
+                group,
+                job: job.clone(),
+                wait_ms: 0,
+                timeout_ms: TIMEOUT_MS,
+            }));
+        }
     }
 
     /// `None` if the call has failed.

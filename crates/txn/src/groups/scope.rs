@@ -40,7 +40,7 @@ pub enum Need {
     Bucket,
     /// The same, and all groups at one revision.
     Alignment,
-    /// Locks on a range. Only a coordinator's job says this, so it is never sent to another node.
+    /// Locks on a range. A group says this only with `Moment::has_split_recovery`.
     Range(SlotRange),
 }
 
@@ -143,9 +143,7 @@ impl State {
             (Home::Slot(slot), scope) => scope.obstacle_at(slot, Mode::Shared),
             // Whoever writes it has locked all slots.
             (Home::Everywhere, Scope::Group(group)) => {
-                let ends = [group.slots().first, group.slots().end.saturating_sub(1)];
-                let is_locked = ends.iter().all(|slot| group.locks.bars(*slot, Mode::Shared));
-                is_locked.then_some(Obstacle::Locked(ends[0]))
+                group.is_all_locked().then_some(Obstacle::Locked(group.slots().first))
             }
             (Home::Everywhere | Home::Group, _) => None,
         })
@@ -182,12 +180,7 @@ impl State {
         if !self.note_obstacle(obstacle) || !is_wide {
             return None;
         }
-        let end = match &self.scope {
-            Scope::Group(group) if active(Mutant::ScanPassesGroup) => group.locks.first_barred(first, SLOTS),
-            Scope::Group(group) => group.locks.first_barred(first, group.slots().end),
-            Scope::Transaction(granted) => granted.grant_of(first)?.slots.around(first)?.end,
-            Scope::Whole => SLOTS,
-        };
+        let end = self.scope.readable_end(first)?;
         range.end = goes_beyond(end).then(|| names::at_slot(&range.start, end))?;
         Some(range.end.clone())
     }

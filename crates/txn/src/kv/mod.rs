@@ -74,6 +74,10 @@ pub enum ListedPage {
     /// A watch may begin at its revision.
     First,
     Later,
+    /// It begins in this slot, and may end before any group.
+    Scan(u16),
+    /// No page, but only [`Tx::statistics`].
+    Statistics,
 }
 
 impl Revisions<'_> {
@@ -118,18 +122,13 @@ pub async fn delete(tx: &Tx, write: Write<'_>) -> Result<Written> {
 /// At most `count` keys of all kinds, in the order of their hashes. `from` is the `next` of the page before.
 pub async fn list(tx: &Tx, count: u32, from: Option<&[u8]>) -> Result<Listing<Bytes>> {
     // A watch begins at the revision of the first page. A coordinator that locks nothing has made a checkpoint for it.
-    let is_passing = tx.is_passing();
-    if from.is_none() && !is_passing {
+    if from.is_none() && !tx.is_passing() {
         tx.align_revisions()?;
     }
-    // Such a coordinator can't delete what has expired, so it only leaves that out.
-    let time_ms = tx.moment().time_ms;
-    let hides_expired = is_passing && time_ms >= tx.state().root.expiry_held_until_ms;
-    let is_shown = |head: &Head| !(hides_expired && head.is_expired(time_ms));
     let (mut heads, mut items) = (Heads::new(tx, count, from)?, Vec::new());
     while let Some((key, record)) = heads.next(tx).await? {
         heads.bytes += key.len();
-        items.extend(tx.meet(&key, &record)?.filter(is_shown).map(|_| key));
+        items.extend(tx.meet(&key, &record)?.filter(|head| !tx.hides(head)).map(|_| key));
     }
     let next = heads.rest;
     Ok(Listing { items, next })

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use crate::error::{Error, Result};
 use crate::limits::{KEY_BYTES_MAX, PAGE_RECORDS_MAX, PIPELINE_BYTES};
-use crate::names;
+use crate::names::{self, Name};
+use crate::slots::SLOTS;
 use crate::tx::{Tx, Walk};
 
 /// The keys of one page, with the records of their heads.
@@ -20,18 +21,29 @@ pub struct Heads {
 impl Heads {
     /// A page of at most `count` keys, from this key on.
     pub fn new(tx: &Tx, count: u32, from: Option<&[u8]>) -> Result<Self> {
-        let (left, (first, end)) = (count.clamp(1, PAGE_RECORDS_MAX), tx.heads_from(0));
-        let start = match from {
-            Some(key) if key.len() > KEY_BYTES_MAX => return Err(Error::Malformed),
-            Some(key) => Bytes::copy_from_slice(&tx.state().root.head_name(key)),
-            None => first,
-        };
-        Ok(Self {
+        Ok(Self::between(start_of(tx, from, 0)?, tx.heads_from(0).1, count))
+    }
+
+    /// The same, or without a key from this slot on. In a split bucket it ends before a slot that would need a lock,
+    /// and answers that slot too.
+    pub fn within_reach(tx: &Tx, count: u32, from: Option<&[u8]>, slot: u16) -> Result<(Self, Option<u16>)> {
+        let start = start_of(tx, from, slot)?;
+        let first = names::slot_in(&start);
+        // A leader of release 0.3.0 could not go on from a slot.
+        let may_end = tx.moment().has_split_recovery;
+        let end_slot = (tx.state().scope.readable_end(first)).filter(|end| may_end && (first + 1..SLOTS).contains(end));
+        let end = end_slot.map_or(tx.heads_from(0).1, |slot| names::at_slot(&start, slot));
+        Ok((Self::between(start, end, count), end_slot))
+    }
+
+    fn between(start: Name, end: Name, count: u32) -> Self {
+        let left = count.clamp(1, PAGE_RECORDS_MAX);
+        Self {
             walk: Walk::new(start, end, left + 1),
             left,
             bytes: 0,
             rest: None,
-        })
+        }
     }
 
     /// The next key, and a record for [`Tx::meet`].
@@ -47,5 +59,13 @@ impl Heads {
         self.left -= 1;
         self.bytes += record.len() / 16;
         Ok(Some((key, record)))
+    }
+}
+
+fn start_of(tx: &Tx, key: Option<&[u8]>, slot: u16) -> Result<Name> {
+    match key {
+        Some(key) if key.len() <= KEY_BYTES_MAX => Ok(Bytes::copy_from_slice(&tx.state().root.head_name(key))),
+        None if slot < SLOTS => Ok(tx.heads_from(names::place_in(slot, 0)).0),
+        Some(_) | None => Err(Error::Malformed),
     }
 }

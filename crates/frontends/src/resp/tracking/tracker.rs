@@ -1,9 +1,9 @@
 //! The tracker: which of a node's clients cache which keys.
 //!
 //! While a bucket has such clients, the node keeps a blocking call at the leader of each of its groups, which answers
-//! the keys that have changed (`torc_txn::ChangeCursor`) and where its slots end. Whenever a call fails, a leader has
-//! lost the thread or a group was split, all keys are invalidated. So a lost message, a new leader or a partition can't
-//! leave a stale value in a cache.
+//! the keys that have changed (`torc_txn::ChangeCursor`) and where its slots end. Whenever a call fails or a leader has
+//! lost the thread, all keys of that group are invalidated, and after a split those that have moved. So a lost message,
+//! a new leader or a partition can't leave a stale value in a cache.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -19,7 +19,7 @@ use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::operations::{self, Changes, Operation};
 use torc_txn::ChangeCursor;
-use torc_txn::slots::SLOTS;
+use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
 use crate::resp::mailbox::{ClientOrder, Mailbox};
 use crate::resp::shared::lock;
@@ -63,9 +63,7 @@ struct State {
 struct Followed {
     id: u64,
     /// By the first slot of each group. Empty until the first call is answered; the driver makes the others.
-    cursors: BTreeMap<u16, Option<ChangeCursor>>,
-    /// Every group has a cursor, so no change goes unnoticed.
-    is_complete: bool,
+    groups: BTreeMap<u16, Group>,
     /// The clients' caches go by the numbers of databases.
     databases: Databases,
     /// Some command has gone by other numbers since, even if they have been changed back.
@@ -73,9 +71,16 @@ struct Followed {
     members: BTreeMap<u64, Member>,
     readers: BTreeMap<Bytes, Vec<u64>>,
     bytes: usize,
-    /// By the clock, when a key of each class last changed, and when any may have.
+    /// By the clock, when a key of each class last changed.
     changed_at: Vec<u64>,
-    all_changed_at: u64,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    /// Without one, changes of its keys go unnoticed.
+    cursor: Option<ChangeCursor>,
+    /// By the clock, when any of its keys may last have changed.
+    changed_at: u64,
 }
 
 #[derive(Debug)]
@@ -115,7 +120,7 @@ impl Tracker {
                 prefixes,
             },
         );
-        followed.cursors.is_empty().then(|| call(bucket, 0, None))
+        followed.groups.is_empty().then(|| call(bucket, 0, None))
     }
 
     pub(super) fn see(&self, catalog: &Catalog) {
@@ -128,7 +133,7 @@ impl Tracker {
         let mut state = lock(&self.state);
         if let Some(followed) = state.buckets.get_mut(&bucket) {
             followed.members.remove(&id);
-            if followed.members.is_empty() && followed.cursors.is_empty() {
+            if followed.members.is_empty() && followed.groups.is_empty() {
                 state.buckets.remove(&bucket);
             }
         }
@@ -147,16 +152,7 @@ impl Tracker {
         let Some(followed) = state.buckets.get_mut(&bucket) else {
             return false;
         };
-        let changed_at = followed
-            .changed_at
-            .get(class_of(key))
-            .map_or(0, |at| *at)
-            .max(followed.all_changed_at);
-        let Some(member) = followed
-            .members
-            .get(&id)
-            .filter(|_| followed.is_complete && changed_at <= since)
-        else {
+        let Some(member) = (followed.members.get(&id)).filter(|_| followed.is_unchanged(key, since)) else {
             return false;
         };
         if member.prefixes.is_none() {
@@ -194,7 +190,7 @@ impl Tracker {
         if let Some(followed) = state
             .buckets
             .get_mut(&bucket)
-            .filter(|followed| followed.cursors.is_empty())
+            .filter(|followed| followed.groups.is_empty())
         {
             let (id, next) = (followed.id, followed.advance(0, changes_in(outcome, 0).as_ref()));
             for first_slot in [0].into_iter().chain(next) {
@@ -218,39 +214,31 @@ impl Tracker {
             state.buckets.remove(&source.bucket);
             return None;
         }
-        let cursor = *followed.cursors.get(&source.first_slot)?;
+        let cursor = followed.groups.get(&source.first_slot)?.cursor;
         Some(call(source.bucket, source.first_slot, cursor))
     }
 
     /// Takes its outcome. False if it has failed, and the next call should wait a little.
     pub fn on_outcome(&self, source: Source, outcome: &Outcome, catalog: &Catalog) -> bool {
-        let changes = changes_in(outcome, source.first_slot);
+        let mut changes = changes_in(outcome, source.first_slot);
         let mut state = lock(&self.state);
         let Some(followed) = state.of(source) else {
             return false;
         };
         let now = self.clock.fetch_add(1, SeqCst) + 1;
-        let (was_complete, is_answered) = (followed.is_complete, changes.is_some());
-        let next = followed.advance(source.first_slot, changes.as_ref());
+        let is_answered = changes.is_some();
         let is_remapped = std::mem::take(&mut followed.is_remapped) || followed.databases != *catalog.databases();
         if is_remapped || catalog.bucket(source.bucket).is_none() {
             // A client that only listens would never turn to its database's new bucket.
             let listeners = followed.members.values().filter(|member| member.prefixes.is_some());
             listeners.for_each(|member| _ = member.mailbox.order(ClientOrder::Kill));
         }
-        match changes.and_then(|changes| changes.keys) {
-            Some(keys) if !is_remapped && next.is_none() => followed.invalidate(&keys, now),
-            _ => {
-                (followed.readers, followed.bytes, followed.all_changed_at) = (BTreeMap::new(), 0, now);
-                followed.databases = catalog.databases().clone();
-                // While a cursor was missing, each read was invalidated at once. But a listener to prefixes serves the
-                // reads of other connections, so it is told again when no more changes are missed.
-                let is_owed = |member: &&Member| was_complete || (followed.is_complete && member.prefixes.is_some());
-                for member in followed.members.values().filter(is_owed) {
-                    member.mailbox.invalidate(None);
-                }
-            }
+        if is_remapped {
+            followed.databases = catalog.databases().clone();
+            followed.invalidate_slots(SlotRange::ALL, now);
+            changes.iter_mut().for_each(|changes| changes.keys = None);
         }
+        let next = followed.on_changes(source.first_slot, changes, now);
         if let Some(first_slot) = next {
             state.begin(Source { first_slot, ..source });
         }
@@ -279,18 +267,86 @@ impl State {
 }
 
 impl Followed {
+    /// True if the key has not changed after this time, and its next change will be noticed.
+    fn is_unchanged(&self, key: &[u8], since: u64) -> bool {
+        let of_class = self.changed_at.get(class_of(key)).map_or(0, |at| *at);
+        let group = self.groups.range(..=slot_of(key)).next_back();
+        group.is_some_and(|(_, group)| group.cursor.is_some() && group.changed_at.max(of_class) <= since)
+    }
+
+    /// Takes a group's answer, or its failure. Answers as [`Self::advance`] does.
+    fn on_changes(&mut self, first_slot: u16, changes: Option<Changes>, now: u64) -> Option<u16> {
+        let slots = self.slots_of(first_slot);
+        let missed_from = match &changes {
+            Some(Changes {
+                keys: Some(keys), end, ..
+            }) => {
+                self.invalidate(keys, now);
+                *end
+            }
+            _ => first_slot,
+        };
+        let missed = SlotRange {
+            first: missed_from,
+            ..slots
+        };
+        if !missed.is_empty() {
+            self.invalidate_slots(missed, now);
+        }
+        // While the cursor was missing, each read was invalidated at once. But a listener to prefixes serves the reads
+        // of other connections, so it is told again when no more changes are missed.
+        if changes.is_some() && self.groups.get(&first_slot).is_none_or(|group| group.cursor.is_none()) {
+            let listeners = self.members.values().filter(|member| member.prefixes.is_some());
+            listeners.for_each(|member| member.mailbox.invalidate(None));
+        }
+        self.advance(first_slot, changes.as_ref())
+    }
+
     /// Moves a group's cursor. Answers the first slot of the group after it, if that was not known yet.
     fn advance(&mut self, first_slot: u16, changes: Option<&Changes>) -> Option<u16> {
-        self.cursors.insert(first_slot, changes.map(|changes| changes.next));
-        let known_end = self
-            .cursors
-            .range(first_slot + 1..)
-            .next()
-            .map_or(SLOTS, |(first, _)| *first);
-        let next = changes.map(|changes| changes.end).filter(|end| *end < known_end);
-        self.cursors.extend(next.map(|first| (first, None)));
-        self.is_complete = self.cursors.values().all(Option::is_some);
+        self.groups.entry(first_slot).or_default().cursor = changes.map(|changes| changes.next);
+        let next = (changes.map(|changes| changes.end)).filter(|end| *end < self.slots_of(first_slot).end);
+        self.groups.extend(next.map(|first| (first, Group::default())));
         next
+    }
+
+    fn slots_of(&self, first: u16) -> SlotRange {
+        let end = self.groups.range(first + 1..).next().map_or(SLOTS, |(next, _)| *next);
+        SlotRange { first, end }
+    }
+
+    /// Any key of these slots may have changed.
+    fn invalidate_slots(&mut self, slots: SlotRange, now: u64) {
+        // The slots that a split has moved are the end of a group.
+        let first = self
+            .groups
+            .range(..=slots.first)
+            .next_back()
+            .map_or(0, |(first, _)| *first);
+        let mut may_be_cached = false;
+        for (first, group) in self.groups.range_mut(first..slots.end) {
+            may_be_cached |= group.cursor.is_some();
+            if slots.contains(*first) {
+                group.changed_at = now;
+            }
+        }
+        if !may_be_cached {
+            return;
+        }
+        let is_all = slots == SlotRange::ALL;
+        if is_all {
+            (self.readers, self.bytes) = (BTreeMap::new(), 0);
+        }
+        let keys = self.readers.keys().filter(|key| slots.contains(slot_of(key)));
+        for key in Vec::from_iter(keys.cloned()) {
+            self.invalidate_readers(&key);
+        }
+        // Nobody knows which keys a listener to prefixes has cached.
+        let told = self
+            .members
+            .values()
+            .filter(|member| is_all || member.prefixes.is_some());
+        told.for_each(|member| member.mailbox.invalidate(None));
     }
 
     fn invalidate(&mut self, keys: &[Bytes], now: u64) {
@@ -358,4 +414,62 @@ fn changes_in(outcome: &Outcome, first_slot: u16) -> Option<Changes> {
         return None;
     };
     (operations::result(replies)?.ok()).filter(|changes: &Changes| changes.end > first_slot)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One in each quarter of the slots.
+    const KEYS: [&str; 4] = ["b", "c", "d", "a"];
+
+    fn changes(keys: Option<Vec<Bytes>>, end: u16) -> Option<Changes> {
+        let next = ChangeCursor::default();
+        Some(Changes { keys, next, end })
+    }
+
+    /// It follows two groups, and all keys are cached.
+    fn followed() -> Followed {
+        let mut followed = Followed::default();
+        assert_eq!(followed.advance(0, changes(None, 8_192).as_ref()), Some(8_192));
+        assert_eq!(followed.on_changes(8_192, changes(None, SLOTS), 1), None);
+        for key in KEYS {
+            followed.readers.insert(key.into(), vec![1]);
+            followed.bytes += weight(key.as_bytes(), &[1]);
+        }
+        followed
+    }
+
+    /// The keys that stay cached, and those that a read which began at this time may add.
+    fn cached(followed: &Followed, since: u64) -> [String; 2] {
+        let stay = KEYS
+            .into_iter()
+            .filter(|key| followed.readers.contains_key(key.as_bytes()));
+        let new = KEYS
+            .into_iter()
+            .filter(|key| followed.is_unchanged(key.as_bytes(), since));
+        [stay.collect(), new.collect()]
+    }
+
+    #[test]
+    fn a_failed_call_or_a_new_leader_invalidates_only_the_keys_of_its_group() {
+        let mut followed = followed();
+        followed.on_changes(8_192, None, 2);
+        assert_eq!(cached(&followed, 2), ["bc", "bc"]);
+        followed.on_changes(8_192, changes(None, SLOTS), 3);
+        assert_eq!(cached(&followed, 2), ["bc", "bc"]);
+        assert_eq!(cached(&followed, 3), ["bc", "bcda"]);
+        followed.on_changes(0, changes(None, 8_192), 4);
+        assert_eq!(cached(&followed, 3), ["", "da"]);
+    }
+
+    #[test]
+    fn a_split_invalidates_only_the_keys_that_have_moved() {
+        let mut followed = followed();
+        assert_eq!(followed.on_changes(0, changes(Some(Vec::new()), 4_096), 2), Some(4_096));
+        assert_eq!(cached(&followed, 1), ["bda", "bda"]);
+        followed.on_changes(4_096, changes(None, 8_192), 3);
+        assert_eq!(cached(&followed, 2), ["bda", "bda"]);
+        assert_eq!(cached(&followed, 3), ["bda", "bcda"]);
+    }
 }

@@ -1,9 +1,10 @@
 //! EVAL, EVALSHA and SCRIPT.
 
 use bytes::Bytes;
+use torc_txn::scripts::{self, Shelf};
 
 use super::run::{Invocation, examine};
-use super::texts::{self, Shelf};
+use super::texts::sha_of;
 use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand, value_of};
 use crate::error::{Error, Result};
 use crate::interpreter::{Flags, Goal};
@@ -19,11 +20,11 @@ const HELP: &[&str] = &[
 
 pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (invocation, (flags, lua)) = (Invocation::of(words)?, split(&words[1])?);
-    let sha = texts::sha_of(tx, &words[1]).await;
+    let sha = sha_of(tx, &words[1]).await;
     let may_keep = !tx.moment().is_full && tx.caller().is_none_or(|caller| caller.may_write());
-    if may_keep && texts::find(tx, &sha).await.is_none() {
+    if may_keep && scripts::find(tx, &sha).await.is_none() {
         examine(tx, Goal::Check, lua.clone()).await?;
-        texts::keep(tx, Shelf::Evaluated, &sha, &words[1]).await;
+        scripts::keep(tx, Shelf::Evaluated, &sha, &words[1], invocation.first_key()).await?;
     }
     // The text stays if the script fails: clients go on with EVALSHA, maybe in the same pipeline.
     let result = tx.attempt(invocation.run(tx, Goal::Eval, sha, lua, flags)).await;
@@ -31,14 +32,12 @@ pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 pub(crate) async fn eval_sha(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let invocation = Invocation::of(words)?;
-    let (_, text) = texts::find(tx, &words[1])
-        .await
+    let (invocation, sha) = (Invocation::of(words)?, Bytes::from(words[1].to_ascii_lowercase()));
+    let text = scripts::find_anywhere(tx, &sha, invocation.first_key())
+        .await?
         .ok_or(Error::fixed("NOSCRIPT No matching script. Please use EVAL."))?;
     let (flags, lua) = split(&text)?;
-    invocation
-        .run(tx, Goal::Eval, words[1].to_ascii_lowercase().into(), lua, flags)
-        .await
+    invocation.run(tx, Goal::Eval, sha, lua, flags).await
 }
 
 pub(crate) async fn script(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -47,12 +46,13 @@ pub(crate) async fn script(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         ("exists", shas @ [_, ..]) => {
             let mut answers = Vec::new();
             for sha in shas {
-                answers.push(Reply::flag(texts::find(tx, sha).await.is_some()));
+                let text = scripts::find_anywhere(tx, &sha.to_ascii_lowercase(), None).await?;
+                answers.push(Reply::flag(text.is_some()));
             }
             Ok(Reply::Array(answers))
         }
         ("flush", mode) if is_flush_mode(mode) => {
-            texts::flush(tx).await;
+            scripts::flush(tx).await;
             Ok(Reply::OK)
         }
         ("flush", _) => Err(Error::fixed("ERR SCRIPT FLUSH only support SYNC|ASYNC option")),
@@ -65,13 +65,13 @@ pub(crate) async fn script(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn load(tx: &Tx, text: &Bytes) -> Result<Reply> {
-    let ((_, lua), sha) = (split(text)?, texts::sha_of(tx, text).await);
-    match texts::find(tx, &sha).await {
+    let ((_, lua), sha) = (split(text)?, sha_of(tx, text).await);
+    match scripts::find(tx, &sha).await {
         Some((Shelf::Loaded, _)) => {}
         None if tx.moment().is_full => return Err(Error::FULL),
         None | Some((Shelf::Evaluated, _)) => {
             examine(tx, Goal::Check, lua).await?;
-            texts::keep(tx, Shelf::Loaded, &sha, text).await;
+            scripts::keep(tx, Shelf::Loaded, &sha, text, None).await?;
         }
     }
     Ok(Reply::Bulk(sha))

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use torc_txn::codec::Reader;
+use torc_txn::scripts::SHA_BYTES;
 
 use super::libraries::Library;
 use super::run::Invocation;
-use super::texts::{SHA_BYTES, sha_of};
+use super::texts::sha_of;
 use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
 use crate::error::{Error, Result};
 use crate::interpreter::{Function, Goal};
@@ -71,14 +72,19 @@ async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
         return Err(Error::new(format!("ERR Unknown option given: {}", unknown.shown())));
     }
     let library = Library::of(tx, text).await?;
-    if Library::delete(tx, &library.name).await? && options.is_empty() {
+    let old_text = Library::text_of(tx, &library.name).await;
+    if old_text.is_some() && options.is_empty() {
         return Err(Error::new(format!(
             "ERR Library '{}' already exists",
             library.name.shown()
         )));
     }
-    library.store(tx).await?;
-    Library::check_total(tx).await?;
+    // Clients load their libraries at each start, and in a split bucket a write of one locks all slots.
+    if old_text.as_ref() != Some(text) {
+        Library::delete(tx, &library.name).await?;
+        library.store(tx).await?;
+        Library::check_total(tx).await?;
+    }
     Ok(Reply::Bulk(library.name))
 }
 

@@ -105,7 +105,11 @@ impl Library {
         check_name(name).ok()?;
         let record = tx.get(&function_name(name)).await?;
         let (flags, library) = record.split_first()?;
-        Some((Flags(*flags), Reader::new(&Self::record(tx, library).await?).bytes()?))
+        Some((Flags(*flags), Self::text_of(tx, library).await?))
+    }
+
+    pub(crate) async fn text_of(tx: &Tx, name: &[u8]) -> Option<Bytes> {
+        Reader::new(&Self::record(tx, name).await?).bytes()
     }
 
     /// No library has its name.

@@ -59,6 +59,10 @@ impl<'a> Invocation<'a> {
         })
     }
 
+    pub(crate) fn first_key(&self) -> Option<&[u8]> {
+        self.keys.first().map(|key| &key[..])
+    }
+
     /// A script without a shebang has no flags.
     pub(crate) async fn run(
         &self,

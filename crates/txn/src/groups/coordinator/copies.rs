@@ -1,0 +1,136 @@
+//! Copies scripts between the [caches](crate::scripts) of the groups, while the coordinator holds no lock. A new script
+//! goes to all groups, and nobody waits for them. A group that has missed it gets it when a job asks for it.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::groups::granted::Granted;
+use crate::groups::map::GroupNumber;
+use crate::groups::requests::{Reply, Request, SHAS_MAX};
+use crate::groups::routine::Link;
+use crate::scripts::Script;
+
+/// How long a search waits for the groups, in milliseconds: at first, and then for an election among those that were
+/// silent. Clients must hear of a miss well before their timeout, so that they can send the text.
+const SEARCH_MS: [u64; 2] = [250, 2_500];
+
+/// Sends a committed transaction's new scripts to the groups that had no part in it.
+pub(super) fn spread(link: &Link, granted: &Granted, scripts: Vec<Script>) {
+    let is_other = |group: &GroupNumber| granted.grants.iter().all(|(other, _)| other != group);
+    for script in scripts {
+        let map = link.map();
+        let others = map.ranges().map(|(group, _)| group).filter(is_other);
+        link.tell_all(others, &Request::KeepScript(script));
+    }
+}
+
+/// Gives `home` those of the scripts that a group has which answers. `None` if it is to be tried again.
+pub(super) async fn fetch(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()> {
+    for shas in shas.chunks(SHAS_MAX) {
+        fetch_some(link, home, shas).await?;
+    }
+    Some(())
+}
+
+async fn fetch_some(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()> {
+    let (mut unheard, mut missing) = (Vec::from_iter(link.map().ranges()), BTreeSet::from_iter(shas));
+    let request = Request::HasScripts(shas.to_vec());
+    for timeout_ms in SEARCH_MS {
+        if missing.is_empty() || link.is_cancelled() {
+            break;
+        }
+        let asked = std::mem::take(&mut unheard);
+        let calls = asked
+            .iter()
+            .map(|(group, _)| link.send(*group, &request, 0, timeout_ms));
+        let replies = link.answers(calls.collect()).await;
+        for ((group, mapped), reply) in asked.into_iter().zip(replies) {
+            match reply {
+                // A group that the map does not show yet may have the only copy.
+                Some(Reply::HasScripts(_, end)) if end < mapped.end => {
+                    link.on_moved(group, end).await;
+                    return None;
+                }
+                Some(Reply::HasScripts(flags, _)) => {
+                    for (sha, _) in shas.iter().zip(flags).filter(|(_, is_there)| *is_there) {
+                        if missing.contains(sha) && copy(link, group, home, sha).await? {
+                            missing.remove(sha);
+                        }
+                    }
+                }
+                _ => unheard.push((group, mapped)),
+            }
+        }
+    }
+    (!link.is_cancelled()).then_some(())
+}
+
+/// False if the script is gone, or `target` refuses it.
+async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes) -> Option<bool> {
+    let Reply::Script(Some(script)) = link.call(source, &Request::GetScript(sha.clone())).await? else {
+        return Some(false);
+    };
+    let reply = link.call(target, &Request::KeepScript(script)).await?;
+    (reply != Reply::Busy).then_some(reply == Reply::Done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Memory;
+    use crate::groups::effects::Effects;
+    use crate::groups::fuzzing::{group, reply_to};
+    use crate::groups::locks::{Mode, Wanted};
+    use crate::groups::requests::{Held, Reads};
+    use crate::names::lasting;
+    use crate::scripts::{SHA_BYTES, Shelf, is_cached};
+    use crate::slots::SlotRange;
+
+    fn ask(group: &mut Memory, request: Request) -> Reply {
+        reply_to(&request.job(), group).expect("it is answered")
+    }
+
+    fn keep(letter: u8, flushed: u64) -> Request {
+        Request::KeepScript(Script {
+            sha: vec![letter; SHA_BYTES].into(),
+            shelf: Shelf::Loaded,
+            text: "return".into(),
+            flushed,
+        })
+    }
+
+    fn lock(group: &mut Memory, slots: SlotRange) -> Held {
+        let wanted = Wanted {
+            txn: 1,
+            mode: Mode::Exclusive,
+            slots: slots.into(),
+            age_ms: 0,
+            round: 0,
+        };
+        let Reply::Granted(grant) = ask(group, Request::Lock(wanted, Reads::default())) else {
+            panic!("nobody else has a lock");
+        };
+        let (txn, ticket) = (1, grant.ticket);
+        Held { txn, ticket }
+    }
+
+    #[test]
+    fn a_flush_leaves_nothing_although_a_copy_was_on_its_way() {
+        let mut group = group(SlotRange::ALL);
+        assert_eq!(ask(&mut group, keep(b'a', 0)), Reply::Done);
+        let held = lock(&mut group, SlotRange::ALL);
+        assert_eq!(ask(&mut group, keep(b'b', 0)), Reply::Busy);
+        let effects = Effects {
+            revision: 7,
+            writes: vec![(lasting(b'r', b""), Some(7_u64.to_be_bytes().to_vec().into()))],
+            ..Effects::default()
+        };
+        let others = Vec::new();
+        assert_eq!(ask(&mut group, Request::Decide { held, others, effects }), Reply::Done);
+        assert_eq!(ask(&mut group, keep(b'b', 0)), Reply::Lost);
+        assert!(!group.records.keys().any(|name| is_cached(name)));
+        assert_eq!(ask(&mut group, keep(b'b', 7)), Reply::Done);
+        assert!(group.records.keys().any(|name| is_cached(name)));
+    }
+}

@@ -1,0 +1,220 @@
+//! The script cache. Texts are kept in two separate pools (shelves), so a flood of EVALs evicts nothing that SCRIPT
+//! LOAD has stored.
+//!
+//! ```text
+//! r               the revision of the last flush, in a split bucket
+//! s sha           shelf, text
+//! t shelf         how many texts were put on the shelf
+//! t shelf place   sha          a ring: a new text takes the place of the oldest
+//! u sha           a new `Script` among the writes of a transaction; no such record is ever stored
+//! ```
+//!
+//! Each group of a split bucket has a cache of its own, so a new script needs no other group. Only a flush locks all
+//! slots. `groups/coordinator/copies.rs` copies scripts between the groups.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Result;
+use crate::feed::Write;
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::{self, lasting};
+use crate::page::Range;
+use crate::tx::{Tx, Walk};
+
+/// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
+pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
+/// A SHA-1 in hexadecimal.
+pub const SHA_BYTES: usize = 40;
+
+const FLUSH: u8 = b'r';
+const TEXTS: u8 = b's';
+const SHELVES: u8 = b't';
+const NEW: u8 = b'u';
+
+/// Which command has stored a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Shelf {
+    Evaluated = 0,
+    Loaded = 1,
+}
+
+/// A script on its way to a group.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Script {
+    pub sha: Bytes,
+    pub shelf: Shelf,
+    pub text: Bytes,
+    /// The last flush that its source had seen. A group that has seen a later one refuses it.
+    pub flushed: u64,
+}
+
+/// The SHA-1s that a transaction's job has not found in its first group.
+#[derive(Default)]
+pub(crate) struct Misses(pub RefCell<BTreeSet<Bytes>>);
+
+/// A text that the job's group has. `sha` is in lower case.
+pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
+    if sha.len() != SHA_BYTES {
+        return None;
+    }
+    if tx.is_coordinated() && has_cache_per_group(tx) {
+        let name = lasting(NEW, sha);
+        let new = Script::in_write(&name, tx.state().draft.writes.get(&name).flatten());
+        if new.is_some() || has_flushed(tx) {
+            return new.map(|script| (script.shelf, script.text));
+        }
+    }
+    let record = tx.get(&lasting(TEXTS, sha)).await?;
+    let shelf = if *record.first()? == 0 {
+        Shelf::Evaluated
+    } else {
+        Shelf::Loaded
+    };
+    Some((shelf, record.slice(1..)))
+}
+
+/// A text that any group has. `key` is one that the job uses. An error ends the job, and it runs again.
+pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Option<Bytes>> {
+    let found = find(tx, sha).await;
+    if found.is_none() && sha.len() == SHA_BYTES && has_cache_per_group(tx) && !has_flushed(tx) {
+        tx.need_coordinator(key)?;
+        tx.hold(SHA_BYTES)?;
+        tx.memo::<Misses>().0.borrow_mut().insert(Bytes::copy_from_slice(sha));
+    }
+    Ok(found.map(|(_, text)| text))
+}
+
+/// Stores a text that is not on this shelf. `key` and errors are as for [`find_anywhere`].
+pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &Bytes, key: Option<&[u8]>) -> Result<()> {
+    if !has_cache_per_group(tx) {
+        shelve(tx, shelf, sha, text).await;
+        return Ok(());
+    }
+    tx.need_coordinator(key)?;
+    let script = Script {
+        sha: sha.clone(),
+        shelf,
+        text: text.clone(),
+        flushed: last_flush(tx).await,
+    };
+    let record = postcard::to_allocvec(&script).expect("it has no map");
+    tx.state().draft.write(lasting(NEW, sha), Some(record.into()));
+    Ok(())
+}
+
+/// Forgets all texts.
+pub async fn flush(tx: &Tx) {
+    if tx.is_split() {
+        tx.put(lasting(FLUSH, b""), tx.revision().to_be_bytes().to_vec().into());
+    }
+    if !tx.is_coordinated() || !has_cache_per_group(tx) {
+        return clear(tx).await;
+    }
+    let (start, draft) = (lasting(NEW, b""), &mut tx.state().draft);
+    let range = Range::forwards(start.clone(), names::end_of(&start), PAGE_RECORDS_MAX);
+    for name in Vec::from_iter(draft.writes.within(&range).map(|(name, _)| name.clone())) {
+        draft.write(name, None);
+    }
+}
+
+/// True for a record that may differ from group to group.
+pub(crate) fn is_cached(name: &[u8]) -> bool {
+    matches!(space_of(name), Some(TEXTS | SHELVES))
+}
+
+/// Applies a transaction's flush and new scripts to this group's cache. The writes that remain are stored as they are.
+pub(crate) async fn take_writes(tx: &Tx, writes: &mut Vec<Write>) {
+    if writes.iter().any(|(name, _)| space_of(name) == Some(FLUSH)) {
+        clear(tx).await;
+    }
+    for (name, record) in Vec::from_iter(writes.extract_if(.., |(name, _)| space_of(name) == Some(NEW))) {
+        if let Some(script) = Script::in_write(&name, record.as_ref()) {
+            script.store(tx).await;
+        }
+    }
+}
+
+impl Script {
+    /// The new script in a write of a transaction.
+    pub(crate) fn in_write(name: &[u8], record: Option<&Bytes>) -> Option<Self> {
+        let record = record.filter(|_| space_of(name) == Some(NEW))?;
+        postcard::from_bytes(record).ok().filter(Self::is_sound)
+    }
+
+    /// A copy for another group.
+    pub(crate) async fn read(tx: &Tx, sha: Bytes) -> Option<Self> {
+        let (shelf, text) = find(tx, &sha).await?;
+        Some(Self {
+            sha,
+            shelf,
+            text,
+            flushed: last_flush(tx).await,
+        })
+    }
+
+    pub(crate) fn is_sound(&self) -> bool {
+        self.sha.len() == SHA_BYTES
+    }
+
+    /// False if it has been flushed on its way.
+    pub(crate) async fn store(&self, tx: &Tx) -> bool {
+        if self.flushed < last_flush(tx).await {
+            return false;
+        }
+        if find(tx, &self.sha).await.is_none_or(|(shelf, _)| shelf < self.shelf) {
+            shelve(tx, self.shelf, &self.sha, &self.text).await;
+        }
+        true
+    }
+}
+
+/// Release 0.3.0 expects the same records in all groups, so until it is gone a new script locks all slots.
+fn has_cache_per_group(tx: &Tx) -> bool {
+    tx.is_split() && tx.moment().has_split_recovery
+}
+
+/// True if this job has flushed the cache.
+fn has_flushed(tx: &Tx) -> bool {
+    tx.state().draft.writes.get(&lasting(FLUSH, b"")).is_some()
+}
+
+async fn last_flush(tx: &Tx) -> u64 {
+    number_in(tx.get(&lasting(FLUSH, b"")).await)
+}
+
+async fn shelve(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &[u8]) {
+    let (tag, counter) = (&[shelf as u8][..], lasting(SHELVES, &[shelf as u8]));
+    let count = number_in(tx.get(&counter).await);
+    let place = lasting(SHELVES, &[tag, &(count % SCRIPTS_KEPT_MAX).to_be_bytes()].concat());
+    if let Some(oldest) = tx.get(&place).await
+        && find(tx, &oldest).await.is_some_and(|(other, _)| other == shelf)
+    {
+        tx.delete(lasting(TEXTS, &oldest));
+    }
+    tx.put(counter, Bytes::copy_from_slice(&count.wrapping_add(1).to_be_bytes()));
+    tx.put(place, sha.clone());
+    tx.put(lasting(TEXTS, sha), [tag, text].concat().into());
+}
+
+async fn clear(tx: &Tx) {
+    let mut shelves = Walk::under(lasting(SHELVES, b""), PAGE_RECORDS_MAX);
+    while let Some((name, sha)) = shelves.next(tx).await {
+        tx.delete(name);
+        if sha.len() == SHA_BYTES {
+            tx.delete(lasting(TEXTS, &sha));
+        }
+    }
+}
+
+/// The space of a name that [`lasting`] has made.
+fn space_of(name: &[u8]) -> Option<u8> {
+    name.strip_prefix(b"\0\0L\0\0\0\0")?.first().copied()
+}
+
+fn number_in(record: Option<Bytes>) -> u64 {
+    (record.and_then(|record| record.first_chunk().copied())).map_or(0, u64::from_be_bytes)
+}
