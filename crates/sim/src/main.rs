@@ -176,11 +176,15 @@ fn cost_command() -> ExitCode {
 }
 
 fn groups_command() -> ExitCode {
-    for (nodes, groups) in [(3, 16), (6, 32), (12, 64), (25, 128), (100, 512)] {
-        let (busiest, all) = torc_sim::measure::groups::steps_for_a_write(nodes, groups, 20_000);
-        println!(
-            "{nodes:>3} nodes, {groups:>3} groups: {busiest:.3} steps for a write at the busiest, {all:.1} at all"
-        );
+    use torc_sim::measure::groups::{Client, steps_for_a_write};
+    for (nodes, groups) in [(3, 36), (9, 36), (3, 16), (6, 32), (12, 64), (25, 128), (100, 512)] {
+        for client in [Client::Plain, Client::Cluster] {
+            let (busiest, all) = steps_for_a_write(nodes, groups, client, 20_000);
+            println!(
+                "{nodes:>3} nodes, {groups:>3} groups, {client:?} client: {busiest:.3} steps for a write at the \
+                 busiest, {all:.1} at all"
+            );
+        }
     }
     ExitCode::SUCCESS
 }

@@ -1,7 +1,9 @@
-//! Client routing: tells presence whether this node is ready and which group it leads, which decides where clients are
+//! Client routing: tells presence whether this node is ready and which groups it leads, which decides where clients are
 //! sent.
 
 use std::sync::Arc;
+
+use torc_txn::slots::SlotRange;
 
 use super::Node;
 use crate::base::id::{BucketId, GroupId, NodeId};
@@ -9,13 +11,15 @@ use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
 use crate::base::time::{Now, Time};
 use crate::cluster::Member;
 use crate::cluster::handshake::{BASE_PORT_MAX, split_address};
-use crate::model::bucket::Mode;
-use crate::presence::{Presence, Primary};
+use crate::model::bucket::{Mode, PipelineOrder};
+use crate::presence::{self, Presence, Primary};
 use crate::protocol::effect::{Effect, Outbox};
 use crate::protocol::presence::{Change, Endpoint, PresenceMessage, Status, Topology};
 
 /// How often a node looks whether it is ready and whether it leads, in milliseconds.
 const LOOK_MS: u64 = 100;
+/// The same for the leaders of database 0's groups, which may be thousands.
+const OWNERS_LOOK_MS: u64 = 500;
 
 /// What a node keeps once it serves clients.
 #[derive(Debug)]
@@ -25,6 +29,7 @@ pub(super) struct Clients {
     topology: Arc<Topology>,
     is_withdrawn: bool,
     look_at: Time,
+    owners_look_at: Time,
 }
 
 impl Node {
@@ -42,6 +47,7 @@ impl Node {
             topology: Arc::default(),
             is_withdrawn: false,
             look_at: now.time,
+            owners_look_at: now.time,
         });
         self.leave(None, out);
     }
@@ -102,9 +108,18 @@ impl Node {
             address: Arc::clone(&status.address),
             is_ready: status.is_ready,
         });
+        let (endpoints, ready) = (Vec::from_iter(endpoints), self.rank(&statuses, group));
+        // Clients ask right after an error and perhaps never again, so a node that has gone loses its slots at once.
+        let owners = if now >= clients.owners_look_at || endpoints != clients.topology.endpoints {
+            clients.owners_look_at = now.plus_ms(OWNERS_LOOK_MS);
+            self.look_at_owners(&mut clients.presence, &ready).into()
+        } else {
+            Arc::clone(&clients.topology.owners)
+        };
         let topology = Topology {
-            primary: clients.primary.choose(&self.rank(&statuses, group), now),
-            endpoints: endpoints.collect(),
+            primary: clients.primary.choose(&ready, now),
+            endpoints,
+            owners,
             waits_for,
         };
         if topology != *clients.topology {
@@ -112,6 +127,35 @@ impl Node {
             self.site.out.push(Effect::Topology(Arc::clone(&clients.topology)));
         }
         self.clients = Some(clients);
+    }
+
+    /// Tells the peers which groups of database 0 this node leads, and returns the node for each group's slots.
+    fn look_at_owners(&mut self, presence: &mut Presence, ready: &[NodeId]) -> Vec<(SlotRange, NodeId)> {
+        let groups = self.groups_for_cluster_clients();
+        let led = groups
+            .iter()
+            .filter_map(|(id, _)| Some((*id, self.consistent.term_led_in(*id)?)));
+        presence.set_led(led.collect(), &mut self.site);
+        let ready = ready
+            .iter()
+            .filter_map(|node| Some((*node, presence.led_by(*node, &self.site)?)));
+        presence::owners(&groups, &Vec::from_iter(ready), self.ring().cluster())
+    }
+
+    /// The serving groups of database 0, if it orders pipelines by key. A client that spreads a pipeline over several
+    /// nodes would break the order of its connection.
+    fn groups_for_cluster_clients(&self) -> Vec<(GroupId, SlotRange)> {
+        let catalog = &self.site.catalog;
+        let bucket = catalog.database(0).and_then(|name| catalog.named(name));
+        let Some(bucket) = bucket.filter(|bucket| bucket.pipeline_order == PipelineOrder::Key) else {
+            return Vec::new();
+        };
+        let serving = self
+            .ring()
+            .cluster()
+            .groups_of(bucket.id)
+            .filter(|(_, group)| group.is_serving);
+        serving.map(|(id, group)| (id, group.slots)).collect()
     }
 
     /// The bucket whose leader is the best primary: that of the first database that is consistent, and in use if any

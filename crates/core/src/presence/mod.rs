@@ -5,6 +5,7 @@
 //! changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as
 //! having no clients.
 
+mod leaders;
 mod primary;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::base::id::NodeId;
+use crate::base::id::{GroupId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::protocol::effect::Effect;
@@ -20,6 +21,8 @@ use crate::protocol::message::Message;
 use crate::protocol::presence::{MESSAGE_BYTES, Page, PresenceMessage, Status, Update, Version};
 use crate::site::Site;
 
+use crate::presence::leaders::Led;
+pub(crate) use crate::presence::leaders::owners;
 pub(crate) use crate::presence::primary::Primary;
 use crate::protocol::presence::Change;
 
@@ -37,6 +40,7 @@ pub(crate) struct Presence {
     table: BTreeMap<Bytes, Bytes>,
     version: Version,
     status: Status,
+    led: Led,
     heartbeat_at: Time,
     peers: BTreeMap<NodeId, Peer>,
 }
@@ -46,6 +50,7 @@ struct Peer {
     /// `None` until the first page of a copy has come.
     version: Option<Version>,
     status: Option<Status>,
+    led: Led,
     asking: Option<Asking>,
 }
 
@@ -63,6 +68,7 @@ impl Presence {
             table: BTreeMap::new(),
             version: Version { run, number: 0 },
             status,
+            led: Led::default(),
             heartbeat_at: site.now.time.plus_ms(HEARTBEAT_MS),
             peers: BTreeMap::new(),
         }
@@ -82,6 +88,21 @@ impl Presence {
             self.status = status;
             self.send_changes(Vec::new(), site);
         }
+    }
+
+    /// The groups of database 0 that this node or a reachable peer leads.
+    pub(crate) fn led_by(&self, node: NodeId, site: &Site) -> Option<&Led> {
+        if node == site.id {
+            Some(&self.led)
+        } else {
+            Some(&self.peers.get(&node)?.led)
+        }
+    }
+
+    /// This node leads these groups of database 0, each in its era and term.
+    pub(crate) fn set_led(&mut self, groups: BTreeMap<GroupId, (u64, u64)>, site: &mut Site) {
+        let changes = self.led.replace(groups);
+        self.change(changes, site);
     }
 
     /// The driver changes this node's table.
@@ -145,6 +166,7 @@ impl Presence {
             (_, None) => {}
             (PresenceMessage::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
                 (peer.version, peer.status) = (Some(version), Some(status));
+                peer.led.follow(&changes);
                 tell(from, false, changes, site);
             }
             (PresenceMessage::Changes(version, ..) | PresenceMessage::Heartbeat(version), Some(peer)) => {
@@ -220,6 +242,10 @@ impl Peer {
         if let Some((last, _)) = page.entries.last().filter(|_| !page.is_last) {
             self.ask(from, Some(last.clone()), ASK_AGAIN_MS, site);
         }
+        if page.after.is_none() {
+            self.led = Led::default();
+        }
+        self.led.follow(&page.entries);
         tell(from, page.after.is_none(), page.entries, site);
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_txn::slots::SlotRange;
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::NodeId;
@@ -89,6 +90,9 @@ pub struct Topology {
     pub primary: Option<NodeId>,
     /// This node, and then the others in reach.
     pub endpoints: Vec<Endpoint>,
+    /// The endpoint for each group of database 0, in order and for all slots. It is empty unless that bucket is split
+    /// and orders pipelines by key.
+    pub owners: Arc<[(SlotRange, NodeId)]>,
     /// Why this node is not ready.
     pub waits_for: Option<String>,
 }

@@ -1,9 +1,11 @@
-//! The topology for Sentinel and Cluster clients: the reachable nodes, and which of them is the primary.
+//! The topology for Sentinel and Cluster clients: the reachable nodes, the primary, and who has which slots.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torc_core::cluster::handshake::split_address;
 use torc_core::protocol::presence::{Endpoint, Topology};
+use torc_txn::slots::SlotRange;
 
 use crate::resp::channels::Channels;
 
@@ -20,6 +22,8 @@ pub struct Discovery {
     waits_for: Option<String>,
     /// The primary comes first. Nodes behind one address are one node here.
     pub(super) nodes: Vec<RedisNode>,
+    /// All slots in order, each range with the index of its node. It is empty while there is no primary.
+    pub(super) owners: Vec<(SlotRange, usize)>,
     has_primary: bool,
 }
 
@@ -67,11 +71,36 @@ impl Discovery {
         self.has_primary = primary.is_some();
         self.waits_for.clone_from(&topology.waits_for);
         self.nodes = Vec::from_iter(primary);
-        for node in topology.endpoints.iter().filter_map(node_of) {
-            if !self.nodes.iter().any(|known| known.is_at(&node)) {
+        let mut indexes = BTreeMap::new();
+        for endpoint in &topology.endpoints {
+            let Some(node) = node_of(endpoint) else { continue };
+            let known = self.nodes.iter().position(|known| known.is_at(&node));
+            indexes.insert(endpoint.id, known.unwrap_or(self.nodes.len()));
+            if known.is_none() {
                 self.nodes.push(node);
             }
         }
+        self.owners.clear();
+        if !self.has_primary {
+            return;
+        }
+        for (slots, node) in topology.owners.iter() {
+            let index = indexes.get(node).copied().unwrap_or(0);
+            match self.owners.last_mut() {
+                Some((before, owner)) if *owner == index => before.end = slots.end,
+                Some(_) | None => self.owners.push((*slots, index)),
+            }
+        }
+        if self.owners.is_empty() {
+            self.owners.push((SlotRange::ALL, 0));
+        }
+    }
+
+    /// True if this node is the primary, or has slots for Cluster clients.
+    #[must_use]
+    pub fn sends_clients_here(&self) -> bool {
+        let has_slots = || self.owners.iter().any(|(_, index)| self.nodes[*index].is_own);
+        self.primary().is_some_and(|primary| primary.is_own) || (self.is_cluster && has_slots())
     }
 
     /// Why this node can't serve.

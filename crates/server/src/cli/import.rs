@@ -5,16 +5,19 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use http::Method;
 use serde_json::json;
+use torc_frontends::http::percent_decode;
+use torc_txn::slots::slot_of;
 
 use super::failure::{Failure, Intent};
 use super::lines::Entry;
 use super::pieces::Pieces;
 use super::pool::Pool;
 use super::progress::Progress;
+use super::slot_order::SlotOrder;
 use super::sources::{self, Doubts, Source};
 use super::tables::source::Source as TableSource;
 use super::terminal::note;
-use super::{Session, percent, print_line, tables, values};
+use super::{Session, bucket, percent, print_line, tables, values};
 use crate::config::home;
 
 /// The most records and bytes that one connection sends at a time.
@@ -69,6 +72,9 @@ struct Import {
     pool: Pool<(Target, Vec<Entry>), Merged>,
     progress: Progress,
     doubts: Doubts,
+    /// The next job for a connection, and its bytes.
+    batch: Vec<Entry>,
+    batch_bytes: usize,
     skipped: u64,
     /// Large keys that lack their last piece.
     unfinished: Vec<String>,
@@ -95,6 +101,8 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         pool: Pool::start(session, merge_all)?,
         progress: Progress::new("merged", sources.iter().map(|source| source.records).chain(items).sum()),
         doubts,
+        batch: Vec::new(),
+        batch_bytes: 0,
         skipped: 0,
         unfinished: Vec::new(),
     };
@@ -125,7 +133,9 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
 impl Import {
     fn send(&mut self, source: &Source, target: &Target, session: &mut Session) -> Result<(), Failure> {
         let mut reader = source.reader(&self.doubts);
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        // If the bucket can't be read, the first line says what is wrong.
+        let is_split = bucket::read(&source.bucket, session).is_ok_and(|bucket| bucket.groups.is_some());
+        let mut order = SlotOrder::new(is_split);
         // A large key that existed at its first piece gets no others.
         let (mut pieces, mut existing) = (Pieces::default(), None);
         while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
@@ -144,23 +154,35 @@ impl Import {
                 self.count(Some(merged));
                 continue;
             }
-            bytes += entry.record.len();
-            entries.push(entry);
-            if entries.len() == LINES_MAX || bytes >= BYTES_MAX {
-                let merged = self.pool.ask((target.clone(), std::mem::take(&mut entries)))?;
-                self.count(merged);
-                bytes = 0;
-            }
+            let slot = percent_decode(&entry.key).map_or(0, |key| slot_of(&key));
+            order.push(slot, entry.key.len() + entry.record.len(), entry);
+            std::iter::from_fn(|| order.overflow()).try_for_each(|entry| self.add(entry, target))?;
         }
         if source.records.is_none() {
             source
                 .judge(reader, &mut self.doubts)
                 .map_err(|flaw| self.broken_off(flaw))?;
         }
-        let merged = self.pool.ask((target.clone(), entries))?;
-        self.count(merged);
+        std::iter::from_fn(|| order.pop()).try_for_each(|entry| self.add(entry, target))?;
+        self.flush(target)?;
         let unfinished = pieces.unfinished().map(|key| format!("{}/{key}", source.bucket));
         self.unfinished.extend(unfinished);
+        Ok(())
+    }
+
+    fn add(&mut self, entry: Entry, target: &Target) -> Result<(), Failure> {
+        self.batch_bytes += entry.record.len();
+        self.batch.push(entry);
+        if self.batch.len() == LINES_MAX || self.batch_bytes >= BYTES_MAX {
+            self.flush(target)?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self, target: &Target) -> Result<(), Failure> {
+        self.batch_bytes = 0;
+        let merged = self.pool.ask((target.clone(), std::mem::take(&mut self.batch)))?;
+        self.count(merged);
         Ok(())
     }
 

@@ -38,6 +38,7 @@ mod proof;
 mod put;
 mod rereadable;
 mod settings;
+mod slot_order;
 mod sources;
 mod status;
 pub mod synonyms;

@@ -79,8 +79,7 @@ pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     let common = &shell.common;
     let engine = || shell.engine.borrow_mut();
     let is_followed = common.config.redis_cluster || common.clients.channels.roster.has_sentinel_clients();
-    let is_primary = common.discovery().primary().is_some_and(|primary| primary.is_own);
-    if !(is_followed && is_primary && engine().links.is_any_connected()) {
+    if !(is_followed && common.discovery().sends_clients_here() && engine().links.is_any_connected()) {
         return engine().withdraw();
     }
     engine().leave();

@@ -19,6 +19,7 @@ use torc_core::model::storage::{BootState, Range, ReplicaState, ScanPage, Scrubb
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::Envelope;
+use torc_core::protocol::presence::Topology;
 
 /// How many nodes clients speak to. Most often there are no others.
 pub(crate) const NODES: usize = 3;
@@ -39,6 +40,8 @@ pub struct Calm {
     pub replies: VecDeque<(usize, RequestId, Outcome)>,
     /// What nodes told their operator.
     pub notices: VecDeque<(usize, Notice)>,
+    /// What each node tells its clients, once it serves any.
+    pub topologies: Vec<Arc<Topology>>,
     disks: Vec<FastMap<RecordKey, Arc<Record>>>,
     index_of: BTreeMap<NodeId, usize>,
     ids: Vec<NodeId>,
@@ -102,6 +105,7 @@ impl Calm {
             steps_by_node: vec![0; nodes],
             replies: VecDeque::new(),
             notices: VecDeque::new(),
+            topologies: vec![Arc::default(); nodes],
             disks: (0..nodes).map(|_| FastMap::default()).collect(),
             index_of: ids.iter().enumerate().map(|(index, &id)| (id, index)).collect(),
             ids,
@@ -176,6 +180,19 @@ impl Calm {
         self.steps_by_node[index] += 1;
         let mut out = Outbox::new();
         self.nodes[index].step(self.now, input, &mut out);
+        self.perform(index, out);
+    }
+
+    /// All nodes tell one another where clients find them.
+    pub(crate) fn serve_clients(&mut self) {
+        for index in 0..self.nodes.len() {
+            let mut out = Outbox::new();
+            self.nodes[index].serve_clients(self.now, &format!("n{}:7000", index + 1), &mut out);
+            self.perform(index, out);
+        }
+    }
+
+    fn perform(&mut self, index: usize, mut out: Outbox) {
         while let Some(effect) = out.pop() {
             match effect {
                 Effect::Send { to, envelope } => {
@@ -195,11 +212,8 @@ impl Calm {
                 }
                 Effect::Reply { request, outcome } => self.replies.push_back((index, request, outcome)),
                 Effect::Notice(notice) => self.notices.push_back((index, notice)),
-                Effect::Reconnect { .. }
-                | Effect::Published { .. }
-                | Effect::Presence(_)
-                | Effect::Topology(_)
-                | Effect::Ring(_) => {}
+                Effect::Topology(topology) => self.topologies[index] = topology,
+                Effect::Reconnect { .. } | Effect::Published { .. } | Effect::Presence(_) | Effect::Ring(_) => {}
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Large clusters: a request costs no more than in small ones, and a plan moves no more than it must.
 
 use torc_sim::measure::calm::Calm;
+use torc_sim::measure::groups::{Client, steps_for_a_write};
 use torc_sim::measure::placements::{ChangeRequest, World};
 use torc_sim::measure::rate::one_by_one;
 
@@ -17,6 +18,14 @@ fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three
         one_by_one(&mut calm, REQUESTS, 10_000) as f64 / REQUESTS as f64
     });
     assert!(many < few + 2.1, "{few} steps among three, {many} among a hundred");
+}
+
+/// Most of nine nodes have no replica of a group, and must name its leader all the same.
+#[test]
+fn a_cluster_client_saves_the_hop_so_three_times_the_nodes_relieve_the_busiest_by_2_7() {
+    let [few, many] = [3, 9].map(|nodes| steps_for_a_write(nodes, 36, Client::Cluster, 3_000));
+    assert!(many.1 < few.1 + 0.05, "steps at all nodes: {few:?} and {many:?}");
+    assert!(few.0 / many.0 >= 2.7, "steps at the busiest: {few:?} and {many:?}");
 }
 
 #[test]

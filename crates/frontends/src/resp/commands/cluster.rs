@@ -1,10 +1,13 @@
-//! Redis Cluster emulation. With `redis_cluster`, every node answers as a node of a Redis Cluster with one shard, whose
-//! primary has all slots. So clients learn every address, and count nothing twice. An unreachable node is left out:
-//! Lettuce keeps commands for a node as long as it is listed.
+//! Redis Cluster emulation. With `redis_cluster`, every node answers as a node of a Redis Cluster. That has one shard,
+//! whose primary has all slots, so clients learn every address and count nothing twice. If database 0 is split and
+//! orders pipelines by key, each node that leads some of its groups is a shard instead. An unreachable node is left
+//! out: Lettuce keeps commands for a node as long as it is listed.
 
-use torc_txn::slots::{SLOTS, slot_of};
-
+use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::sync::Arc;
+
+use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
 use crate::resp::call::{Call, Plan};
 use crate::resp::discovery::{Discovery, RedisNode};
@@ -62,9 +65,9 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
         (b"slots" | b"shards" | b"nodes", 2) if discovery.primary().is_none() => {
             return Err(Refused::of("CLUSTERDOWN The cluster is down"));
         }
-        (b"slots", 2) => write_slots(&discovery.nodes, reply),
-        (b"shards", 2) => write_shards(&discovery.nodes, reply),
-        (b"nodes", 2) => reply.verbatim(&lines_of(&discovery.nodes)),
+        (b"slots", 2) => write_slots(&discovery, reply),
+        (b"shards", 2) => write_shards(&shards(&discovery), reply),
+        (b"nodes", 2) => reply.verbatim(&lines_of(&shards(&discovery))),
         (b"keyslot" | b"myid" | b"info" | b"help" | b"slots" | b"shards" | b"nodes", _) => {
             return Err(call.subcommand_arity());
         }
@@ -73,40 +76,82 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
+/// The nodes with slots, by their index.
+type Shards<'a> = BTreeMap<usize, Shard<'a>>;
+
+#[derive(Default)]
+struct Shard<'a> {
+    slots: Vec<SlotRange>,
+    /// The primary comes first.
+    nodes: Vec<&'a RedisNode>,
+}
+
+/// Clients expect a node in one role and one shard. So only nodes without slots are replicas, all of the first shard.
+fn shards(discovery: &Discovery) -> Shards<'_> {
+    let mut shards = Shards::new();
+    for (slots, index) in &discovery.owners {
+        shards.entry(*index).or_default().slots.push(*slots);
+    }
+    let mut replicas = Vec::new();
+    for (index, node) in discovery.nodes.iter().enumerate() {
+        match shards.get_mut(&index) {
+            Some(shard) => shard.nodes.push(node),
+            None => replicas.push(node),
+        }
+    }
+    if let Some(first) = shards.values_mut().next() {
+        first.nodes.extend(replicas);
+    }
+    shards
+}
+
 fn info(discovery: &Discovery) -> String {
     let (state, ok) = discovery.primary().map_or(("fail", 0), |_| ("ok", SLOTS));
     format!(
         "cluster_state:{state}\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{ok}\r\ncluster_slots_pfail:0\r\n\
-         cluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\ncluster_size:1\r\ncluster_current_epoch:1\r\n\
+         cluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\ncluster_size:{}\r\ncluster_current_epoch:1\r\n\
          cluster_my_epoch:1\r\n",
         SLOTS - ok,
-        discovery.nodes.len()
+        discovery.nodes.len(),
+        shards(discovery).len().max(1)
     )
 }
 
-/// The primary is the first of the nodes, here and below.
-fn write_slots(nodes: &[RedisNode], reply: &mut Writer<'_>) {
-    reply.array(1);
-    reply.array(2 + nodes.len());
-    reply.integer(0);
-    reply.integer(i64::from(SLOTS - 1));
-    for node in nodes {
-        reply.array(4);
-        reply.bulk(node.host.as_bytes());
-        reply.integer(node.port.into());
-        reply.bulk(node.id.as_bytes());
-        reply.map(0);
+fn write_slots(discovery: &Discovery, reply: &mut Writer<'_>) {
+    let shards = shards(discovery);
+    reply.array(discovery.owners.len());
+    for (slots, index) in &discovery.owners {
+        let nodes = &shards[index].nodes;
+        reply.array(2 + nodes.len());
+        write_range(*slots, reply);
+        for node in nodes {
+            reply.array(4);
+            reply.bulk(node.host.as_bytes());
+            reply.integer(node.port.into());
+            reply.bulk(node.id.as_bytes());
+            reply.map(0);
+        }
     }
 }
 
-fn write_shards(nodes: &[RedisNode], reply: &mut Writer<'_>) {
-    reply.array(1);
-    reply.map(2);
-    reply.bulk(b"slots");
-    reply.array(2);
-    reply.integer(0);
-    reply.integer(i64::from(SLOTS - 1));
-    reply.bulk(b"nodes");
+fn write_range(slots: SlotRange, reply: &mut Writer<'_>) {
+    reply.integer(slots.first.into());
+    reply.integer(i64::from(slots.end - 1));
+}
+
+fn write_shards(shards: &Shards<'_>, reply: &mut Writer<'_>) {
+    reply.array(shards.len());
+    for shard in shards.values() {
+        reply.map(2);
+        reply.bulk(b"slots");
+        reply.array(2 * shard.slots.len());
+        shard.slots.iter().for_each(|slots| write_range(*slots, reply));
+        reply.bulk(b"nodes");
+        write_nodes(&shard.nodes, reply);
+    }
+}
+
+fn write_nodes(nodes: &[&RedisNode], reply: &mut Writer<'_>) {
     reply.array(nodes.len());
     for (at, node) in nodes.iter().enumerate() {
         let texts = [
@@ -129,14 +174,28 @@ fn write_shards(nodes: &[RedisNode], reply: &mut Writer<'_>) {
     }
 }
 
-fn lines_of(nodes: &[RedisNode]) -> String {
-    let line = |(at, node): (usize, &RedisNode)| {
-        let RedisNode { id, host, port, .. } = node;
-        let own = if node.is_own { "myself," } else { "" };
-        match at {
-            0 => format!("{id} {host}:{port}@0 {own}master - 0 0 1 connected 0-{}\n", SLOTS - 1),
-            _ => format!("{id} {host}:{port}@0 {own}slave {} 0 0 1 connected\n", nodes[0].id),
+fn lines_of(shards: &Shards<'_>) -> String {
+    let mut text = String::new();
+    for shard in shards.values() {
+        for (
+            at,
+            RedisNode {
+                id, host, port, is_own, ..
+            },
+        ) in shard.nodes.iter().enumerate()
+        {
+            let own = if *is_own { "myself," } else { "" };
+            let _ = write!(text, "{id} {host}:{port}@0 {own}");
+            if at > 0 {
+                let _ = writeln!(text, "slave {} 0 0 1 connected", shard.nodes[0].id);
+                continue;
+            }
+            text.push_str("master - 0 0 1 connected");
+            for slots in &shard.slots {
+                let _ = write!(text, " {}-{}", slots.first, slots.end - 1);
+            }
+            text.push('\n');
         }
-    };
-    nodes.iter().enumerate().map(line).collect()
+    }
+    text
 }

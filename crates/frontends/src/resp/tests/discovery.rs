@@ -5,12 +5,27 @@ use std::task::Waker;
 
 use torc_core::base::id::NodeId;
 use torc_core::protocol::presence::{Endpoint, Topology};
+use torc_txn::slots::SlotRange;
 
 use super::node::Client;
 use crate::resp::{Channels, Connection, Discovery};
 
 /// As n1 sees three nodes, of which n3 is not ready.
 fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
+    with_owners(primary, addresses, &[])
+}
+
+/// The same with groups of 4,096 slots at these nodes.
+fn with_owners(primary: Option<u32>, addresses: [&str; 3], owners: &[u32]) -> Discovery {
+    let group = |(node, at): (&u32, u16)| {
+        (
+            SlotRange {
+                first: at * 4_096,
+                end: (at + 1) * 4_096,
+            },
+            NodeId(*node),
+        )
+    };
     let endpoint = |(address, id): (&str, u32)| Endpoint {
         id: NodeId(id),
         address: address.into(),
@@ -19,6 +34,7 @@ fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
     let topology = Topology {
         primary: primary.map(NodeId),
         endpoints: addresses.into_iter().zip(1..).map(endpoint).collect(),
+        owners: owners.iter().zip(0..).map(group).collect(),
         waits_for: primary.is_none().then(|| "it is cut off".into()),
     };
     let mut discovery = Discovery::new(vec!["mymaster".into()], true, false);
@@ -89,6 +105,31 @@ fn the_primary_has_all_slots_and_nodes_behind_one_address_are_one() {
     assert_eq!(words(&mut client, "CLUSTER MYID"), "#1");
     assert!(client.ask("INFO").contains("cluster_enabled:1"));
     let mut client = client_of(discovery(Some(2), ["lb:6376"; 3]));
+    assert_eq!(words(&mut client, "CLUSTER SLOTS"), "0 16383 lb 6379 #2");
+}
+
+#[test]
+fn leaders_of_groups_are_primaries_and_the_other_nodes_replicas_of_one() {
+    let spread = with_owners(Some(2), ADDRESSES, &[1, 2, 2, 1]);
+    assert!(spread.sends_clients_here() && !with_owners(Some(2), ADDRESSES, &[2; 4]).sends_clients_here());
+    let mut client = client_of(spread);
+    assert_eq!(
+        words(&mut client, "CLUSTER SLOTS"),
+        "0 4095 a 7003 #1 4096 12287 ::2 7013 #2 c 7023 #3 12288 16383 a 7003 #1"
+    );
+    assert_eq!(
+        words(&mut client, "CLUSTER NODES").lines().collect::<Vec<_>>(),
+        [
+            "#2 ::2:7013@0 master - 0 0 1 connected 4096-12287",
+            "#3 c:7023@0 slave #2 0 0 1 connected",
+            "#1 a:7003@0 myself,master - 0 0 1 connected 0-4095 12288-16383",
+        ]
+    );
+    let shards = words(&mut client, "CLUSTER SHARDS");
+    assert!(shards.starts_with("slots 4096 12287 nodes id #2 "), "{shards}");
+    assert!(shards.contains(" slots 0 4095 12288 16383 nodes id #1 "), "{shards}");
+    assert!(client.ask("CLUSTER INFO").contains("cluster_size:2"));
+    let mut client = client_of(with_owners(Some(2), ["lb:6376"; 3], &[1, 2, 2, 1]));
     assert_eq!(words(&mut client, "CLUSTER SLOTS"), "0 16383 lb 6379 #2");
 }
 

@@ -18,12 +18,14 @@ use encoding_rs::Encoding;
 use serde_json::json;
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
 use torc_frontends::http::api::{BucketMode, ConflictRule};
+use torc_txn::slots::slot_of;
 
 use super::address::is_served;
 use super::failure::{Failure, UNKNOWN, USAGE};
 use super::pool::Pool;
 use super::progress::Progress;
 use super::rereadable::{Rereadable, no_space};
+use super::slot_order::SlotOrder;
 use super::sources::unreadable;
 use super::terminal::note;
 use super::text::{self, Text};
@@ -174,6 +176,7 @@ struct Bucket {
     name: String,
     has_siblings: bool,
     is_consistent: bool,
+    is_split: bool,
     value_bytes_max: usize,
     w: Option<String>,
 }
@@ -274,6 +277,7 @@ impl Bucket {
             name: name.to_owned(),
             has_siblings,
             is_consistent,
+            is_split: settings.groups.is_some(),
             value_bytes_max: settings.value_bytes_max as usize,
             w: args.w.clone(),
         })
@@ -378,6 +382,7 @@ impl<'a> Input<'a> {
     }
 
     fn write(&self, bucket: &Bucket, found: &Found, progress: &mut Progress, session: &Session) -> Result<(), Failure> {
+        let mut order = SlotOrder::new(bucket.is_split);
         let (bucket, write) = (
             bucket.clone(),
             if self.args.hash { hashes::write } else { values::write },
@@ -398,10 +403,7 @@ impl<'a> Input<'a> {
             Ok(count)
         })?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
-        self.read(|number, row| {
-            if found.is_left_out(number) {
-                return Ok(());
-            }
+        let mut add = |row: Row| -> Result<(), Failure> {
             bytes += weight(&row);
             batch.push(row);
             if batch.len() == BATCH_ROWS || bytes >= BATCH_BYTES {
@@ -410,7 +412,14 @@ impl<'a> Input<'a> {
                 bytes = 0;
             }
             Ok(())
+        };
+        self.read(|number, row| {
+            if !found.is_left_out(number) {
+                order.push(slot_of(row.key.as_bytes()), weight(&row), row);
+            }
+            std::iter::from_fn(|| order.overflow()).try_for_each(&mut add)
         })?;
+        std::iter::from_fn(|| order.pop()).try_for_each(add)?;
         let done = if batch.is_empty() {
             0
         } else {

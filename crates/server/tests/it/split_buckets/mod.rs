@@ -2,6 +2,8 @@
 
 mod commands;
 mod growth;
+mod leaders;
+mod loads;
 mod rescue;
 mod scans;
 mod splitting;

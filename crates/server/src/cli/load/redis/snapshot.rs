@@ -13,6 +13,7 @@ use super::report::Report;
 use super::target::{Target, is_temporary};
 use crate::cli::failure::Failure;
 use crate::cli::progress::Progress;
+use crate::cli::slot_order::SlotOrder;
 
 const BATCH_PIECES: usize = 1_000;
 const BATCH_BYTES: usize = 1 << 20;
@@ -21,13 +22,23 @@ struct Loading<'a> {
     target: &'a mut Target,
     report: &'a mut Report,
     progress: Progress,
-    /// Of the batch.
+    /// Of the window and the batch.
     database: u64,
+    /// Keys of one piece. The Redis port does not tell whether a bucket is split.
+    window: SlotOrder<Encoded>,
     /// Each command, and whether it completes a key.
     batch: Vec<(Command, bool)>,
     bytes: usize,
     /// A key of which a piece was refused. Its further pieces are not sent.
     refused: Option<(u64, Bytes)>,
+}
+
+/// A piece of a key.
+struct Encoded {
+    key: Bytes,
+    piece: Bytes,
+    expires_ms: u64,
+    is_last: bool,
 }
 
 enum Stop {
@@ -58,6 +69,7 @@ pub fn load(
         report,
         progress,
         database: 0,
+        window: SlotOrder::new(true),
         batch: Vec::new(),
         bytes: 0,
         refused: None,
@@ -90,7 +102,7 @@ pub fn load(
     });
     let ended = match read {
         Ok(()) => loading
-            .flush()
+            .drain()
             .and_then(|()| loading.target.settle_libraries(loading.report)),
         Err(Stop::Damaged(damage)) => Err(damaged(name, &damage)),
         Err(Stop::Failed(failure)) => Err(failure),
@@ -116,22 +128,54 @@ impl Loading<'_> {
         {
             return Ok(());
         }
-        // A server that is followed may yet extend the ttl.
-        if !self.target.follows && piece.expires_ms > 0 && piece.expires_ms <= now_ms() {
-            self.report.expired += u64::from(piece.is_last);
-            self.progress.add(0, piece.is_last.into());
-            return Ok(());
-        }
         if database != self.database {
-            self.flush()?;
+            self.drain()?;
             self.database = database;
         }
-        let encoded = piece.encode();
-        self.bytes += key.len() + encoded.len();
-        self.batch
-            .push((vec!["TORC.IMPORT".into(), key, encoded], piece.is_last));
+        let encoded = Encoded {
+            key,
+            piece: piece.encode(),
+            expires_ms: piece.expires_ms,
+            is_last: piece.is_last,
+        };
+        if piece.number > 0 || !piece.is_last {
+            return self.send(encoded);
+        }
+        self.window
+            .push(slot_of(&encoded.key), encoded.key.len() + encoded.piece.len(), encoded);
+        while let Some(next) = self.window.overflow() {
+            self.send(next)?;
+        }
+        Ok(())
+    }
+
+    /// Writes all that was added.
+    fn drain(&mut self) -> Result<(), Failure> {
+        while let Some(next) = self.window.pop() {
+            self.send(next)?;
+        }
+        self.flush()
+    }
+
+    fn send(
+        &mut self,
+        Encoded {
+            key,
+            piece,
+            expires_ms,
+            is_last,
+        }: Encoded,
+    ) -> Result<(), Failure> {
+        // A server that is followed may yet extend the ttl.
+        if !self.target.follows && expires_ms > 0 && expires_ms <= now_ms() {
+            self.report.expired += u64::from(is_last);
+            self.progress.add(0, is_last.into());
+            return Ok(());
+        }
+        self.bytes += key.len() + piece.len();
+        self.batch.push((vec!["TORC.IMPORT".into(), key, piece], is_last));
         // A piece can be repeated only until the next one of its key has come.
-        if !piece.is_last || self.batch.len() >= BATCH_PIECES || self.bytes >= BATCH_BYTES {
+        if !is_last || self.batch.len() >= BATCH_PIECES || self.bytes >= BATCH_BYTES {
             self.flush()?;
         }
         Ok(())

@@ -1,0 +1,99 @@
+//! Sorts a stream of records by slot, as far as a bounded window allows. A split bucket takes a commit for each group
+//! that a batch touches, so sorted batches load as fast as into a whole one.
+//!
+//! This is replacement selection, also known as the elevator: a full window gives up the record with the next slot, and
+//! begins again after the last. Records of one slot, and so of one key, keep their order.
+
+use std::collections::BTreeMap;
+
+/// One pass over the slots gives about twice as many records. All batches in flight then lie within a thirtieth of
+/// the slots.
+const RECORDS_MAX: usize = 1 << 16;
+const BYTES_MAX: usize = 32 << 20;
+
+pub struct SlotOrder<T> {
+    /// Each with its bytes, by slot and arrival.
+    window: BTreeMap<(u16, u64), (T, usize)>,
+    records_max: usize,
+    bytes: usize,
+    arrivals: u64,
+    /// Of the record that left last.
+    slot: u16,
+}
+
+impl<T> SlotOrder<T> {
+    /// Unless the bucket may be split, records pass as they come.
+    pub fn new(may_be_split: bool) -> Self {
+        Self {
+            window: BTreeMap::new(),
+            records_max: if may_be_split { RECORDS_MAX } else { 0 },
+            bytes: 0,
+            arrivals: 0,
+            slot: 0,
+        }
+    }
+
+    /// Takes a record of this size. The caller then takes all of [`Self::overflow`].
+    pub fn push(&mut self, slot: u16, bytes: usize, record: T) {
+        self.window.insert((slot, self.arrivals), (record, bytes));
+        self.arrivals += 1;
+        self.bytes += bytes;
+    }
+
+    /// The next record, if the window holds too much.
+    pub fn overflow(&mut self) -> Option<T> {
+        let is_full = self.window.len() > self.records_max || self.bytes > BYTES_MAX;
+        if is_full { self.pop() } else { None }
+    }
+
+    /// The next record, for the end of the stream.
+    pub fn pop(&mut self) -> Option<T> {
+        let next = self.window.range((self.slot, 0)..).next();
+        let (&place, _) = next.or_else(|| self.window.first_key_value())?;
+        let (record, bytes) = self.window.remove(&place)?;
+        self.slot = place.0;
+        self.bytes -= bytes;
+        Some(record)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_txn::slots::slot_of;
+
+    use super::*;
+
+    /// Record `number` has the key `number % 5_000`.
+    fn sorted(may_be_split: bool, count: usize, bytes: usize) -> Vec<usize> {
+        let (mut order, mut all) = (SlotOrder::new(may_be_split), Vec::new());
+        for number in 0..count {
+            order.push(slot_of(key(number).as_bytes()), bytes, number);
+            all.extend(std::iter::from_fn(|| order.overflow()));
+            assert!(order.bytes <= BYTES_MAX);
+        }
+        all.extend(std::iter::from_fn(|| order.pop()));
+        all
+    }
+
+    fn key(number: usize) -> String {
+        format!("user:{}", number % 5_000)
+    }
+
+    #[test]
+    fn a_stream_longer_than_the_window_seldom_changes_its_group_and_each_key_keeps_its_order() {
+        let mut all = sorted(true, 20_000, BYTES_MAX / 2_000);
+        let group = |number: usize| slot_of(key(number).as_bytes()) / 2_048;
+        let changes = all.windows(2).filter(|pair| group(pair[0]) != group(pair[1])).count();
+        assert!(changes < 8 * 8, "{changes}");
+        all.sort_by_key(|number| number % 5_000);
+        assert!(
+            all.into_iter()
+                .eq((0..5_000).flat_map(|first| (first..20_000).step_by(5_000)))
+        );
+    }
+
+    #[test]
+    fn records_for_a_whole_bucket_pass_as_they_come() {
+        assert!(sorted(false, 100, 1).into_iter().eq(0..100));
+    }
+}
