@@ -1,8 +1,11 @@
 //! Clients of a split bucket, which gets another group every few seconds. They move money between accounts, and count
 //! each transfer in the same transaction. Every read of all accounts must give the same sum, and each client's count
 //! must lie between its acknowledged transfers and those that may have run. They also pass jobs from queue to
-//! queue, where none may be lost or doubled, and take locks, whose tokens must rise.
+//! queue, where none may be lost or doubled, and take locks, whose tokens must rise. Others send pipelines, there
+//! and to a second bucket that orders them by key.
 
+mod ordering;
+mod pipelines;
 mod watcher;
 
 use std::sync::Mutex;
@@ -12,12 +15,16 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
+use self::ordering::Order;
+use self::pipelines::Sent;
 use super::cluster::Cluster;
 use super::strong::{Connection, REFUSALS};
 use super::{Draw, group, patiently};
 
 const BUCKET: &str = "bank";
+const BUCKET_BY_KEY: &str = "by-key";
 const CLIENTS: u64 = 4;
+const PIPELINERS: [Order; 3] = [Order::Key, Order::Key, Order::Connection];
 const ACCOUNTS: u64 = 100;
 const BALANCE: i64 = 1_000;
 const QUEUES: u64 = 8;
@@ -43,13 +50,35 @@ pub struct Bank<'a> {
     watched: AtomicU64,
     failures: AtomicU64,
     groups: AtomicU64,
+    /// By their bucket's order.
+    pipelines: [PipelineTally; 2],
+    unjudged: Mutex<Vec<Sent>>,
     anomalies: Mutex<Vec<String>>,
+}
+
+/// The commands of pipelines, and the states that observers saw meanwhile.
+#[derive(Default)]
+struct PipelineTally {
+    done: AtomicU64,
+    failed: AtomicU64,
+    views: AtomicU64,
+}
+
+impl Order {
+    fn bucket(self) -> &'static str {
+        match self {
+            Self::Connection => BUCKET,
+            Self::Key => BUCKET_BY_KEY,
+        }
+    }
 }
 
 impl<'a> Bank<'a> {
     pub fn new(cluster: &'a Cluster) -> anyhow::Result<Self> {
         let settings = json!({"mode": "consistent", "groups": 2});
         cluster.order("PUT", &format!("/v1/buckets/{BUCKET}"), Some(&settings))?;
+        let settings = json!({"mode": "consistent", "groups": 2, "pipeline_order": "key"});
+        cluster.order("PUT", &format!("/v1/buckets/{BUCKET_BY_KEY}"), Some(&settings))?;
         let opening = accounts().flat_map(|account| [account, BALANCE.to_string()]);
         let opening = Vec::from_iter(["MSET".to_owned()].into_iter().chain(opening));
         let filling =
@@ -68,6 +97,8 @@ impl<'a> Bank<'a> {
             watched: 0.into(),
             failures: 0.into(),
             groups: 2.into(),
+            pipelines: Default::default(),
+            unjudged: Mutex::default(),
             anomalies: Mutex::default(),
         };
         bank.await_rest().map(|()| bank)
@@ -75,7 +106,8 @@ impl<'a> Bank<'a> {
 
     /// Only then may the next disk be lost.
     pub fn await_rest(&self) -> anyhow::Result<()> {
-        group::await_all(self.cluster, BUCKET)
+        group::await_all(self.cluster, BUCKET)?;
+        group::await_all(self.cluster, BUCKET_BY_KEY)
     }
 
     pub fn work(&self, seed: u64, is_over: &AtomicBool) {
@@ -83,19 +115,21 @@ impl<'a> Bank<'a> {
             for client in 0..CLIENTS {
                 scope.spawn(move || self.transfer(client, seed, is_over));
             }
+            for (client, order) in (0..).zip(PIPELINERS) {
+                scope.spawn(move || self.send_pipelines(client, order, seed, is_over));
+            }
             scope.spawn(|| self.watch(seed, is_over));
             let mut grown_s = self.cluster.seconds();
             while !is_over.load(Relaxed) {
                 std::thread::sleep(10 * PAUSE);
                 let groups = self.groups.load(Relaxed) + 1;
                 if groups <= GROUPS_MAX && self.cluster.seconds() > grown_s + GROW_SECONDS {
-                    let url = self.cluster.contact().url(&format!("/v1/buckets/{BUCKET}"));
-                    if (self
-                        .cluster
-                        .client()
-                        .json("PUT", &url, Some(&json!({ "groups": groups }))))
-                    .is_ok()
-                    {
+                    let settings = json!({ "groups": groups });
+                    let grow = |bucket: &&str| {
+                        let url = self.cluster.contact().url(&format!("/v1/buckets/{bucket}"));
+                        self.cluster.client().json("PUT", &url, Some(&settings)).is_ok()
+                    };
+                    if [BUCKET, BUCKET_BY_KEY].iter().all(grow) {
                         self.groups.store(groups, Relaxed);
                         grown_s = self.cluster.seconds();
                     }
@@ -187,6 +221,7 @@ impl<'a> Bank<'a> {
             self.check_sum(&mut connection).map_err(anyhow::Error::msg)
         };
         patiently(READ_TIME_MAX, read).context("the accounts can't be read")?;
+        self.judge_last_pipelines()?;
         let [transfers, sums, moved, watched] =
             [&self.transfers, &self.sums, &self.moved_jobs, &self.watched].map(|count| count.load(Relaxed));
         let [failures, groups] = [&self.failures, &self.groups].map(|count| count.load(Relaxed));
@@ -196,6 +231,11 @@ impl<'a> Bank<'a> {
              {failures} failed, {groups} groups, {} anomalies",
             anomalies.len()
         );
+        for (tally, order) in self.pipelines.iter().zip(["connection", "key"]) {
+            let [done, failed, views] = [&tally.done, &tally.failed, &tally.views].map(|count| count.load(Relaxed));
+            println!("chaos: pipelines with the order {order}: {done} commands, {failed} failed, {views} views");
+            ensure!(done > 0 && views > 0, "no pipeline with the order {order} has worked");
+        }
         let has_locked = self.tokens.iter().any(|token| token.load(Relaxed) > 0);
         ensure!(
             watched > 0 && moved > 0 && has_locked,

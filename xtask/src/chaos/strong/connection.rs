@@ -48,11 +48,21 @@ impl Connection {
 
     /// The answer, or the error that the node named. Digits become numbers, and arrays are sorted.
     pub fn ask(&mut self, words: &[&str]) -> io::Result<Result<Value, String>> {
-        let mut request = format!("*{}\r\n", words.len());
-        request.extend(words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())));
-        self.stream.get_mut().write_all(request.as_bytes())?;
-        self.stream.get_mut().flush()?;
-        self.read()
+        self.send(&request(words))?;
+        Ok(self.read()?.map(sorted))
+    }
+
+    /// Sends all commands at once. Returns their answers, with arrays in order, up to where the connection fails.
+    pub fn pipeline(&mut self, commands: &[Vec<String>]) -> Vec<Result<Value, String>> {
+        match self.send(&String::from_iter(commands.iter().map(|words| request(words)))) {
+            Ok(()) => commands.iter().map_while(|_| self.read().ok()).collect(),
+            Err(_) => Vec::new(),
+        }
+    }
+
+    fn send(&mut self, requests: &str) -> io::Result<()> {
+        self.stream.get_mut().write_all(requests.as_bytes())?;
+        self.stream.get_mut().flush()
     }
 
     /// No value of these clients holds a line break.
@@ -68,7 +78,6 @@ impl Connection {
                 for _ in 0..count.parse().map_err(io::Error::other)? {
                     items.push(self.read()?.map_err(io::Error::other)?);
                 }
-                items.sort_by_key(Value::as_i64);
                 Value::Array(items)
             }
             _ => return Err(io::ErrorKind::InvalidData.into()),
@@ -83,4 +92,22 @@ impl Connection {
             .ok_or(io::ErrorKind::UnexpectedEof)?
             .to_owned())
     }
+}
+
+fn request(words: &[impl AsRef<str>]) -> String {
+    let mut request = format!("*{}\r\n", words.len());
+    request.extend(
+        words
+            .iter()
+            .map(AsRef::as_ref)
+            .map(|word| format!("${}\r\n{word}\r\n", word.len())),
+    );
+    request
+}
+
+fn sorted(answer: Value) -> Value {
+    let Value::Array(items) = answer else { return answer };
+    let mut items = Vec::from_iter(items.into_iter().map(sorted));
+    items.sort_by_key(Value::as_i64);
+    Value::Array(items)
 }
