@@ -1,14 +1,6 @@
 //! The script cache. Texts are kept in two separate pools (shelves), so a flood of EVALs evicts nothing that SCRIPT
 //! LOAD has stored.
 //!
-//! ```text
-//! r               the revision of the last flush, in a split bucket
-//! s sha           shelf, text
-//! t shelf         how many texts were put on the shelf
-//! t shelf place   sha          a ring: a new text takes the place of the oldest
-//! u sha           a new `Script` among the writes of a transaction; no such record is ever stored
-//! ```
-//!
 //! Each group of a split bucket has a cache of its own, so a new script needs no other group. Only a flush locks all
 //! slots. `groups/coordinator/copies.rs` copies scripts between the groups.
 
@@ -30,6 +22,13 @@ pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
 /// A SHA-1 in hexadecimal.
 pub const SHA_BYTES: usize = 40;
 
+// The records:
+//
+// r               the revision of the last flush, in a split bucket
+// s sha           shelf, text
+// t shelf         how many texts were put on the shelf
+// t shelf place   sha          a ring: a new text takes the place of the oldest
+// u sha           a new `Script` among the writes of a transaction; no such record is ever stored
 const FLUSH: u8 = b'r';
 const TEXTS: u8 = b's';
 const SHELVES: u8 = b't';

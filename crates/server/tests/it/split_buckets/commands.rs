@@ -42,9 +42,6 @@ const LINES: &[&str] = &[
     "DBSIZE",
 ];
 
-#[path = "isolation.rs"]
-mod isolation;
-
 fn draw(random: &mut Random) -> String {
     let line = LINES[random.below(LINES.len() as u64) as usize];
     let word = |word: &str| match word {

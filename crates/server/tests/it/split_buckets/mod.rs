@@ -2,6 +2,7 @@
 
 mod commands;
 mod growth;
+mod isolation;
 mod leaders;
 mod loads;
 mod rescue;
