@@ -47,8 +47,6 @@ pub(crate) struct Session {
     pub options: Options,
     /// READONLY: followers may answer its reads.
     pub reads_stale: bool,
-    /// Its pipelines need keep only the order of each slot, whatever the bucket says.
-    pub orders_by_key: bool,
     /// Nodes that hold the last acknowledged write.
     pub last_written_at: u8,
     /// Between MULTI and EXEC.
@@ -229,7 +227,6 @@ impl Session {
                 ..Options::default()
             },
             reads_stale: false,
-            orders_by_key: false,
             last_written_at: 0,
             transaction: None,
             watches: Watches::default(),
@@ -328,9 +325,7 @@ impl Session {
 
     /// True if the groups of the chosen bucket may work side by side on a pipeline.
     pub(crate) fn pipelines_by_key(&mut self, catalog: &Arc<Catalog>) -> bool {
-        let is_asked = self.orders_by_key;
-        let is_by_key = |bucket: &Arc<Bucket>| is_asked || bucket.pipeline_order == PipelineOrder::Key;
-        (self.bucket(catalog)).is_ok_and(|bucket| bucket.groups > 0 && is_by_key(bucket))
+        (self.bucket(catalog)).is_ok_and(|bucket| bucket.groups > 0 && bucket.pipeline_order == PipelineOrder::Key)
     }
 
     /// The refusal of what only a consistent bucket can do. It names one that the client may see, and the ways to it.

@@ -14,8 +14,8 @@ use crate::resp::args::{Args, OwnedArgs};
 /// that it may be.
 const LEFT_MS_MIN: u64 = 200;
 
-/// The most that the groups of a pipeline may answer side by side, and that may wait for earlier replies meanwhile. With
-/// longer replies a round trip for each group costs little.
+/// The most that the groups of a pipeline may answer side by side, and that may wait for earlier replies meanwhile.
+/// With longer replies a round trip for each group costs little.
 pub(crate) const DIVIDED_BYTES_MAX: usize = 2 << 20;
 
 /// A job that has not been answered yet.

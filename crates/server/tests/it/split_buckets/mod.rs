@@ -5,6 +5,7 @@ mod growth;
 mod isolation;
 mod leaders;
 mod loads;
+mod pipelines;
 mod rescue;
 mod scans;
 mod splitting;
