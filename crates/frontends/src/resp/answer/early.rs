@@ -46,6 +46,16 @@ impl EarlyReplies {
                 self.replies[sent[*place]] = Some(reply);
             }
         }
+        self.take_leading()
+    }
+
+    /// The same if the connection has refused the first command itself.
+    pub(crate) fn take_with_first(&mut self, first: Reply) -> Vec<Reply> {
+        self.replies.pop_front();
+        [first].into_iter().chain(self.take_leading()).collect()
+    }
+
+    fn take_leading(&mut self) -> Vec<Reply> {
         let taken = std::iter::from_fn(|| self.replies.pop_front_if(|reply| reply.is_some())?).collect();
         if self.replies.iter().all(Option::is_none) {
             *self = Self::default();

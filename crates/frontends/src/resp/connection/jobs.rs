@@ -236,7 +236,7 @@ impl Connection {
     }
 
     /// The reply to the first command did not fit, and nothing was done.
-    fn on_reply_too_long(&mut self, run: Run, protocol: Protocol, host: &dyn Host) -> Option<Run> {
+    fn on_reply_too_long(&mut self, mut run: Run, protocol: Protocol, host: &dyn Host) -> Option<Run> {
         let limits = host.job_limits();
         let (had, left) = (
             run.job.replies_bytes_max(),
@@ -251,23 +251,17 @@ impl Connection {
                 ..run
             });
         }
-        if had >= reply_bytes_max(limits) {
-            let words = format!(
-                "TOOLARGE the reply may have {} bytes, so nothing was written; ask for less at a time",
-                limits.replies_bytes
-            );
-            return self.on_replies(run, &[Reply::error(words)], protocol, host);
-        }
-        if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|limit| *limit > had && left / 2 >= had) {
+        let words = if had >= reply_bytes_max(limits) {
+            let bytes = limits.replies_bytes;
+            format!("TOOLARGE the reply may have {bytes} bytes, so nothing was written; ask for less at a time").into()
+        } else if let Some(reply_bytes_min) = REPLY_LIMITS.into_iter().find(|limit| *limit > had && left / 2 >= had) {
             return Some(Run { reply_bytes_min, ..run });
-        }
-        self.over_budget += 1;
-        self.on_replies(
-            run,
-            &[Reply::error(of_failure(&Failure::refused(Cause::NoMemory)))],
-            protocol,
-            host,
-        )
+        } else {
+            self.over_budget += 1;
+            of_failure(&Failure::refused(Cause::NoMemory))
+        };
+        let replies = run.early.take_with_first(Reply::error(words));
+        self.on_replies(run, &replies, protocol, host)
     }
 
     /// The replies that the client may get now.

@@ -332,3 +332,17 @@ fn replies_of_groups_wait_for_their_turn_and_only_the_commands_without_one_are_s
     let prefixes = Vec::from_iter(taken.lines().filter_map(|line| line.split(' ').next()));
     assert_eq!(prefixes, [":20", ":30", "-UNKNOWN", ":50", ":60", "+PONG"]);
 }
+
+#[test]
+fn a_command_whose_reply_has_no_room_is_refused_in_its_place_among_early_replies() {
+    let mut client = client();
+    client.connection.may_hold(10_000);
+    let replies = |replies: &[Reply]| Outcome::Replies(Replies::of(replies), Answered::default());
+    client.give(b"GET long\r\nINCR b\r\nINCR c\r\n");
+    let parts = vec![(vec![0, 2], replies(&[])), (vec![1], replies(&[Reply::Integer(20)]))];
+    answer(&mut client, Outcome::Parts(parts));
+    let taken = client.taken();
+    assert!(taken.starts_with("-BUSY") && taken.ends_with("\r\n:20\r\n"), "{taken}");
+    let keys = calls(&client)[1].job.commands().map(|words| words[1].clone());
+    assert_eq!(Vec::from_iter(keys), ["c"]);
+}
