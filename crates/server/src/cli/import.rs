@@ -154,8 +154,7 @@ impl Import {
                 self.count(Some(merged));
                 continue;
             }
-            let slot = percent_decode(&entry.key).map_or(0, |key| slot_of(&key));
-            order.push(slot, entry.key.len() + entry.record.len(), entry);
+            order.push(slot_in(&entry), entry.key.len() + entry.record.len(), entry);
             std::iter::from_fn(|| order.overflow()).try_for_each(|entry| self.add(entry, target))?;
         }
         if source.records.is_none() {
@@ -171,11 +170,13 @@ impl Import {
     }
 
     fn add(&mut self, entry: Entry, target: &Target) -> Result<(), Failure> {
-        self.batch_bytes += entry.record.len();
-        self.batch.push(entry);
-        if self.batch.len() == LINES_MAX || self.batch_bytes >= BYTES_MAX {
+        // Batches run side by side, and sorting has put the lines of a key together. The first must win.
+        let is_full = |times| self.batch.len() >= times * LINES_MAX || self.batch_bytes >= times * BYTES_MAX;
+        if is_full(2) || (is_full(1) && self.batch.last().map(slot_in) != Some(slot_in(&entry))) {
             self.flush(target)?;
         }
+        self.batch_bytes += entry.record.len();
+        self.batch.push(entry);
         Ok(())
     }
 
@@ -209,6 +210,10 @@ impl Import {
             records => flaw.reworded(|why| format!("{records} records were merged, and then: {why}")),
         }
     }
+}
+
+fn slot_in(entry: &Entry) -> u16 {
+    percent_decode(&entry.key).map_or(0, |key| slot_of(&key))
 }
 
 impl Merged {
