@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::BUCKETS_MAX;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
 use super::problem::Problem;
@@ -33,7 +33,6 @@ pub struct BucketConfig {
     pub siblings_max: Option<u32>,
     pub bytes_max: Option<ByteSize>,
     pub eviction: Option<String>,
-    pub pipeline_order: Option<String>,
 }
 
 impl BucketConfig {
@@ -68,9 +67,6 @@ impl BucketConfig {
             bytes_max: self.bytes_max.map_or(0, |size| size.0),
             eviction: self.eviction.as_deref().and_then(Eviction::named).unwrap_or_default(),
         };
-        if self.pipeline_order.as_deref() == Some("key") {
-            bucket.pipeline_order = PipelineOrder::Key;
-        }
         match bucket.mode {
             Mode::Available => bucket,
             // The other settings ask for less than every consistent bucket gives.
@@ -79,7 +75,6 @@ impl BucketConfig {
                 ttl_seconds: bucket.ttl_seconds,
                 value_bytes_max: bucket.value_bytes_max,
                 size: bucket.size,
-                pipeline_order: bucket.pipeline_order,
                 ..Bucket::consistent(bucket.id, &bucket.name)
             },
         }
@@ -184,13 +179,6 @@ fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
             format!("bucket {name} is available, and has `bytes_max` or `eviction`"),
             "replicas must agree on what they evict",
             "write `mode = \"consistent\"`, or use `ttl_seconds`",
-        ));
-    }
-    if bucket.mode == Mode::Available && bucket.pipeline_order == PipelineOrder::Key {
-        problems.push(Problem::new(
-            format!("bucket {name} is available, and has `pipeline_order = \"key\"`"),
-            "only a consistent bucket has groups that could work side by side",
-            "write `mode = \"consistent\"`, or leave `pipeline_order` out",
         ));
     }
     for (field, quorum) in [("r", bucket.r), ("w", bucket.w)] {

@@ -97,10 +97,4 @@ pub const LISTED_FIELDS: &[Field] = &[
         "noeviction",
         "Which keys it evicts at that size",
     ),
-    field(
-        "buckets.pipeline_order",
-        Kind::Choice(&["connection", "key"]),
-        "connection",
-        "The [order of pipelines](../guide/split-buckets.md) in a consistent bucket; it matters only in a split one",
-    ),
 ];
