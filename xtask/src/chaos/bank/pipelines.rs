@@ -145,7 +145,8 @@ fn send(connection: &mut Connection, keys: &[String], commands: &[Command]) -> V
     let mut replies = connection.pipeline(&all.concat()).into_iter();
     let outcome = |(command, requests): (&Command, &Vec<_>)| match replies.nth(requests.len() - 1) {
         Some(Ok(reply)) => outcome_of(*command, &reply).unwrap_or_else(|| Outcome::Misfit(reply.to_string())),
-        Some(Err(error)) if REFUSALS.iter().any(|kind| error.starts_with(kind)) => Outcome::Refused,
+        Some(Err(error)) if REFUSALS.iter().chain(&["IOERR"]).any(|kind| error.starts_with(kind)) => Outcome::Refused,
+        Some(Err(error)) if !error.starts_with("UNKNOWN") || error.contains("does not fit") => Outcome::Misfit(error),
         Some(Err(_)) | None => Outcome::Unknown,
     };
     commands.iter().zip(&all).map(outcome).collect()
