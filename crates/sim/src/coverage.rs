@@ -5,6 +5,7 @@ use std::cmp::Ordering::{Equal, Less};
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use torc_core::base::id::GroupId;
 use torc_core::cluster::Cluster;
 use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::effect::Input;
@@ -40,6 +41,14 @@ pub enum Situation {
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
     RescueForgetsGroup,
+    /// After a rescue some groups of the pool have a change of a table, and others lack it. That is excused.
+    RescueTearsSchema,
+    /// The child of a split is replaced, because one of its nodes is away.
+    SplitReassigned,
+    StaleReadMissesWrite,
+    /// A backup of a bucket that was never flushed is loaded and compared.
+    Restore,
+    RestoreAfterFlush,
 }
 
 /// What the survivors of a rescue lack.
@@ -94,6 +103,10 @@ pub enum Event {
     RepeatedCall,
     Scan,
     Watch,
+    Flush,
+    StaleRead,
+    /// A tracker is told of keys.
+    Tracking,
     DroppedTable,
     LostDisk,
     RestoredDisk,
@@ -113,7 +126,23 @@ impl Situation {
     #[must_use]
     pub fn due_from(seed: u64) -> Vec<Self> {
         match seed {
+            split_tables::RESCUE_SEEDS_FROM.. => vec![
+                Self::SplitMeets(Event::Rescue),
+                Self::RescueLoses(Loss::Nothing),
+                Self::RescueLoses(Loss::LatestWrites),
+                Self::RescueLoses(Loss::Records),
+                Self::RescueTearsSchema,
+            ],
             split_tables::SEEDS_FROM.. => vec![Self::SplitMeets(Event::DroppedTable)],
+            split::FLUSH_SEEDS_FROM.. => vec![
+                Self::SplitMeets(Event::Flush),
+                Self::SplitMeets(Event::StaleRead),
+                Self::SplitMeets(Event::Tracking),
+                Self::SplitReassigned,
+                Self::StaleReadMissesWrite,
+                Self::Restore,
+                Self::RestoreAfterFlush,
+            ],
             split::RESCUE_SEEDS_FROM.. => vec![
                 Self::SplitMeets(Event::Rescue),
                 Self::RescueLoses(Loss::Nothing),
@@ -179,6 +208,8 @@ pub(crate) struct Coverage {
     pub lease_ends_ms: [Option<u64>; 2],
     /// Since when each prepared transaction with a lease has been seen, in microseconds.
     pub prepared_leases: BTreeMap<Bytes, u64>,
+    /// Those of all splits that were seen under way.
+    pub children: BTreeSet<GroupId>,
     /// The last call that has arrived, by caller and lane.
     lanes: BTreeMap<(u64, u32), u64>,
 }

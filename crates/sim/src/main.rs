@@ -78,7 +78,9 @@ fn ordinary_sweep_command(seeds: u64) -> ExitCode {
         ("tables", consistent::tables::SEEDS_FROM),
         ("split buckets", consistent::split::SEEDS_FROM),
         ("rescues of split buckets", consistent::split::RESCUE_SEEDS_FROM),
+        ("flushes of split buckets", consistent::split::FLUSH_SEEDS_FROM),
         ("split tables", consistent::split_tables::SEEDS_FROM),
+        ("rescues of split tables", consistent::split_tables::RESCUE_SEEDS_FROM),
     ] {
         if code == ExitCode::SUCCESS {
             println!("about {subject}:");
@@ -323,6 +325,7 @@ fn repro_command(seed: u64, steps_kept: usize) -> ExitCode {
     for trace in &report.traces {
         println!("\n{trace}");
     }
+    println!("\nsituations that it has met: {:?}", report.met);
     println!("\nseed {seed}: {} steps, hash {:016x}", report.steps, report.hash);
     match report.violation {
         None => {

@@ -72,6 +72,14 @@ impl Bug {
         commands::ACTIVE.set(in_commands);
         tables::ACTIVE.set(in_tables);
         match self {
+            // Both must find the bug, and both must be clean without it.
+            Self::Available(mutant @ Mutant::StaleForEver) => {
+                let of_run = run(consistent::split::FLUSH_SEEDS_FROM + seed, 0).violation;
+                match judge(mutant, seed) {
+                    None if is_planted => None,
+                    of_scenario => of_run.or(of_scenario.filter(|_| !is_planted)),
+                }
+            }
             // Only their scenarios write more than a disk takes.
             Self::Available(mutant)
             | Self::Consistent(mutant @ (Mutant::IgnoresBackpressure | Mutant::DroppedLogUncounted)) => {
@@ -80,6 +88,16 @@ impl Bug {
             // Only in those runs do the members have these features.
             Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted | Mutant::ChildLacksVoter) => {
                 run(consistent::split::SEEDS_FROM + seed, 0).violation
+            }
+            Self::Command(
+                commands::Mutant::FlushSkipsGroup
+                | commands::Mutant::CopyOutlastsFlush
+                | commands::Mutant::FlushUntracked
+                | commands::Mutant::RestoreKeepsSalt
+                | commands::Mutant::RestoreCountsFlushed,
+            ) => run(consistent::split::FLUSH_SEEDS_FROM + seed, 0).violation,
+            Self::Command(commands::Mutant::RereadSkipsShared) => {
+                run(consistent::split_tables::RESCUE_SEEDS_FROM + seed, 0).violation
             }
             Self::Consistent(mutant) => {
                 let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;

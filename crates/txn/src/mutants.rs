@@ -121,8 +121,6 @@ pub enum Mutant {
     CopyOutlastsFlush,
     /// A flush leaves the cursors of trackers valid.
     FlushUntracked,
-    /// A follower answers stale reads of slots that its group does not have.
-    StaleIgnoresSlots,
     /// A restored group keeps the names that the original gave its heads.
     RestoreKeepsSalt,
     /// A restored group keeps the records that a flush has deleted.
@@ -148,7 +146,7 @@ impl Mutant {
         Self::LateLoadApplies,
     ];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
-    pub const OF_SPLIT_BUCKETS: [Self; 43] = [
+    pub const OF_SPLIT_BUCKETS: [Self; 42] = [
         Self::MovedBeforeAnswer,
         Self::DecideWithoutLock,
         Self::MarkWithoutLocks,
@@ -187,7 +185,6 @@ impl Mutant {
         Self::FlushSkipsGroup,
         Self::CopyOutlastsFlush,
         Self::FlushUntracked,
-        Self::StaleIgnoresSlots,
         Self::RestoreKeepsSalt,
         Self::RestoreCountsFlushed,
         Self::RereadSkipsShared,

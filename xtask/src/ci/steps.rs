@@ -19,6 +19,8 @@ pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 const SWEEP_SEEDS: u32 = 100;
 /// Seeds of the long sweep.
 const SEARCH_SEEDS: u32 = 5_000;
+/// For the costliest kinds of runs: the fewest at which a sweep checks its coverage.
+const SHORT_SEARCH_SEEDS: u32 = 2_000;
 /// Seeds that each planted bug has to be caught within.
 const MUTANT_SEEDS: u32 = 5_000;
 
@@ -289,19 +291,22 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 
 fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
-    for first in [
-        "1000000000",
-        "3000000000",
-        "4500000000",
-        "6000000000",
-        "6500000000",
-        "7000000000",
+    for (first, seeds) in [
+        ("1000000000", SEARCH_SEEDS),
+        ("3000000000", SEARCH_SEEDS),
+        ("4500000000", SEARCH_SEEDS),
+        ("6000000000", SEARCH_SEEDS),
+        ("6500000000", SEARCH_SEEDS),
+        ("6700000000", SHORT_SEARCH_SEEDS),
+        ("7000000000", SEARCH_SEEDS),
+        ("7500000000", SHORT_SEARCH_SEEDS),
     ] {
-        let words = ["--from", first, "--seeds", &SEARCH_SEEDS.to_string()].map(str::to_owned);
+        let words = ["--from", first, "--seeds", &seeds.to_string()].map(str::to_owned);
         simulator::run(root, Job::Sweep, &words, STEP_TIME_MAX)?;
     }
     Ok(format!(
-        ": {SEARCH_SEEDS} seeds, and as many each about moves, securing, whole and split buckets, rescues and tables"
+        ": {SEARCH_SEEDS} seeds, and as many each about moves, securing, whole and split buckets, rescues and tables; \
+         {SHORT_SEARCH_SEEDS} each about flushes and rescues of tables"
     ))
 }
 

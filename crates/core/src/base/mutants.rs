@@ -279,8 +279,6 @@ pub enum Mutant {
     PartsUnawaited,
     /// The new group of a split is founded without a replica that is down.
     ChildLacksVoter,
-    /// A split is given to another group although its child is founded.
-    FoundedChildReplaced,
     /// A member serves pages of records that it lacks.
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
@@ -501,7 +499,6 @@ impl Mutant {
         Self::RepeatRerouted,
         Self::PartsUnawaited,
         Self::ChildLacksVoter,
-        Self::FoundedChildReplaced,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,

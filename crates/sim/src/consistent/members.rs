@@ -25,8 +25,8 @@ pub(crate) struct Members {
     pub harmed_at: Option<u64>,
     /// The committed entries, each with the digest of all records after it.
     pub log: Vec<(Entry, u64)>,
-    /// When the last one was committed.
-    pub committed_us: u64,
+    /// When each was committed.
+    pub commits_us: Vec<u64>,
     /// The records after the last one.
     pub records: Memory,
     /// The last committed entry that names voters, and their nodes in order.
@@ -49,7 +49,7 @@ impl Members {
             bucket,
             harmed_at: Some(0),
             log: Vec::new(),
-            committed_us: 0,
+            commits_us: Vec::new(),
             records: Memory::new(None),
             voters: (0, Vec::new()),
             leaders: BTreeMap::new(),
@@ -156,7 +156,7 @@ impl Members {
                 format!("host {host} commits entry {index}, which no majority has on disk"),
             );
         }
-        self.committed_us = world.now_us;
+        self.commits_us.push(world.now_us);
         self.commit(entry);
         if index == 1 { self.check_founders(world) } else { Ok(()) }
     }

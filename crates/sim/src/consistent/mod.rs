@@ -9,6 +9,7 @@ mod model;
 mod order;
 pub(crate) mod plan;
 mod replay;
+mod rescue;
 mod shortage;
 mod shown;
 mod situations;
@@ -22,9 +23,12 @@ mod workload;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use bytes::Bytes;
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster::group_view::GroupView;
+use torc_core::consistent::records;
 use torc_core::model::key::RecordKey;
+use torc_txn::Name;
 
 use crate::checkers::{Violation, bounds, damage, moving};
 use crate::consistent::call::Call;
@@ -50,6 +54,9 @@ const REST_US_MAX: u64 = 200_000_000;
 /// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
 
+/// By name.
+type Records = BTreeMap<Name, Bytes>;
+
 /// A seed being run.
 struct Run<W> {
     world: World,
@@ -65,17 +72,25 @@ struct Run<W> {
     ambushes: Vec<strikes::Moment>,
     /// See [`GroupPlan::idle_us`].
     idle_until_us: u64,
+    /// The last long absence ends then.
+    absence_until_us: u64,
     /// False once a majority is lost: a rescue begins another log.
     checks_raft: bool,
 }
 
 pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
-    if world.setup.has_tables() && world.setup.is_split() {
+    if world.setup.has_tables() && world.setup.has_rescue() {
+        run_with(plan, world, tells_trace, |run| {
+            run.play_rescue(Run::judge_rescued_tables)
+        })
+    } else if world.setup.has_tables() && world.setup.is_split() {
         run_with::<split_tables::Clients>(plan, world, tells_trace, Run::play)
     } else if world.setup.has_tables() {
         run_with::<tables::Clients>(plan, world, tells_trace, Run::play)
     } else if world.setup.has_rescue() {
-        run_with(plan, world, tells_trace, Run::play_rescue)
+        run_with(plan, world, tells_trace, |run| {
+            run.play_rescue(Run::judge_rescued_lists)
+        })
     } else if world.setup.is_split() {
         run_with::<split::Clients>(plan, world, tells_trace, Run::play)
     } else {
@@ -102,6 +117,7 @@ fn run_with<W: Workload>(
         rng: Rng::new(world.setup.seed, STREAM),
         ambushes: Vec::new(),
         idle_until_us: plan.idle_us,
+        absence_until_us: 0,
         checks_raft: true,
         siblings: BTreeMap::new(),
         shortages: Shortages::default(),
@@ -192,6 +208,33 @@ impl<W: Workload> Run<W> {
 
     fn groups_mut(&mut self) -> impl Iterator<Item = &mut Members> {
         [&mut self.members].into_iter().chain(self.siblings.values_mut())
+    }
+
+    /// The records of each group. After a rescue no log is followed, so they are those on its leader's disk.
+    fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
+        if self.checks_raft {
+            let of_log = |members: &Members| (members.group(), members.records.records.clone());
+            return Ok(self.groups().map(of_log).collect());
+        }
+        let of_leader = |group: GroupId| {
+            let leads = |host: &usize| {
+                let copy = view(*host, group, &self.world).and_then(|view| view.copy);
+                copy.is_some_and(|copy| copy.is_leading && copy.stored == copy.last)
+            };
+            let Some(leader) = self.world.standing(Standing::Wanted).find(leads) else {
+                return Violation::new("rest", format!("{group:?} has no leader that has applied its log"));
+            };
+            let all = self.world.hosts[leader].disk.applied().iter();
+            let own = all.filter(|(key, _)| GroupId::of(key.bucket()) == group);
+            let named = own.map(|(key, record)| (records::name_of(key), records::value_of(record)));
+            Ok((group, named.collect()))
+        };
+        let cluster = self.world.ring.cluster();
+        let groups = cluster.all_groups_of(self.world.setup.called_bucket()).into_iter();
+        (groups
+            .filter(|group| cluster.descriptor(*group).is_some())
+            .map(of_leader))
+        .collect()
     }
 
     /// True if the loss of a disk could cost some group its majority.

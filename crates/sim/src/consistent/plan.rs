@@ -15,6 +15,7 @@ const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
 const STALE_STREAM: u64 = 4_041;
 const SPLIT_STREAM: u64 = 4_044;
+const FLUSH_STREAM: u64 = 4_061;
 pub(super) const HOUR_US: u64 = 3_600_000_000;
 
 /// What only these runs have.
@@ -43,6 +44,10 @@ pub struct GroupPlan {
     pub split_strikes: u64,
     /// The bucket is founded so many microseconds before clients and faults begin.
     pub idle_us: u64,
+    /// Of the calls about loose keys, so many in a hundred are flushes.
+    pub flushes: u64,
+    /// One host after another is away for long.
+    pub has_absences: bool,
 }
 
 impl Setup {
@@ -92,9 +97,14 @@ impl Setup {
             group_cuts: 0,
             split_strikes: 0,
             idle_us: 0,
+            flushes: 0,
+            has_absences: false,
         });
         if self.is_split() {
             self.make_split(&mut Rng::new(self.seed, SPLIT_STREAM));
+        }
+        if self.is_about_flushes() {
+            self.prepare_flushes(&mut Rng::new(self.seed, FLUSH_STREAM));
         }
         if self.has_rescue() {
             self.prepare_rescue(rng);
@@ -119,18 +129,41 @@ impl Setup {
             (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
         }
         if self.faults.is_empty() {
-            // Every call must be served in time, and transactions on one key take turns. With short pages each holds
-            // its locks for a hundred round trips, with a small backlog for a whole snapshot transfer, and over the
-            // slowest links for a second.
-            self.network.delay_us = self.network.delay_us.min((200, 20_000));
-            (plan.page_records_max, plan.budget.backlog) = (u32::MAX, Budget::default().backlog);
-            return;
+            return self.offer_what_can_be_served();
         }
         plan.split_strikes = rng.pick(&[0, 0, 20, 80]);
         if self.seed < split::RESCUE_SEEDS_FROM && rng.percent(4) {
             (plan.idle_us, self.buckets[0].groups) = (2 * HOUR_US, 4);
             plan.first_call_us += plan.idle_us;
             self.hostile_us += plan.idle_us;
+        }
+    }
+
+    /// Without faults every call must be served in time, and transactions that share a key take turns. Each holds its
+    /// locks for several round trips, for more with short pages, and with a small backlog for a snapshot transfer. So a
+    /// run has either all that and few clients, or many clients and short turns.
+    fn offer_what_can_be_served(&mut self) {
+        let has_few_clients = self.seed % 4 < 2;
+        // A change of a table waits for one busy group after another, and begins again if one gets a new leader.
+        if !has_few_clients || self.has_tables() {
+            self.network.delay_us = self.network.delay_us.min((200, 20_000));
+        }
+        let plan = self.group.as_mut().expect("it was just drawn");
+        if has_few_clients {
+            self.load.clients = 2;
+        } else {
+            (plan.page_records_max, plan.budget.backlog) = (u32::MAX, Budget::default().backlog);
+        }
+    }
+
+    /// With absences, some partitions do without the absent node, so that a split can be given to them.
+    fn prepare_flushes(&mut self, rng: &mut Rng) {
+        let plan = self.group.as_mut().expect("it was just drawn");
+        (plan.flushes, plan.stale_reads) = (rng.pick(&[0, 3, 3, 12]), rng.pick(&[0, 40, 80]));
+        plan.has_absences = !self.faults.is_empty() && rng.percent(40);
+        if plan.has_absences {
+            (self.nodes, self.buckets[0].n) = (self.nodes.max(rng.pick(&[4, 5])), 3);
+            (self.partitions, self.hostile_us) = (4, 16_000_000);
         }
     }
 
@@ -176,7 +209,14 @@ impl Setup {
     /// True if a split bucket loses the majority of some groups.
     #[must_use]
     pub(crate) fn has_rescue(&self) -> bool {
-        (split::RESCUE_SEEDS_FROM..split_tables::SEEDS_FROM).contains(&self.seed)
+        (split::RESCUE_SEEDS_FROM..split::FLUSH_SEEDS_FROM).contains(&self.seed)
+            || self.seed >= split_tables::RESCUE_SEEDS_FROM
+    }
+
+    /// True if a split bucket is flushed, read stale, tracked and restored.
+    #[must_use]
+    pub(crate) fn is_about_flushes(&self) -> bool {
+        (split::FLUSH_SEEDS_FROM..split_tables::SEEDS_FROM).contains(&self.seed)
     }
 
     /// The consistent bucket that clients call.

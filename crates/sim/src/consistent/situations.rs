@@ -139,6 +139,11 @@ impl<W: Workload> Run<W> {
                 ]);
             }
         }
+        let children = &mut self.world.coverage.children;
+        let cluster = self.world.ring.cluster();
+        children.extend(cluster.splits().map(|(_, child, _)| child));
+        let is_replaced = children.iter().any(|child| cluster.slot_group(*child).is_none());
+        (self.world.coverage.met).extend((is_replaced && self.checks_raft).then_some(Situation::SplitReassigned));
         let met = events.into_iter().filter_map(|(event, is_so)| is_so.then_some(event));
         self.world.coverage.met.extend(met.map(Situation::SplitMeets));
     }

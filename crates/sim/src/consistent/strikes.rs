@@ -41,12 +41,32 @@ impl<W: Workload> Run<W> {
             self.world.now_us + self.rng.between(low, high),
             Event::Outside(Alarm::Fault),
         );
+        let has_absences = self.world.setup.group.as_ref().is_some_and(|plan| plan.has_absences);
+        if has_absences && self.world.now_us >= self.absence_until_us {
+            return self.begin_absence();
+        }
         let anybody = self.rng.index(self.world.hosts.len());
         match self.rng.below(5) {
             0 | 1 => self.ambushes.push(self.rng.pick(&MOMENTS)),
             2 => self.strike(self.leader().unwrap_or(anybody)),
             _ => self.strike(anybody),
         }
+    }
+
+    /// One host is away for longer than a split waits for it, or than it may serve stale reads: from all groups, from
+    /// one, or from the cluster group, so that its map grows old.
+    fn begin_absence(&mut self) {
+        let (host, now_us) = (self.rng.index(self.world.hosts.len()), self.world.now_us);
+        let for_us = self.rng.between(7_000_000, 14_000_000);
+        self.absence_until_us = now_us + for_us;
+        let groups = Vec::from_iter(self.groups().map(Members::group));
+        let group = match self.rng.below(5) {
+            0 | 1 => return self.world.kill(host, Death::Process, for_us),
+            2 | 3 => CLUSTER_GROUP,
+            _ => self.rng.pick(&groups),
+        };
+        self.world.network.group_cuts.insert((host, group), now_us + for_us);
+        (self.world.trace).event(now_us, host, || format!("is cut off in {group:?} for {for_us} us"));
     }
 
     /// A member's view has changed. An ambush hits that member, or the leader on which it depends.

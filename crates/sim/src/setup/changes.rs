@@ -208,7 +208,8 @@ impl Setup {
     /// True if the members or the replication factor change. Then the leader's planner makes plans.
     #[must_use]
     pub(crate) fn has_planner(&self) -> bool {
-        self.ring.as_ref().is_some_and(|plan| plan.spares > 0) || self.has_rescue()
+        let has_absences = self.group.as_ref().is_some_and(|plan| plan.has_absences);
+        self.ring.as_ref().is_some_and(|plan| plan.spares > 0) || self.has_rescue() || has_absences
     }
 
     /// How many machines there are, spare ones included.

@@ -17,6 +17,8 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, Loss, World};
 
+/// A slow peer's messages take at most so many microseconds more.
+pub(crate) const SLOW_PEER_US_MAX: u64 = 2_000_000;
 /// How much rarer faults are while clients rest.
 const REST_FACTOR: u64 = 100;
 
@@ -174,7 +176,7 @@ impl Faults {
                 world.tell_health(host);
             }
             FaultKind::SlowPeer => {
-                let more_us = self.rng.log_between(20_000, 2_000_000);
+                let more_us = self.rng.log_between(20_000, SLOW_PEER_US_MAX);
                 world
                     .trace
                     .event(world.now_us, host, || format!("its messages take {more_us} us more"));

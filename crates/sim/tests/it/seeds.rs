@@ -359,6 +359,22 @@ fn a_burst_of_heartbeats_leaves_no_peer_suspect() {
 }
 
 #[test]
+fn the_first_seeds_about_flushes_are_clean() {
+    (split::FLUSH_SEEDS_FROM..split::FLUSH_SEEDS_FROM + 10).for_each(is_clean);
+}
+
+#[test]
+fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
+    (split_tables::RESCUE_SEEDS_FROM..split_tables::RESCUE_SEEDS_FROM + 5).for_each(is_clean);
+}
+
+/// A paused survivor built an index without the items that the rescue had lost, and the checker asked for those.
+#[test]
+fn a_query_that_outlasts_a_rescue_may_miss_lost_items() {
+    is_clean(split_tables::RESCUE_SEEDS_FROM + 375);
+}
+
+#[test]
 fn the_first_seeds_about_split_tables_are_clean() {
     let first = torc_sim::consistent::split_tables::SEEDS_FROM;
     (first..first + 10).for_each(is_clean);

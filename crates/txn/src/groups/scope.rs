@@ -118,9 +118,7 @@ impl Scope {
 
 impl State {
     fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
-        let is_careless =
-            active(Mutant::StaleIgnoresSlots) && self.moment.keeps_expired && self.scope.group().is_some();
-        let obstacle = obstacle.filter(|_| !self.draft.is_unchecked && !is_careless);
+        let obstacle = obstacle.filter(|_| !self.draft.is_unchecked);
         self.draft.obstacle = self.draft.obstacle.or(obstacle);
         self.draft.obstacle.is_none()
     }

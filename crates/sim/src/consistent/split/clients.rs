@@ -11,16 +11,20 @@ use super::queues::Queues;
 use super::readers::Readers;
 use super::renames::Renames;
 use super::scans::Scans;
+use super::tracker::Tracker;
 use crate::checkers::{Violation, bounds};
 use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate, Shape};
 use crate::consistent::plan::GroupPlan;
+use crate::coverage;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;
+/// More would make the last listing of all keys outlast its job.
+const LOOSE_KEYS_MAX: usize = 200;
 
 #[derive(Clone, Default)]
 struct Client {
@@ -44,17 +48,21 @@ pub(in crate::consistent) struct Clients {
     pub(super) scans: Scans,
     pub(super) renames: Renames,
     pub(super) queues: Queues,
+    pub(super) tracker: Tracker,
     /// The checker's own command, and its outcome once it has ended.
     pub(super) asked: Option<(RequestId, Option<Outcome>)>,
     clients: Vec<Client>,
     rng: Rng,
     reads: u64,
+    /// The calls that have written loose keys, or tried to.
+    puts: Vec<u64>,
 }
 
 impl Clients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
         (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        let has_queues = !world.setup.has_rescue() && !world.setup.is_about_flushes();
         Self {
             calls: Vec::new(),
             jobs: Vec::new(),
@@ -63,11 +71,13 @@ impl Clients {
             readers: Readers::new(plan, world),
             scans: Scans::new(plan.first_call_us, world),
             renames: Renames::new(plan, world),
-            queues: Queues::new(!world.setup.has_rescue(), plan.first_call_us, world),
+            queues: Queues::new(has_queues, plan.first_call_us, world),
+            tracker: Tracker::new(plan.first_call_us, world),
             asked: None,
             clients: vec![Client::default(); count],
             rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
+            puts: Vec::new(),
         }
     }
 
@@ -78,7 +88,13 @@ impl Clients {
         }
         let host = self.rng.index(world.hosts.len());
         let steps = self.draw(client, host, world.setup.load.keys as u8);
-        self.clients[client].request = self.send(host, steps, world);
+        self.clients[client].request = match world.setup.group.as_ref().filter(|_| world.setup.is_about_flushes()) {
+            Some(plan) => {
+                let (steps, is_stale) = self.vary(client, steps, plan, world.setup.load.keys as u8);
+                self.send_as(host, steps, is_stale, world)
+            }
+            None => self.send(host, steps, world),
+        };
         let patience_us = match self.clients[client].request {
             None => 10_000,
             // Impatient clients may send more transactions than a hot key can serve.
@@ -90,6 +106,10 @@ impl Clients {
 
     /// `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, steps: Vec<Step>, world: &mut World) -> Option<RequestId> {
+        self.send_as(host, steps, false, world)
+    }
+
+    fn send_as(&mut self, host: usize, steps: Vec<Step>, is_stale: bool, world: &mut World) -> Option<RequestId> {
         let number = self.calls.len() as u64;
         let script = Script { number, steps };
         let call = command::Call {
@@ -98,15 +118,21 @@ impl Clients {
             wait_ms: 0,
             options: Options {
                 timeout_ms: Some(TIMEOUT_MS),
+                stale: is_stale,
                 ..Options::default()
             },
         };
         let (began_us, request) = (world.now_us, world.request(host, Command::Call(call))?);
         let shape = if script.may_write() {
             Shape::Transaction(None)
+        } else if is_stale {
+            world.split_meets(coverage::Event::StaleRead);
+            Shape::Stale
         } else {
             Shape::Read
         };
+        self.puts
+            .extend(matches!(script.steps[0], Step::Put(_)).then_some(number));
         self.open.insert(request, self.calls.len());
         self.calls.push(Call {
             about: format!("{:?}", script.steps),
@@ -132,6 +158,9 @@ impl Clients {
         if !is_explained {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
+        if self.jobs[call.number].is_flush() && matches!(call.fate, Fate::Ran(..)) {
+            world.split_meets(coverage::Event::Flush);
+        }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
         if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
             self.clients[client].learn(call, &self.jobs[call.number].steps)?;
@@ -145,6 +174,26 @@ impl Clients {
         self.clients[client].wait += 1;
         let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.tick_us);
         world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
+    }
+
+    /// In a run about flushes, calls about loose keys and flushes take the place of those about leases, which a flush
+    /// would end early. Says too whether the call may be stale.
+    fn vary(&mut self, client: usize, steps: Vec<Step>, plan: &GroupPlan, lists: u8) -> (Vec<Step>, bool) {
+        let has_lease = matches!(steps[0], Step::Lease(..) | Step::Extend(..));
+        if !has_lease && self.rng.percent(75) {
+            let only_reads = steps.iter().all(|step| matches!(step, Step::Read(_)));
+            return (steps, only_reads && self.rng.percent(plan.stale_reads));
+        }
+        self.clients[client].watched = None;
+        let steps = if self.rng.percent(plan.flushes) {
+            [Step::Flush].into_iter().chain((0..lists).map(Step::Append)).collect()
+        } else if self.puts.is_empty() || (self.puts.len() < LOOSE_KEYS_MAX && self.rng.percent(55)) {
+            vec![Step::Put(self.calls.len() as u64)]
+        } else {
+            let age = self.rng.log_between(1, self.puts.len() as u64) as usize;
+            vec![Step::Get(self.puts[self.puts.len() - age])]
+        };
+        (steps, false)
     }
 
     fn draw(&mut self, client: usize, host: usize, count: u8) -> Vec<Step> {

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::language::{Script, Step};
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate};
+use crate::consistent::call::{Call, Fate, Shape};
 
 /// By list: the calls that have appended to it, each with its revision.
 pub(super) type Versions = Vec<Vec<(usize, u64)>>;
+/// By list and entry: a time by which its group had applied it, in microseconds. A transaction over several groups is
+/// answered before that.
+pub(super) type Applied = Vec<Vec<u64>>;
 
 pub(super) fn entries_in(answer: &[i64]) -> Vec<(usize, u64)> {
     let pairs = answer[2..].chunks(2);
@@ -21,6 +24,28 @@ pub(super) fn versions_in(last: &Call) -> Versions {
         unreachable!("it was answered");
     };
     answers.iter().map(|answer| entries_in(answer)).collect()
+}
+
+/// For a history that has been checked.
+pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> Applied {
+    let mut applied = Vec::from_iter(versions.iter().map(|entries| vec![u64::MAX; entries.len()]));
+    for (call, job) in calls.iter().zip(jobs) {
+        let (Fate::Ran(_, answers), false) = (&call.fate, matches!(call.shape, Shape::Stale)) else {
+            continue;
+        };
+        for (step, answer) in job.steps.iter().zip(answers) {
+            let unapplied = match step {
+                Step::Read(_) => 0,
+                Step::Append(_) if job.steps.len() == 1 => 0,
+                Step::Append(_) | Step::Chase(..) => 1,
+                _ => continue,
+            };
+            for at in &mut applied[answer[0] as usize][..entries_in(answer).len() - unapplied] {
+                *at = call.ended_us.min(*at);
+            }
+        }
+    }
+    applied
 }
 
 pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
@@ -55,7 +80,7 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Res
     }
 }
 
-/// A call comes after the last append that it has seen, and before the next.
+/// A call comes after the last append that it has seen, and before the next unless it is stale.
 fn add_reads(
     call: &Call,
     job: &Script,
@@ -77,6 +102,7 @@ fn add_reads(
         }
         let (before, next) = (seen.last().filter(|last| last.0 != call.number), all.get(seen.len()));
         edges.extend(before.map(|before| (before.0, call.number)));
+        let next = next.filter(|_| !matches!(call.shape, Shape::Stale));
         edges.extend(next.map(|next| (call.number, next.0)));
         // Backups rely on it: the revisions are a serial order too.
         let is_out_of_order = |own| before.is_some_and(|it| it.1 >= own) || next.is_some_and(|next| next.1 <= own);

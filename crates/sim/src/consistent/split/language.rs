@@ -2,7 +2,8 @@
 //!
 //! A list has the number and the revision of each call that has appended to it, so whoever reads it sees its whole
 //! history. Even lists lie in their heads, and odd ones in records under an id that changes now and then. Each append
-//! also replaces the list's *token*, a key in its slot that is named after its length.
+//! also replaces the list's *token*, a key in its slot that is named after its length. A flush
+//! deletes all that, and its job writes the lists again.
 
 use std::rc::Rc;
 
@@ -15,6 +16,11 @@ use torc_txn::{Error, Head, Job, JobWriter, Kind, Language, LanguageId, Replies,
 pub(super) const MOVING_LEASE: u8 = 2;
 pub(crate) const MOVING_LEASE_KEYS: [&str; 2] = ["lease2", "moved"];
 pub(crate) const LEASE_MS_MAX: u64 = 2_000;
+/// Among the tokens, a loose key shows as its number plus this.
+pub(super) const LOOSE_FROM: i64 = 1 << 40;
+/// The number of a job that is no part of the history.
+pub(super) const NO_CALL: u64 = u32::MAX as u64;
+const LOOSE_PREFIX: &str = "loose";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
@@ -30,8 +36,14 @@ pub(super) enum Step {
     Lease(u8, u64),
     /// Extends a lease, whoever has it. Answers its token, or 0.
     Extend(u8, u64),
-    /// Answers the count of keys, and all tokens of lists.
+    /// Answers the count of keys, all tokens of lists, and all loose keys.
     Keys,
+    /// Deletes all keys, and answers nothing. The job must append to every list.
+    Flush,
+    /// Writes the loose key of this number. Answers its revision.
+    Put(u64),
+    /// Answers the revision of a loose key, or 0.
+    Get(u64),
 }
 
 #[derive(Clone, Debug)]
@@ -71,6 +83,9 @@ impl Step {
             Self::Lease(lease, ms) => (4, lease_key(lease), lease, ms),
             Self::Extend(lease, ms) => (5, lease_key(lease), lease, ms),
             Self::Keys => (6, list_key(0), 0, 0),
+            Self::Flush => (7, list_key(0), 0, 0),
+            Self::Put(number) => (8, format!("{LOOSE_PREFIX}{number}"), 0, number),
+            Self::Get(number) => (9, format!("{LOOSE_PREFIX}{number}"), 0, number),
         }
     }
 
@@ -84,6 +99,9 @@ impl Step {
             Self::Lease(first, second),
             Self::Extend(first, second),
             Self::Keys,
+            Self::Flush,
+            Self::Put(second),
+            Self::Get(second),
         ];
         Some((*all.get(usize::from(kind))?, key))
     }
@@ -91,7 +109,11 @@ impl Step {
 
 impl Script {
     pub(super) fn may_write(&self) -> bool {
-        (self.steps.iter()).any(|step| !matches!(step, Step::Read(_) | Step::Unchanged(..) | Step::Keys))
+        (self.steps.iter()).any(|step| !matches!(step, Step::Read(_) | Step::Unchanged(..) | Step::Keys | Step::Get(_)))
+    }
+
+    pub(super) fn is_flush(&self) -> bool {
+        self.steps[0] == Step::Flush
     }
 
     pub(super) fn job(&self) -> Job {
@@ -179,10 +201,13 @@ struct List {
     /// Calls and revisions.
     entries: Vec<u64>,
     id: Option<u64>,
+    /// Its records and its token are gone.
+    is_flushed: bool,
 }
 
 async fn run(tx: &Tx, number: u64, steps: &[(Step, &[u8])]) -> Result<Vec<Vec<u64>>> {
     let (mut answers, mut appended) = (Vec::new(), Vec::new());
+    let is_flush = steps.iter().any(|(step, _)| *step == Step::Flush);
     for &(step, key) in steps {
         let mut list = match step {
             Step::Unchanged(_, revision) if tx.is_unchanged(key, revision).await? => {
@@ -190,7 +215,11 @@ async fn run(tx: &Tx, number: u64, steps: &[(Step, &[u8])]) -> Result<Vec<Vec<u6
                 continue;
             }
             Step::Unchanged(..) => return Ok(Vec::new()),
-            Step::Lease(..) | Step::Extend(..) | Step::Keys => {
+            Step::Flush => {
+                answers.push(Vec::new());
+                continue;
+            }
+            Step::Lease(..) | Step::Extend(..) | Step::Keys | Step::Put(_) | Step::Get(_) => {
                 answers.push(other(tx, step, key).await?);
                 continue;
             }
@@ -203,11 +232,15 @@ async fn run(tx: &Tx, number: u64, steps: &[(Step, &[u8])]) -> Result<Vec<Vec<u6
         let head = [list.number.into(), tx.revision_for(list_key(list.number).as_bytes())];
         answers.push([&head, &list.entries[..]].concat());
         if !matches!(step, Step::Read(_)) {
-            if list.number % 2 == 1 && list.entries.len() % 10 == 0 {
+            if list.number % 2 == 1 && (is_flush || list.entries.len() % 10 == 0) {
                 list.id = Some(tx.new_id(list_key(list.number).as_bytes()));
             }
+            list.is_flushed = is_flush;
             appended.push((answers.len() - 1, list));
         }
+    }
+    if is_flush {
+        tx.flush()?;
     }
     // Ids take revisions, so only now is the job's last one known.
     for (place, list) in appended {
@@ -240,6 +273,7 @@ impl List {
             head,
             entries,
             id,
+            is_flushed: false,
         })
     }
 
@@ -267,7 +301,9 @@ impl List {
         tx.put_head(key.as_bytes(), &head).await?;
         let token = |length| format!("{key}{}", token_of(self.number, length));
         let had_token = tx.remove(token(length).as_bytes()).await?;
-        (had_token == (length > 0)).then_some(()).ok_or(Error::Damaged)?;
+        (had_token == (length > 0 && !self.is_flushed))
+            .then_some(())
+            .ok_or(Error::Damaged)?;
         (tx.put_head(token(length + 1).as_bytes(), &tx.new_head(Kind::String, Bytes::new()))).await
     }
 }
@@ -295,6 +331,11 @@ async fn other(tx: &Tx, step: Step, mut key: &[u8]) -> Result<Vec<u64>> {
             tx.put_head(key, &head).await?;
             u64::from_be_bytes(*token.as_deref().and_then(<[u8]>::first_chunk).ok_or(Error::Damaged)?)
         }
+        (Step::Put(_), _) => {
+            tx.put_head(key, &tx.new_head(Kind::String, Bytes::new())).await?;
+            tx.revision()
+        }
+        (Step::Get(_), Some(head)) => head.revision,
         (Step::Keys, _) => return keys(tx).await,
         _ => 0,
     };
@@ -306,10 +347,12 @@ async fn keys(tx: &Tx) -> Result<Vec<u64>> {
     let mut heads = Walk::new(start, end, 16);
     while let Some((name, _)) = heads.next(tx).await {
         let key = names::split_head(&name).ok_or(Error::Damaged)?.1;
-        let token = String::from_utf8_lossy(&key)
-            .split_once('}')
-            .and_then(|(_, token)| token.parse().ok());
-        answer.extend::<Option<u64>>(token);
+        let key = String::from_utf8_lossy(&key);
+        let token = key.split_once('}').and_then(|(_, token)| token.parse::<u64>().ok());
+        let loose = key
+            .strip_prefix(LOOSE_PREFIX)
+            .and_then(|number| number.parse::<u64>().ok());
+        answer.extend(token.or(loose.map(|number| LOOSE_FROM as u64 + number)));
     }
     Ok(answer)
 }

@@ -1,16 +1,22 @@
 //! Simulation of a split bucket, with the faults, ring changes and Raft checkers of a consistent one. Clients append to
 //! lists and take leases in transactions, while groups split. Others scan, rename, wait at queues, watch and back up.
+//! Runs about flushes also have stale reads, tracking and a restore.
 
 mod clients;
 mod commands;
+mod flushes;
 mod history;
+mod keys;
 mod language;
 mod leases;
 mod queues;
 mod readers;
 mod renames;
 mod rescue;
+mod restore;
 mod scans;
+mod stale_reads;
+mod tracker;
 
 use std::collections::BTreeSet;
 
@@ -20,10 +26,12 @@ use torc_txn::names::{Home, home_of};
 use torc_txn::slots::SlotRange;
 
 pub(super) use self::clients::Clients;
+pub use self::flushes::FLUSH_SEEDS_FROM;
+use self::flushes::Flushes;
 use self::history::Versions;
 pub(crate) use self::language::Lists;
+use self::language::Step;
 pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
-use self::language::{Step, token_of};
 use self::queues::{QUEUE_CLIENTS, QUEUES};
 use self::renames::RENAMER;
 pub use self::rescue::RESCUE_SEEDS_FROM;
@@ -32,6 +40,7 @@ use crate::checkers::Violation;
 use crate::consistent::call::{Call, Fate};
 use crate::consistent::members::Members;
 use crate::consistent::plan::GroupPlan;
+use crate::consistent::tracker::TRACKER;
 use crate::consistent::workload::Workload;
 use crate::consistent::{Run, views};
 use crate::world::World;
@@ -60,6 +69,8 @@ impl Workload for Clients {
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
         if client == SCANNER {
             self.scans.go_on(world);
+        } else if client == TRACKER {
+            self.tracker.go_on(wait as u16, world);
         } else if client == RENAMER {
             self.renames.go_on(world);
         } else if QUEUE_CLIENTS.contains(&client) {
@@ -96,6 +107,7 @@ impl Workload for Clients {
 
     fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
+        run.check_generations()?;
         let last = run.append_to_all(hosts)?;
         let (calls, jobs) = (&run.clients.calls, &run.clients.jobs);
         let versions = history::versions_in(&calls[last]);
@@ -103,10 +115,18 @@ impl Workload for Clients {
         leases::check(calls, jobs, run.world.setup.is_calm())?;
         run.clients.readers.check(&versions, calls)?;
         run.clients.scans.check(&versions, calls)?;
+        Flushes::new(calls, jobs, &versions).check_calls()?;
+        let applied = history::applied(calls, jobs, &versions);
+        run.clients.tracker.check(calls, jobs, &versions, &applied)?;
+        stale_reads::check(calls, &versions, &applied, &mut run.world)?;
         let left = QUEUES.map(|queue| run.command(hosts[0], &format!("LRANGE {queue} 0 -1")));
         let left = left.into_iter().collect::<Result<Vec<_>, _>>()?;
         run.clients.queues.check(&left.concat(), &run.world.setup)?;
-        run.check_keys(hosts[0], &versions, left.iter().filter(|left| !left.is_empty()).count())
+        run.check_keys(hosts[0], &versions, left.iter().filter(|left| !left.is_empty()).count())?;
+        if run.world.setup.is_about_flushes() {
+            run.check_restore(hosts, &versions)?;
+        }
+        Ok(())
     }
 }
 
@@ -121,6 +141,7 @@ impl Clients {
         Ok(self.readers.end(id, outcome, world)?
             || self.scans.end(id, outcome, world)?
             || self.renames.end(id, world)
+            || self.tracker.end(id, outcome, world)
             || self.queues.end(id, outcome, world)?)
     }
 }
@@ -139,35 +160,38 @@ impl Run<Clients> {
         self.ask(hosts[0], lists.map(Step::Append).collect())
     }
 
-    /// The bucket has the lists, the token of each, and so many other keys.
+    /// The bucket has the lists, the token of each, the loose keys since the last flush, and so many other keys.
     fn check_keys(&mut self, host: usize, versions: &Versions, others: usize) -> Result<(), Violation> {
         let keys = self.ask(host, vec![Step::Keys])?;
         let Fate::Ran(_, answers) = &self.clients.calls[keys].fate else {
             unreachable!("it was answered");
         };
-        let (count, tokens) = (answers[0][0], BTreeSet::from_iter(answers[0][1..].iter().copied()));
-        let expected = BTreeSet::from_iter((0..).zip(versions).map(|(list, entries)| token_of(list, entries.len())));
-        if tokens != expected {
-            return Violation::new("keys", format!("the tokens are {tokens:?}, and should be {expected:?}"));
-        } else if count as usize != 2 * expected.len() + others {
-            return Violation::new(
-                "expiry",
-                format!(
-                    "{count} keys are counted for {} lists and {others} queues",
-                    expected.len()
-                ),
-            );
+        let loose = keys::check(&answers[0], versions, others)?;
+        Flushes::new(&self.clients.calls, &self.clients.jobs, versions).check_left(&loose, u64::MAX)
+    }
+
+    /// At rest no group has records that a flush has deleted.
+    fn check_generations(&self) -> Result<(), Violation> {
+        let names = self.groups().flat_map(|members| members.records.records.keys());
+        let generations = BTreeSet::from_iter(names.map(|name| &name[..2]).filter(|it| **it != [0, 0]));
+        if generations.len() > 1 {
+            return Violation::new("rest", format!("the groups have the generations {generations:?}"));
         }
         Ok(())
+    }
+
+    /// Of the checker's own request; `None` if its node is down.
+    fn await_outcome(&mut self) -> Result<Option<Outcome>, Violation> {
+        while let Some((_, None)) = self.clients.asked {
+            self.go_on_for(10_000)?;
+        }
+        Ok(self.clients.asked.take().and_then(|(_, outcome)| outcome))
     }
 
     /// Runs one of Redis's commands, and gives the strings in its reply.
     fn command(&mut self, host: usize, command: &str) -> Result<Vec<String>, Violation> {
         self.clients.asked = commands::send(host, command, 0, &mut self.world).map(|request| (request, None));
-        while let Some((_, None)) = self.clients.asked {
-            self.go_on_for(10_000)?;
-        }
-        let outcome = self.clients.asked.take().and_then(|(_, outcome)| outcome);
+        let outcome = self.await_outcome()?;
         match commands::reply_in(outcome.as_ref(), host, &self.world)? {
             Some(reply) => Ok(commands::words_in(&reply)),
             None => Violation::new("rest", format!("host {host} does not serve: {outcome:?}")),
@@ -190,7 +214,7 @@ impl Run<Clients> {
 
 impl<W: Workload> Run<W> {
     /// At rest no split is under way and nothing is locked.
-    fn check_unlocked(&self, hosts: &[usize]) -> Result<(), Violation> {
+    pub(super) fn check_unlocked(&self, hosts: &[usize]) -> Result<(), Violation> {
         let mut all = hosts.iter().flat_map(|host| views(*host, &self.world));
         match all.find(|view| view.is_filling || view.locks > 0) {
             Some(view) => Violation::new("rest", format!("{view:?} is still being split, or has locks")),
@@ -202,13 +226,11 @@ impl<W: Workload> Run<W> {
     pub(super) fn check_groups(&self, hosts: &[usize]) -> Result<(), Violation> {
         self.check_unlocked(hosts)?;
         let cluster = self.world.ring.cluster();
-        for members in self.groups() {
+        for (group, records) in self.records_at_rest()? {
             // The pool may have stayed whole.
-            let slots = cluster
-                .slot_group(members.group())
-                .map_or(SlotRange::ALL, |group| group.slots);
+            let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
             let is_foreign = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if !slots.contains(slot));
-            let mut names = members.records.records.keys();
+            let mut names = records.keys();
             if let Some(name) = names.find(|name| name.starts_with(LEDGER) || is_foreign(name)) {
                 return Violation::new("rest", format!("the group of {slots} still has {name:?}"));
             }

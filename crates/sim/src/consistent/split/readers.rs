@@ -11,7 +11,6 @@ use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Record, Refusal, Watcher, writes_in};
 use torc_txn::{Head, Name, Replies, names};
 
-use super::HEADS;
 use super::history::{Versions, entries_in};
 use super::language::{length_in, list_key, token_of};
 use crate::checkers::Violation;
@@ -42,6 +41,8 @@ pub(super) struct Readers {
     checkpoints: Vec<Checkpoint>,
     copy: Copy,
     backups: Vec<Backup>,
+    /// That of the last backup, with its mark.
+    pub last_copy: Option<(Copy, Mark)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -70,11 +71,11 @@ struct Watch {
     seen: Vec<(u64, Bytes, usize)>,
 }
 
-struct Copy {
+pub(super) struct Copy {
     copier: Copier,
     began_us: u64,
-    pages: Vec<(Name, Bytes)>,
-    feed: Vec<Record>,
+    pub pages: Vec<(Name, Bytes)>,
+    pub feed: Vec<Record>,
 }
 
 struct Backup {
@@ -95,14 +96,18 @@ impl Copy {
         }
     }
 
-    fn restored(self, mark: Mark) -> Backup {
+    fn restored(&self, mark: Mark) -> Backup {
         let (began_us, revision, mut loader) = (self.began_us, mark.revision, Loader::new(mark, None));
         self.pages
             .iter()
             .for_each(|(name, value)| loader.push(name, Some(value)));
         (self.feed.iter()).for_each(|record| loader.push_feed(record).expect("the feed can be read"));
         let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
-        let heads = writes.into_iter().filter(|(name, _)| name.starts_with(HEADS));
+        // Each flush writes the lists again, so the last generation has heads.
+        let mut heads = Vec::from_iter(writes.into_iter().filter(|(name, _)| is_head(name)));
+        let generation = heads.iter().map(|(name, _)| name.slice(..2)).max().unwrap_or_default();
+        heads.retain(|(name, _)| name.starts_with(&generation));
+        let heads = heads.into_iter();
         let last = BTreeMap::from_iter(heads.filter_map(|(name, record)| Some((names::split_head(&name)?.1, record))));
         let heads = last
             .into_iter()
@@ -114,6 +119,11 @@ impl Copy {
             dates: self.feed.iter().flat_map(dates_in).collect(),
         }
     }
+}
+
+/// In any generation.
+fn is_head(name: &[u8]) -> bool {
+    name[..2] != [0, 0] && name[2] == b'H'
 }
 
 /// The margin is for the drift of clocks.
@@ -138,18 +148,19 @@ fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
     let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
     let lists = writes
         .into_iter()
-        .filter(|(name, _)| name.starts_with(HEADS) && name.ends_with(b"}"));
+        .filter(|(name, _)| is_head(name) && name.ends_with(b"}"));
     let dated =
         |(name, head): feed::Write| Some(((name.slice(8..), length_in(&Head::decode(&head?)?)), record.wall_ms));
     lists.filter_map(dated).collect()
 }
 
 impl Readers {
-    /// Each calls in one run of three.
+    /// Each calls in one run of three. Runs that restore a backup make one more often.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let mut rng = Rng::new(world.setup.seed, STREAM);
         for reader in [WATCHER, COPIER] {
-            if rng.percent(33) {
+            let is_wanted = reader == COPIER && world.setup.is_about_flushes();
+            if rng.percent(if is_wanted { 60 } else { 33 }) {
                 let at_us = plan.first_call_us + rng.below(1_000_000);
                 world.schedule(at_us, Event::Outside(Alarm::Client(reader, 0)));
             }
@@ -165,6 +176,7 @@ impl Readers {
             checkpoints: Vec::new(),
             copy: Copy::new(plan.first_call_us, kept_ms),
             backups: Vec::new(),
+            last_copy: None,
         }
     }
 
@@ -308,9 +320,14 @@ impl Readers {
             Copied::Page(records) => self.copy.pages.extend(records),
             Copied::Feed(records, mark) => {
                 self.copy.feed.extend(records);
-                let next = Copy::new(now_us, self.kept_ms);
-                let done = mark.map(|mark| std::mem::replace(&mut self.copy, next).restored(mark));
-                self.backups.extend(done);
+                if let Some(mark) = mark {
+                    let done = std::mem::replace(&mut self.copy, Copy::new(now_us, self.kept_ms));
+                    self.backups.push(done.restored(mark.clone()));
+                    // A copy that a flush or a write has overtaken is the harder one to load.
+                    if !done.feed.is_empty() || self.last_copy.is_none() {
+                        self.last_copy = Some((done, mark));
+                    }
+                }
             }
         }
         Ok(())

@@ -22,7 +22,8 @@ impl Renames {
     /// It calls only in runs with faults: each move lets the lease end a little later.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let (mut rng, setup) = (Rng::new(world.setup.seed, STREAM), &world.setup);
-        let is_calling = !setup.faults.is_empty() && !setup.has_rescue() && (plan.idle_us > 0 || rng.percent(25));
+        let keeps_leases = !setup.has_rescue() && !setup.is_about_flushes();
+        let is_calling = !setup.faults.is_empty() && keeps_leases && (plan.idle_us > 0 || rng.percent(25));
         if is_calling {
             world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(RENAMER, 0)));
         }

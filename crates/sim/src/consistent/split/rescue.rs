@@ -1,16 +1,13 @@
-//! Runs in which two nodes are lost for good, mostly during a split. The operator rescues the cluster group, and each
-//! group that has lost its majority.
+//! What a [rescue](crate::consistent::rescue) must leave of a split bucket.
 //!
 //! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
 //! run. Else writes are lost and transactions torn. Each list must still have all that the last group had of it whose
 //! surviving log knows its slot, the keys must be sound, and revisions above all earlier ones. If a survivor lacked
 //! records, the lists that depend on it are excused, and it must be possible to empty the bucket.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use torc_core::base::id::GroupId;
-use torc_core::consistent::{Rescue, records};
-use torc_core::protocol::effect::Input;
+use torc_core::consistent::records;
 use torc_core::raft::{Content, Entry};
 use torc_txn::Head;
 use torc_txn::groups::slots_in;
@@ -20,29 +17,14 @@ use super::clients::Clients;
 use super::history::Versions;
 use super::language::{Script, Step, length_in, list_key};
 use super::{HEADS, history, leases};
-use crate::checkers::{Violation, bounds, moving};
+use crate::checkers::Violation;
+use crate::consistent::Run;
 use crate::consistent::call::{Call, Fate};
-use crate::consistent::members::Members;
-use crate::consistent::{REST_US_MAX, Run, view, views};
-use crate::coverage::{Event, Loss, Situation};
-use crate::world::membership::Standing;
+use crate::consistent::rescue::Remains;
+use crate::coverage::{Loss, Situation};
 
-/// All seeds from this one up to those about a split pool end with a rescue.
+/// All seeds from this one up to those about flushes end with a rescue.
 pub const RESCUE_SEEDS_FROM: u64 = 6_500_000_000;
-/// The nodes have answered an operator's questions after so many microseconds.
-const CENSUS_US: u64 = 500_000;
-
-/// What the survivors have.
-struct Remains {
-    /// Each group has one with all its committed entries.
-    is_whole: bool,
-    /// The era of each group that was founded when the nodes were lost.
-    eras: BTreeMap<GroupId, u64>,
-    /// The log that each rescued group has kept.
-    kept: BTreeMap<GroupId, Vec<Entry>>,
-    /// The rescued groups that had no survivor that was caught up. The operator was told so.
-    incomplete: BTreeSet<GroupId>,
-}
 
 /// What a group's surviving log has of a list.
 #[derive(Clone, Copy)]
@@ -55,113 +37,19 @@ struct Source {
 }
 
 impl Run<Clients> {
-    pub(in crate::consistent) fn play_rescue(&mut self) -> Result<(), Violation> {
-        let (hostile_us, count) = (self.world.setup.hostile_us, self.world.hosts.len());
-        let first = self.rng.index(count);
-        let (lost, survivor) = ([first, (first + 1) % count], (first + 2) % count);
-        let soonest_us = self.rng.below(hostile_us / 2);
-        self.go_on_for(soonest_us)?;
-        // It misses whole splits, and comes back when the others have gone.
-        let absence_us = u64::from(self.rng.percent(40)) * self.rng.below(hostile_us / 2);
-        if absence_us > 0 {
-            self.world.pause(survivor, hostile_us);
-            self.go_on_for(absence_us)?;
-        }
-        while self.world.ring.cluster().splits().next().is_none() && self.world.now_us < hostile_us {
-            self.go_on_for(10_000)?;
-        }
-        let into_split_us = self.rng.below(1_500_000);
-        self.go_on_for(into_split_us)?;
-        let mut remains = self.lose(lost);
-        let give_up_us = self.world.now_us + REST_US_MAX;
-        loop {
-            self.rescue_groups(&mut remains)?;
-            match self.judge_rescued(&remains) {
-                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
-                verdict => return verdict,
-            }
-        }
-    }
-
-    /// Ends the faults and the calls too.
-    fn lose(&mut self, lost: [usize; 2]) -> Remains {
-        (self.world.setup.hostile_us, self.checks_raft) = (self.world.now_us, false);
-        lost.into_iter().for_each(|host| self.world.destroy(host));
-        self.world.split_meets(Event::Rescue);
-        let survivors = Vec::from_iter(self.world.standing(Standing::Wanted));
-        let has_all = |members: &Members| {
-            let mut copies = (survivors.iter()).filter_map(|host| view(*host, members.group(), &self.world)?.copy);
-            members.log.is_empty() || copies.any(|copy| copy.is_caught_up && copy.committed >= members.log.len() as u64)
-        };
-        let cluster = self.world.ring.cluster();
-        let era_of = |group| Some((group, cluster.descriptor(group)?.era));
-        let remains = Remains {
-            is_whole: self.groups().all(has_all),
-            eras: cluster.founded().filter_map(era_of).collect(),
-            kept: BTreeMap::new(),
-            incomplete: BTreeSet::new(),
-        };
-        self.world.network.group_cuts.clear();
-        self.stop_faults();
-        remains
-    }
-
-    /// As `torc cluster rescue` does at some node. The operator of all runs sees to the cluster group.
-    fn rescue_groups(&mut self, remains: &mut Remains) -> Result<(), Violation> {
-        let host = self.rng.pick(&Vec::from_iter(self.world.standing(Standing::Wanted)));
-        self.world.dial();
-        self.world.step(host, Input::LookAtGroups);
-        self.go_on_for(CENSUS_US)?;
-        // As the docs say, the lost nodes are removed first.
-        let are_removed = (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost));
-        for group in views(host, &self.world).into_iter().filter(|_| are_removed) {
-            let node = self.world.hosts[host].node.as_ref();
-            if let Some(Ok(rescue)) = node.map(|node| node.bucket_rescue(group.id)) {
-                remains
-                    .kept
-                    .entry(group.id)
-                    .or_insert_with(|| self.log_of(group.id, &rescue));
-                // An empty replica is mended by another split.
-                remains
-                    .incomplete
-                    .extend((!rescue.is_caught_up && rescue.last > 0).then_some(group.id));
-                self.world.step(host, Input::Propose(Box::new(rescue.command)));
-            }
-        }
-        self.go_on_for(CENSUS_US)
-    }
-
-    /// The survivor's log. Its last entries may never have been committed, and the rescue commits them.
-    fn log_of(&self, group: GroupId, rescue: &Rescue) -> Vec<Entry> {
-        let disk = &self.world.hosts[self.world.index_of(rescue.survivor)].disk;
-        let members = self.groups().find(|members| members.group() == group);
-        let committed = |index: u64| Some(members?.log.get(index as usize - 1)?.0.clone());
-        let own = |index| disk.asked_entry(group, index).and_then(Entry::from_bytes);
-        Vec::from_iter((1..=rescue.last).filter_map(|index| own(index).or_else(|| committed(index))))
-    }
-
-    fn judge_rescued(&mut self, remains: &Remains) -> Result<(), Violation> {
-        let hosts = Vec::from_iter(self.world.standing(Standing::Wanted));
-        let unrest = moving::unrest(&self.world).or(bounds::check_rest(&self.world).err().map(|found| found.what));
-        if let Some(why) = unrest {
-            return Violation::new("rest", why);
-        }
-        self.check_unlocked(&hosts)?;
+    pub(in crate::consistent) fn judge_rescued_lists(
+        &mut self,
+        hosts: &[usize],
+        remains: &Remains,
+    ) -> Result<(), Violation> {
         self.check_lengths(hosts[0], remains)?;
-        if !remains.incomplete.is_empty() {
-            self.world.coverage.met.insert(Situation::RescueLoses(Loss::Records));
+        if remains.loss() == Loss::Records {
             return self.command(hosts[0], "FLUSHDB").map(drop);
         }
-        let loss = if remains.is_whole {
-            Loss::Nothing
-        } else {
-            Loss::LatestWrites
-        };
-        self.world.coverage.met.insert(Situation::RescueLoses(loss));
-        let last = self.append_to_all(&hosts)?;
+        let last = self.append_to_all(hosts)?;
         let (calls, jobs) = (&self.clients.calls, &self.clients.jobs);
         let versions = history::versions_in(&calls[last]);
-        if remains.is_whole {
+        if remains.loss() == Loss::Nothing {
             history::check(calls, jobs, &versions)?;
             leases::check(calls, jobs, false)?;
             self.clients.readers.check(&versions, calls)?;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torc_txn::feed::{Copied, Copier, Loader, Mark, writes_in};
+use torc_txn::feed::{Copied, Copier, Loader, Mark, Refusal, writes_in};
 
 use super::Clients;
 use crate::checkers::Violation;
@@ -20,6 +20,10 @@ impl Run<Clients> {
         let (mut copier, mut loader) = (Copier::after(first, KEPT_MS), Loader::new(Mark::default(), None));
         loop {
             let copied = copier.on_replies(&self.call(host, copier.job(), "feed".into())?);
+            // A group that got its slots again may have lost changes, and says so.
+            if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.has_rescue() {
+                return Ok(());
+            }
             let copied =
                 copied.or_else(|refusal| Violation::new("rest", format!("the feed is refused: {refusal:?}")))?;
             if let Copied::Feed(records, mark) = copied {
@@ -33,7 +37,9 @@ impl Run<Clients> {
         let mut restored =
             BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("they are sound"));
         restored.retain(|name, record| is_of_table(name) && record.is_some());
-        let all = self.groups().flat_map(|members| &members.records.records);
+        self.await_disks()?;
+        let groups = self.records_at_rest()?;
+        let all = groups.iter().flat_map(|(_, records)| records);
         // Every group has a table's settings.
         for (name, record) in BTreeSet::from_iter(all.filter(|(name, _)| is_of_table(name))) {
             if restored.remove(name).flatten().as_ref() != Some(record) {

@@ -31,6 +31,10 @@ pub(crate) struct Clients {
     pub(super) asked: Option<(RequestId, Option<Option<Replies>>)>,
     /// The revision from which on the feed is on. Nobody writes before that.
     pub(super) first_mark: Option<u64>,
+    /// After a rescue the checker builds the index anew.
+    pub(super) has_dropped_index: bool,
+    /// When each request that has succeeded was answered.
+    done_us: BTreeMap<u64, u64>,
     /// By number, each with whether it has succeeded; `None` if that is not known.
     requests: Vec<(Request, Option<bool>)>,
     /// The request that each client is at, and its attempts so far.
@@ -50,6 +54,8 @@ impl Clients {
             calls: Vec::new(),
             asked: None,
             first_mark: None,
+            has_dropped_index: false,
+            done_us: BTreeMap::new(),
             requests: Vec::new(),
             current: BTreeMap::new(),
             open: BTreeMap::new(),
@@ -168,6 +174,7 @@ impl Clients {
         let (is_done, (request, known)) = (answer.get("__type").is_none(), &mut self.requests[number]);
         // An attempt that finds no table has another record than one that does.
         *known = (is_done || attempts == 1 || matches!(request, Request::Create)).then_some(is_done);
+        self.done_us.extend(is_done.then_some((number as u64, world.now_us)));
         let (older, is_closed) = &mut self.older_than_index;
         match request {
             Request::Fill(first @ ..EXPIRED_FROM) if is_done && !*is_closed => {
@@ -178,6 +185,8 @@ impl Clients {
                 older.extend((*first..*first + FILLED).filter(|_| is_whole));
             }
             Request::DropOther if is_done => world.split_meets(coverage::Event::DroppedTable),
+            // A survivor that was paused answers after the rescue, which may have lost the older items.
+            Request::Query if world.setup.has_rescue() && world.has_lost_disk => {}
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {
                 let found = BTreeSet::from_iter(answer["Items"].as_array().into_iter().flatten().map(key_of));
                 if let Some(key) = older.difference(&found).next() {
@@ -189,10 +198,13 @@ impl Clients {
         Ok(())
     }
 
-    /// An append is in all its items once, or in none.
-    pub(super) fn check_items(&self, items: &Items) -> Result<(), Violation> {
+    /// An append is in all its items once, or in none. With a time, only those count that had succeeded before it.
+    pub(super) fn check_items(&self, items: &Items, until_us: Option<u64>) -> Result<(), Violation> {
         for (number, (request, is_done)) in (0..).zip(&self.requests) {
             let Request::Append(keys, _) = request else { continue };
+            if until_us.is_some_and(|until_us| self.done_us.get(&number).is_none_or(|at_us| *at_us >= until_us)) {
+                continue;
+            }
             let count = |key: &u64| {
                 let log = items.get(key).and_then(|item| item["log"]["L"].as_array());
                 log.into_iter().flatten().filter(|own| number_in(own) == number).count()

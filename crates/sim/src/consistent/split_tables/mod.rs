@@ -5,6 +5,7 @@
 mod backup;
 mod clients;
 mod requests;
+mod rescue;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -12,16 +13,18 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
+use torc_txn::names::{Home, home_of};
 use torc_txn::{Job, Replies};
 
 pub(super) use self::clients::Clients;
 use self::requests::{EXPIRED_FROM, INDEX, Request, TABLE, answer_in, job_of, key_of};
+pub use self::rescue::RESCUE_SEEDS_FROM;
 use crate::checkers::Violation;
-use crate::consistent::Run;
 use crate::consistent::call::Call;
 use crate::consistent::members::Members;
 use crate::consistent::plan::GroupPlan;
 use crate::consistent::workload::Workload;
+use crate::consistent::{Records, Run};
 use crate::world::World;
 
 /// All seeds from this one up simulate a split pool.
@@ -65,24 +68,12 @@ impl Workload for Clients {
 
     fn judge(run: &mut Run<Self>, hosts: &[usize]) -> Result<(), Violation> {
         run.check_groups(hosts)?;
-        for request in [Request::Create, Request::AddIndex, Request::Expire, Request::DropOther] {
-            let (operation, body) = request.json(0);
-            run.ask(hosts[0], operation, body)?;
+        if let Some(difference) = run.difference_in_shared_records()? {
+            return Violation::new("rest", difference);
         }
-        let items = run.scan(hosts[0], None)?;
-        run.clients.check_items(&items)?;
-        if let Some(key) = items.keys().find(|key| **key >= EXPIRED_FROM) {
-            return Violation::new("expiry", format!("item {key} is still there"));
-        }
-        run.check_chores()?;
-        let indexed = items.iter().filter(|(_, item)| item.get("g").is_some());
-        let (due, entries) = (
-            Items::from_iter(indexed.map(|(key, item)| (*key, item.clone()))),
-            run.scan(hosts[0], Some(INDEX))?,
-        );
-        if entries != due {
-            return Violation::new("index", format!("it has {entries:?} for {due:?}"));
-        }
+        let items = run.settled_items(hosts[0])?;
+        run.clients.check_items(&items, None)?;
+        let due = run.check_index(hosts[0], &items)?;
         let table = run.ask(hosts[0], "DescribeTable", json!({"TableName": TABLE}))?["Table"].take();
         let counts = [&table["ItemCount"], &table["GlobalSecondaryIndexes"][0]["ItemCount"]];
         if counts != [items.len(), due.len()] {
@@ -100,6 +91,50 @@ impl Workload for Clients {
 }
 
 impl Run<Clients> {
+    /// The items of the table, once it has its index, its expired items are gone, and the other table is too.
+    fn settled_items(&mut self, host: usize) -> Result<Items, Violation> {
+        for request in [Request::Create, Request::AddIndex, Request::Expire, Request::DropOther] {
+            self.request(host, &request)?;
+        }
+        let items = self.scan(host, None)?;
+        if let Some(key) = items.keys().find(|key| **key >= EXPIRED_FROM) {
+            return Violation::new("expiry", format!("item {key} is still there"));
+        }
+        self.await_disks()?;
+        self.check_chores()?;
+        Ok(items)
+    }
+
+    /// Gives the entries of the index.
+    fn check_index(&mut self, host: usize, items: &Items) -> Result<Items, Violation> {
+        let indexed = items.iter().filter(|(_, item)| item.get("g").is_some());
+        let due = Items::from_iter(indexed.map(|(key, item)| (*key, item.clone())));
+        let entries = self.scan(host, Some(INDEX))?;
+        if entries != due {
+            return Violation::new("index", format!("it has {entries:?} for {due:?}"));
+        }
+        Ok(entries)
+    }
+
+    /// All groups should have the same schemas and settings.
+    fn difference_in_shared_records(&self) -> Result<Option<String>, Violation> {
+        let mut groups = self.records_at_rest()?;
+        (groups.iter_mut()).for_each(|(_, records)| records.retain(|name, _| home_of(name) == Home::Everywhere));
+        let pair = groups.windows(2).find(|pair| pair[0].1 != pair[1].1);
+        Ok(pair.map(|pair| format!("two groups differ in what all should have: {pair:?}")))
+    }
+
+    /// After a rescue the records are read from disks, which get the checker's own requests a little later.
+    fn await_disks(&mut self) -> Result<(), Violation> {
+        self.go_on_for(u64::from(!self.checks_raft) * 1_000_000)
+    }
+
+    /// Makes one that is no part of the history.
+    fn request(&mut self, host: usize, request: &Request) -> Result<Value, Violation> {
+        let (operation, body) = request.json(u32::MAX.into());
+        self.ask(host, operation, body)
+    }
+
     /// Makes a call, and waits for its replies.
     fn call(&mut self, host: usize, job: Job, about: String) -> Result<Replies, Violation> {
         let request = self.clients.send(host, job, about, &mut self.world);
@@ -142,14 +177,10 @@ impl Run<Clients> {
 
     /// At rest there is no chore and no queue, and all records belong to the table or its index.
     fn check_chores(&self) -> Result<(), Violation> {
-        let owners = self
-            .members
-            .records
-            .records
-            .keys()
-            .filter(|name| name.starts_with(b"\0\x01O"));
-        let numbers = Vec::from_iter(owners.map(|name| &name[8..]));
-        for name in self.groups().flat_map(|members| members.records.records.keys()) {
+        let groups = self.records_at_rest()?;
+        let first = groups.iter().take(1).flat_map(|(_, records)| records.keys());
+        let numbers = Vec::from_iter(first.filter(|name| name.starts_with(b"\0\x01O")).map(|name| &name[8..]));
+        for name in groups.iter().map(|(_, records)| records).flat_map(Records::keys) {
             let is_stray = match name[..3] {
                 [0, 0, _] => false,
                 [0, 1, space] => b"WY".contains(&space),

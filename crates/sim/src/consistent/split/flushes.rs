@@ -1,0 +1,103 @@
+//! Flushes. Nothing older than an acknowledged flush shows again, and nothing later is lost.
+//!
+//! A flushing job writes all lists again, so the lists in the end say which flushes ran, and at which revisions. What a
+//! flush deletes are the *loose keys*: each is written once, by the call whose number it has, and they lie in all slots.
+
+use std::collections::BTreeSet;
+
+use super::history::Versions;
+use super::language::{Script, Step};
+use crate::checkers::Violation;
+use crate::consistent::call::{Call, Fate};
+
+/// All seeds from this one up to those about a split pool have flushes, stale reads, tracking and a restore.
+pub const FLUSH_SEEDS_FROM: u64 = 6_700_000_000;
+
+pub(super) struct Flushes<'a> {
+    calls: &'a [Call],
+    jobs: &'a [Script],
+    /// Those that ran, each with its revision.
+    ran: Vec<(&'a Call, u64)>,
+}
+
+/// The one number with which a call about a loose key was answered.
+fn revision_in(call: &Call) -> Option<u64> {
+    let Fate::Ran(_, answers) = &call.fate else {
+        return None;
+    };
+    Some(answers[0][0] as u64)
+}
+
+impl<'a> Flushes<'a> {
+    pub(super) fn new(calls: &'a [Call], jobs: &'a [Script], versions: &Versions) -> Self {
+        let flushes = versions[0].iter().filter(|(call, _)| jobs[*call].is_flush());
+        Self {
+            calls,
+            jobs,
+            ran: flushes.map(|(call, revision)| (&calls[*call], *revision)).collect(),
+        }
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        !self.ran.is_empty()
+    }
+
+    /// Judges the writes and reads of loose keys.
+    pub(super) fn check_calls(&self) -> Result<(), Violation> {
+        for (call, job) in self.calls.iter().zip(self.jobs) {
+            match (job.steps[0], &call.fate) {
+                (Step::Put(_), Fate::Ran(_, answers)) => self.check_put(call, answers[0][0] as u64)?,
+                (Step::Get(put), Fate::Ran(_, answers)) => {
+                    self.check_get(call, &self.calls[put as usize], answers[0][0] as u64)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Backups rely on it: a flush parts the revisions of all groups.
+    fn check_put(&self, put: &Call, revision: u64) -> Result<(), Violation> {
+        for &(flush, at) in &self.ran {
+            let is_too_high = put.ended_us < flush.began_us && revision >= at;
+            let is_too_low = flush.ended_us < put.began_us && revision <= at;
+            if is_too_high || is_too_low {
+                return Violation::new("flush", format!("{put} is on the wrong side of {at}: {flush}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// `shown` is the key's revision, or 0 if it was absent.
+    fn check_get(&self, get: &Call, put: &Call, shown: u64) -> Result<(), Violation> {
+        let flushes_after = |revision: u64| self.ran.iter().filter(move |(_, at)| *at > revision);
+        let problem = match (shown, revision_in(put)) {
+            (0, Some(written)) => {
+                let may_be_flushed = flushes_after(written).any(|(flush, _)| flush.began_us <= get.ended_us);
+                (put.ended_us < get.began_us && !may_be_flushed).then_some("no flush explains that it misses")
+            }
+            (0, None) => None,
+            _ if put.fate == Fate::NotApplied => Some("it shows the refused"),
+            (_, Some(written)) if written != shown => Some("it shows another run of"),
+            _ => {
+                let is_flushed = flushes_after(shown).any(|(flush, _)| flush.ended_us < get.began_us);
+                is_flushed.then_some("it shows the flushed")
+            }
+        };
+        problem.map_or(Ok(()), |what| Violation::new("flush", format!("{get}: {what} {put}")))
+    }
+
+    /// At revision `until`, which is not below the last flush, the bucket has these loose keys.
+    pub(super) fn check_left(&self, left: &BTreeSet<usize>, until: u64) -> Result<(), Violation> {
+        let flushed = self.ran.last().map_or(0, |(_, at)| *at);
+        let is_put = |call: &&Call| matches!(self.jobs[call.number].steps[0], Step::Put(_));
+        for put in self.calls.iter().filter(is_put).filter(|put| put.fate != Fate::Unknown) {
+            let is_due = revision_in(put).is_some_and(|revision| flushed < revision && revision <= until);
+            if is_due != left.contains(&put.number) {
+                let state = if is_due { "lost" } else { "there" };
+                return Violation::new("flush", format!("the last is at {flushed}, and this is {state}: {put}"));
+            }
+        }
+        Ok(())
+    }
+}

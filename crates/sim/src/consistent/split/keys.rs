@@ -1,0 +1,24 @@
+//! The keys of a split bucket: no deleted one returns, and their count is right.
+
+use std::collections::BTreeSet;
+
+use super::history::Versions;
+use super::language::{LOOSE_FROM, token_of};
+use crate::checkers::Violation;
+
+/// Judges the answer to [`Step::Keys`](super::language::Step::Keys): the bucket has the lists, the token of each, loose
+/// keys, and so many others. Gives the numbers of the loose keys.
+pub(super) fn check(answer: &[i64], versions: &Versions, others: usize) -> Result<BTreeSet<usize>, Violation> {
+    let (loose, tokens): (BTreeSet<i64>, BTreeSet<i64>) = answer[1..].iter().partition(|key| **key >= LOOSE_FROM);
+    let lists = (0..).zip(versions).filter(|(_, entries)| !entries.is_empty());
+    let expected = BTreeSet::from_iter(lists.map(|(list, entries)| token_of(list, entries.len())));
+    if tokens != expected {
+        return Violation::new("keys", format!("the tokens are {tokens:?}, and should be {expected:?}"));
+    }
+    let (count, due) = (answer[0] as usize, 2 * expected.len() + loose.len() + others);
+    if count != due {
+        // A lease may have yet to expire.
+        return Violation::new("expiry", format!("{count} keys are counted for {due}"));
+    }
+    Ok(loose.into_iter().map(|key| (key - LOOSE_FROM) as usize).collect())
+}

@@ -1,0 +1,52 @@
+//! Stale reads in a split bucket. One shows no part of a transaction, and misses no append that its group had applied
+//! more than a few seconds before. That it shows a state which the list once had is checked with the history.
+
+use torc_core::base::limits::STALE_MS_MAX;
+use torc_core::raft::PATIENCE_MS;
+
+use super::history::{Applied, Versions, entries_in};
+use crate::checkers::Violation;
+use crate::consistent::call::{Call, Fate, Shape};
+use crate::coverage::Situation;
+use crate::setup::{FaultKind, Setup};
+use crate::world::World;
+use crate::world::faults::SLOW_PEER_US_MAX;
+
+/// For the drift of clocks, late turns, and the time until a follower is told.
+const SLACK_US: u64 = 300_000;
+
+/// A follower serves for a while after a leader's message. That may have been on its way for long, and its sender may
+/// have lost its majority as long before as a leader waits until it steps down.
+fn staleness_us_max(setup: &Setup) -> u64 {
+    let network = &setup.network;
+    let tail_us = u64::from(network.tail > 0) * network.tail_us_max;
+    let slowness_us = u64::from(setup.faults.contains(&FaultKind::SlowPeer)) * SLOW_PEER_US_MAX;
+    (STALE_MS_MAX + PATIENCE_MS) * 1_000 + network.delay_us.1 + tail_us + slowness_us + SLACK_US
+}
+
+pub(super) fn check(
+    calls: &[Call],
+    versions: &Versions,
+    applied: &Applied,
+    world: &mut World,
+) -> Result<(), Violation> {
+    for call in calls.iter().filter(|call| matches!(call.shape, Shape::Stale)) {
+        let Fate::Ran(_, answers) = &call.fate else { continue };
+        let shown = Vec::from_iter(answers.iter().flat_map(|answer| entries_in(answer)));
+        for answer in answers {
+            let (list, length) = (answer[0] as usize, entries_in(answer).len());
+            if let Some((torn, _)) = versions[list][length..].iter().find(|missed| shown.contains(missed)) {
+                return Violation::new("stale reads", format!("it shows a part of call {torn}: {call}"));
+            }
+            let age_us = applied[list]
+                .get(length)
+                .map_or(0, |at| call.began_us.saturating_sub(*at));
+            if age_us > staleness_us_max(&world.setup) {
+                let what = format!("list {list} has had another entry for {age_us} µs: {call}");
+                return Violation::new("stale reads", what);
+            }
+            (world.coverage.met).extend((age_us > 0).then_some(Situation::StaleReadMissesWrite));
+        }
+    }
+    Ok(())
+}

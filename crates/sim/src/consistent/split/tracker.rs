@@ -1,0 +1,144 @@
+//! Check for CLIENT TRACKING in a split bucket. A node follows each group's changed keys, and learns of the next group
+//! from the end of one's slots. It hears of each append, or that any key of that group may have changed. Only the
+//! latter will do for a flush.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_core::base::id::RequestId;
+use torc_core::model::command::{self, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_redis::operations::{self, Changes, Operation};
+use torc_txn::ChangeCursor;
+use torc_txn::slots::{SLOTS, SlotRange, slot_of};
+
+use super::clients::TIMEOUT_MS;
+use super::history::{Applied, Versions};
+use super::language::{Script, list_key};
+use crate::checkers::Violation;
+use crate::consistent::BUCKET;
+use crate::consistent::call::Call;
+use crate::consistent::tracker::TRACKER;
+use crate::coverage;
+use crate::rng::Rng;
+use crate::world::{Alarm, Event, World};
+
+const STREAM: u64 = 4_060;
+
+pub(super) struct Tracker {
+    rng: Rng,
+    /// By the first slot of their groups.
+    cursors: BTreeMap<u16, ChangeCursor>,
+    /// Each with that slot, and the time at which it was sent.
+    requests: BTreeMap<RequestId, (u16, u64)>,
+    /// In the order in which they came.
+    answers: Vec<Answer>,
+}
+
+struct Answer {
+    slots: SlotRange,
+    sent_us: u64,
+    answered_us: u64,
+    /// `None` for any.
+    keys: Option<Vec<Bytes>>,
+}
+
+impl Tracker {
+    /// It calls in half of the runs about flushes.
+    pub(super) fn new(first_call_us: u64, world: &mut World) -> Self {
+        let mut rng = Rng::new(world.setup.seed, STREAM);
+        if world.setup.is_about_flushes() && rng.percent(50) {
+            world.schedule(first_call_us, Event::Outside(Alarm::Client(TRACKER, 0)));
+        }
+        Self {
+            rng,
+            cursors: BTreeMap::from([(0, ChangeCursor::default())]),
+            requests: BTreeMap::new(),
+            answers: Vec::new(),
+        }
+    }
+
+    /// Asks the group that begins at this slot.
+    pub(super) fn go_on(&mut self, first: u16, world: &mut World) {
+        if world.now_us >= world.setup.hostile_us {
+            return;
+        }
+        let call = command::Call {
+            bucket: BUCKET,
+            job: Operation::Changed(first, self.cursors[&first]).job(),
+            wait_ms: self.rng.pick(&[0, 500, 500]),
+            options: Options {
+                timeout_ms: Some(TIMEOUT_MS),
+                ..Options::default()
+            },
+        };
+        match world.request(self.rng.index(world.hosts.len()), Command::Call(call)) {
+            Some(request) => drop(self.requests.insert(request, (first, world.now_us))),
+            None => self.rest(first, world),
+        }
+    }
+
+    fn rest(&mut self, first: u16, world: &mut World) {
+        let at_us = world.now_us + self.rng.log_between(10_000, 500_000);
+        world.schedule(at_us, Event::Outside(Alarm::Client(TRACKER, first.into())));
+    }
+
+    /// False if the request is another client's. Without an outcome, its node has died.
+    pub(super) fn end(&mut self, id: RequestId, outcome: Option<&Outcome>, world: &mut World) -> bool {
+        let Some((first, sent_us)) = self.requests.remove(&id) else {
+            return false;
+        };
+        self.rest(first, world);
+        let Some(Outcome::Replies(replies, _)) = outcome else {
+            return true;
+        };
+        let Some(Ok(Changes { keys, next, end })) = operations::result(replies) else {
+            return true;
+        };
+        if keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
+            world.split_meets(coverage::Event::Tracking);
+        }
+        self.cursors.insert(first, next);
+        if end < SLOTS && !self.cursors.contains_key(&end) {
+            self.cursors.insert(end, ChangeCursor::default());
+            self.rest(end, world);
+        }
+        self.answers.push(Answer {
+            slots: SlotRange { first, end },
+            sent_us,
+            answered_us: world.now_us,
+            keys,
+        });
+        true
+    }
+
+    /// A change is told after its call has begun, and at the latest to whoever asks once its group has applied it.
+    pub(super) fn check(
+        &self,
+        calls: &[Call],
+        jobs: &[Script],
+        versions: &Versions,
+        applied: &Applied,
+    ) -> Result<(), Violation> {
+        for (list, (entries, applied)) in (0..).zip(versions.iter().zip(applied)) {
+            let key = Bytes::from(list_key(list));
+            let answers = Vec::from_iter((self.answers.iter()).filter(|answer| answer.slots.contains(slot_of(&key))));
+            for (&(number, _), &applied_us) in entries.iter().zip(applied) {
+                let Some(last) = answers.iter().position(|answer| answer.sent_us > applied_us) else {
+                    break;
+                };
+                let (call, is_flush) = (&calls[number], jobs[number].is_flush());
+                let tells =
+                    |answer: &&Answer| (answer.keys.as_ref()).is_none_or(|keys| !is_flush && keys.contains(&key));
+                let mut timely = answers[..=last]
+                    .iter()
+                    .filter(|answer| answer.answered_us >= call.began_us);
+                if !timely.any(tells) {
+                    let until_us = answers[last].answered_us;
+                    return Violation::new("tracking", format!("until {until_us} µs {key:?} is not told of {call}"));
+                }
+            }
+        }
+        Ok(())
+    }
+}
