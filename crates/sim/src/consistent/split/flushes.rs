@@ -1,7 +1,7 @@
 //! Flushes. Nothing older than an acknowledged flush shows again, and nothing later is lost.
 //!
 //! A flushing job writes all lists again, so the lists in the end say which flushes ran, and at which revisions. What a
-//! flush deletes are the *loose keys*: each is written once, by the call whose number it has, and they lie in all slots.
+//! flush deletes are the *loose keys*: each is written once, by the call whose number it has, and they have any slot.
 
 use std::collections::BTreeSet;
 
