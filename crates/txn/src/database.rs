@@ -213,10 +213,16 @@ impl Database {
                 answer.ending()
             }
         };
-        drop(state);
         let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
+        // Only the bucket's language can tell clients of the keys that a coordinator's request has evicted.
+        let has_untold = are_adopted && !draft.events.is_empty();
+        if has_untold {
+            state.draft.events = draft.events;
+        }
+        drop(state);
         let wakes_sweep = !writes.is_empty()
             && (self.languages.on_writes(&self.tx, &writes, are_adopted) || groups::wants_checkpoint(&self.tx));
+        let wakes_sweep = wakes_sweep || has_untold;
         Done {
             wakes_sweep,
             ending,
@@ -270,7 +276,7 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         tx.state().draft.is_new = true;
     }
     open(&tx).await?;
-    if job.may_write() && tx.state().has_size() && job.language() != feed::FEED_LANGUAGE {
+    if job.may_write() && tx.state().has_size() && ![feed::FEED_LANGUAGE, GROUP_LANGUAGE].contains(&job.language()) {
         let has_room = Box::pin(eviction::make_room(&tx)).await;
         let mut state = tx.state();
         state.settle();

@@ -2,6 +2,8 @@
 //!
 //! Heads lie in the order of their hashes, so the next few are a fair sample, and the least wanted of those go. A key's
 //! revision tells when it was written. Reads are known only to the leader, and only for the keys that were used last.
+//!
+//! Each group of a split bucket keeps to its share of the size by itself. It evicts no key whose slot is locked.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +11,10 @@ use bytes::Bytes;
 
 use crate::events::KeyChange;
 use crate::head::Head;
+use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Name};
-use crate::sweep::follow_notes;
+use crate::slots::SLOTS;
+use crate::sweep::{follow_notes_now, has_notes};
 use crate::tx::{Traces, Tx, Walk};
 
 /// One key in so many of a sample may be evicted. Redis takes as many.
@@ -104,6 +108,14 @@ struct Use {
     revision: u64,
 }
 
+/// The keys that may go next, the least wanted first.
+#[derive(Default)]
+struct Victims {
+    keys: Vec<(Bytes, Head)>,
+    /// Others may go later, such as when their slots are no longer locked.
+    are_more_to_come: bool,
+}
+
 impl Uses {
     fn of(&self, hash: u64) -> Use {
         let aged = |old: &Use| Use {
@@ -120,7 +132,7 @@ impl Tx {
     #[inline]
     pub fn is_out_of_room(&self) -> bool {
         let was_so = self.state().draft.is_out_of_room;
-        was_so && self.size_bytes() > Some(self.moment().size.bytes_max)
+        was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
     }
 
     /// A job has looked up a key that exists.
@@ -140,43 +152,69 @@ impl Tx {
     }
 }
 
-/// Evicts until the bucket is within its size. False if it has done a job's work, and more is to do.
+/// Evicts until the bucket or group is within its size. False if it has done a job's work, and more is to do.
 pub(crate) async fn make_room(tx: &Tx) -> bool {
-    let Size { bytes_max, eviction } = tx.moment().size;
+    let was_unchecked = {
+        let state = &mut *tx.state();
+        // A transaction's groups have made room when they granted its locks.
+        let is_coordinated = state.scope.granted().is_some();
+        if is_coordinated || state.root.restored.is_loading() || state.awaits_slots() || state.has_lost_split() {
+            return true;
+        }
+        std::mem::replace(&mut state.draft.is_unchecked, true)
+    };
+    let is_done = evict_to_fit(tx).await;
+    tx.state().draft.is_unchecked = was_unchecked;
+    is_done
+}
+
+async fn evict_to_fit(tx: &Tx) -> bool {
+    let eviction = tx.moment().size.eviction;
+    let bytes_max = tx.state().bytes_max();
     while let Some(bytes) = tx.size_bytes().filter(|bytes| *bytes > bytes_max) {
         tx.settle();
-        let root = tx.state().root;
         if tx.should_yield() {
             tx.state().draft.is_out_of_room = eviction == Eviction::Never;
             return false;
         }
         // The elements of deleted keys count until they are swept.
-        if root.notes_swept < root.notes {
-            follow_notes(tx).await;
-            continue;
+        if has_notes(tx) {
+            if follow_notes_now(tx).await {
+                continue;
+            }
+            // A transaction has locked the next note's slot, perhaps for a whole outage.
+            if bytes - bytes_max <= bytes_max / 10 {
+                tx.state().draft.is_out_of_room = eviction == Eviction::Never;
+                break;
+            }
         }
-        let keys_over = (bytes - bytes_max).div_ceil((bytes / root.keys.max(1)).max(1));
-        evict(tx, eviction, keys_over, bytes - bytes_max).await;
-        if tx.state().root.keys == root.keys {
-            tx.state().draft.is_out_of_room = true;
+        let keys = tx.state().own_keys();
+        let keys_over = (bytes - bytes_max).div_ceil((bytes / keys.max(1)).max(1));
+        let victims = victims(tx, eviction, keys_over).await;
+        evict(tx, victims.keys, bytes - bytes_max);
+        if tx.state().own_keys() == keys {
+            tx.state().draft.is_out_of_room = !victims.are_more_to_come;
             break;
         }
     }
     true
 }
 
-async fn evict(tx: &Tx, eviction: Eviction, keys_over: u64, mut bytes_over: u64) {
+async fn victims(tx: &Tx, eviction: Eviction, keys_over: u64) -> Victims {
     let sample_keys = keys_over
         .saturating_mul(SAMPLES_PER_KEY)
         .clamp(SAMPLE_KEYS_MIN, SAMPLE_KEYS_MAX);
-    let mut victims = match eviction {
-        Eviction::Never => return,
-        Eviction::VolatileTtl => Vec::new(),
+    let sampled = match eviction {
+        Eviction::Never | Eviction::VolatileTtl => Victims::default(),
         _ => least_wanted(tx, eviction, sample_keys).await,
     };
-    if victims.is_empty() && eviction.is_volatile() {
-        victims = first_to_expire(tx, keys_over.min(sample_keys / SAMPLES_PER_KEY)).await;
+    if sampled.keys.is_empty() && eviction.is_volatile() {
+        return first_to_expire(tx, keys_over.min(sample_keys / SAMPLES_PER_KEY)).await;
     }
+    sampled
+}
+
+fn evict(tx: &Tx, victims: Vec<(Bytes, Head)>, mut bytes_over: u64) {
     for (key, head) in victims {
         let mut state = tx.state();
         state.remove(&key, Traces::of(&head), KeyChange::Evicted);
@@ -188,17 +226,30 @@ async fn evict(tx: &Tx, eviction: Eviction, keys_over: u64, mut bytes_over: u64)
     }
 }
 
-/// The share of the next sample that may go, the least wanted key first.
-async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Vec<(Bytes, Head)> {
-    let ((start, end), mut sample) = (tx.heads_from(0), Vec::new());
+/// The start and the end of the heads in the job's slots.
+fn own_heads(tx: &Tx) -> (Name, Name) {
+    let (slots, from_slot) = (tx.slots(), |slot| tx.heads_from(names::place_in(slot, 0)));
+    let (start, end) = from_slot(slots.first);
+    (start, if slots.end < SLOTS { from_slot(slots.end).0 } else { end })
+}
+
+/// The share of the next sample that may go.
+async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims {
+    let ((start, end), mut sample) = (own_heads(tx), Vec::new());
+    let (mut seen, mut has_met_lock) = (0, false);
     let from = tx.state().uses.sample_from.clone().clamp(start.clone(), end.clone());
     for (start, end) in [(from.clone(), end), (start, from)] {
         let mut walk = Walk::new(start, end, sample_keys as u32);
-        while (sample.len() as u64) < sample_keys
+        while seen < sample_keys
             && let Some((name, record)) = walk.next(tx).await
         {
+            seen += 1;
             tx.state().uses.sample_from = [&name[..], &[0]].concat().into();
-            sample.extend(names::split_head(&name).map(|(_, key)| (key, record)));
+            if tx.may_clean(&name) {
+                sample.extend(names::split_head(&name).map(|(_, key)| (key, record)));
+            } else {
+                has_met_lock = true;
+            }
         }
     }
     let live = sample
@@ -216,29 +267,42 @@ async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Vec<(Byt
         }
     });
     candidates.truncate((candidates.len() / SAMPLES_PER_KEY as usize).max(1));
-    candidates.into_iter().map(|(head, key)| (key, head)).collect()
+    Victims {
+        keys: candidates.into_iter().map(|(head, key)| (key, head)).collect(),
+        are_more_to_come: has_met_lock,
+    }
 }
 
-async fn first_to_expire(tx: &Tx, count: u64) -> Vec<(Bytes, Head)> {
+async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
     let generation = tx.state().root.generation();
     let from = tx.state().sweep.expiries_from.clone();
     let (start, end) = (
         names::expiry(generation, from.0, &from.1),
         names::expiry(generation, u64::MAX, &[]),
     );
-    let (mut walk, mut victims) = (Walk::new(start, end, count as u32), Vec::new());
-    for number in 0..count {
-        let Some((name, _)) = walk.next(tx).await else { break };
+    let (mut walk, mut victims) = (Walk::new(start, end, count as u32), Victims::default());
+    let (mut taken, mut passed) = (0, 0);
+    while taken < count
+        && passed < PAGE_RECORDS_MAX
+        && let Some((name, _)) = walk.next(tx).await
+    {
         let Some((at_ms, key)) = names::split_expiry(&name) else {
+            taken += 1;
             continue;
         };
         let key = name.slice_ref(key);
-        if number == 0 && tx.state().draft.expired.is_empty() {
-            // The next look need not pass over the names that evictions have deleted.
+        if taken == 0 && !victims.are_more_to_come && tx.state().draft.expired.is_empty() {
+            // The next look need not pass over the names that evictions have deleted, or whose slots have left.
             tx.state().sweep.expiries_from = (at_ms, key.clone());
         }
+        if !tx.may_clean(&name) {
+            passed += 1;
+            victims.are_more_to_come |= !tx.has_left(&name) || passed == PAGE_RECORDS_MAX;
+            continue;
+        }
+        taken += 1;
         if let Ok(Some(head)) = tx.head(&key).await {
-            victims.push((key, head));
+            victims.keys.push((key, head));
         }
     }
     victims

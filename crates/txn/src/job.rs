@@ -12,8 +12,9 @@ use std::ops::Range;
 use bytes::{Bytes, BytesMut};
 
 use crate::codec::Reader;
+use crate::groups::GROUP_LANGUAGE;
 use crate::language::LanguageId;
-use crate::limits::JobLimits;
+use crate::limits::{ENVELOPE_BYTES, JobLimits};
 
 const MAY_WRITE: u8 = 1;
 const TRANSACTION: u8 = 2;
@@ -41,7 +42,13 @@ pub struct Replies(pub Bytes);
 impl Job {
     /// A job that another node has sent. It must pass [`Languages::check`](crate::Languages::check) before it runs.
     pub fn from_bytes(bytes: Bytes) -> Option<Self> {
-        let is_sound = (flags_at(&bytes) + 1..=JobLimits::LARGE.job_bytes).contains(&bytes.len());
+        // A coordinator's request may carry all that another job has written.
+        let bytes_max = if bytes.starts_with(&[LANGUAGE_FOLLOWS, GROUP_LANGUAGE.0]) {
+            JobLimits::LARGE.writes_bytes + ENVELOPE_BYTES
+        } else {
+            JobLimits::LARGE.job_bytes
+        };
+        let is_sound = (flags_at(&bytes) + 1..=bytes_max).contains(&bytes.len());
         is_sound.then_some(Self { bytes, key: 0..0 })
     }
 

@@ -34,7 +34,8 @@ pub trait Language: 'static {
     }
 
     /// For a split bucket: calls `visit` with the keys that each operation names, until that answers false. Answers the
-    /// job up to there, if that is shorter. A transaction is one operation. Only speed depends on the keys.
+    /// job up to there, if that is shorter. A transaction is one operation, and must name the keys that it
+    /// [watches](Tx::is_unchanged). Only speed depends on the other keys.
     fn declare<'a>(&self, _job: &'a Job, _visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
         None
     }

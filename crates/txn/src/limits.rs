@@ -47,6 +47,8 @@ impl Default for JobLimits {
     }
 }
 
+/// What stands around a transaction's writes in a request to one of its groups.
+pub(crate) const ENVELOPE_BYTES: usize = 64 << 10;
 /// A key is part of the names of its records, and the store limits names.
 pub const KEY_BYTES_MAX: usize = 2048;
 /// What a record or an element counts beyond its bytes: about the memory that holds it.

@@ -9,7 +9,7 @@ use crate::names;
 use crate::slots::slot_of;
 use crate::step::Moment;
 
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 /// Generations are used in turn. The expiry sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
 
@@ -35,6 +35,9 @@ pub(crate) struct Root {
     /// In version 2, this and `restored` stand before the two fields above.
     pub feed: Feed,
     pub restored: Restored,
+    /// In a split bucket: added to the group's time, modulo 2^64, it gives the [steady date](crate::SteadyDate). It is
+    /// stored in version 4, after the date of the feed.
+    pub calendar_shift_ms: Option<u64>,
     /// Heads lie in the order of their slots. It is not stored.
     pub is_split: bool,
 }
@@ -104,13 +107,9 @@ impl Root {
         }
     }
 
-    /// Keys of one class share their last deletion. There are as many classes as slots.
+    /// Keys of one class share their last deletion. There are as many classes as slots, but a tag does not choose one.
     pub(crate) fn class(&self, key: &[u8]) -> u16 {
-        if self.is_split {
-            slot_of(key)
-        } else {
-            self.hash(key) as u16 % crate::slots::SLOTS
-        }
+        XxHash3_64::oneshot_with_seed(self.salt, key) as u16 % crate::slots::SLOTS
     }
 
     pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
@@ -126,18 +125,22 @@ impl Root {
     /// It is written in the oldest version that holds it.
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         let (feed, restored) = (self.feed, self.restored);
-        let is_first = (feed, restored) == Default::default();
-        out.push(1 + u8::from(!is_first) + u8::from(feed.wall_ms > 0));
+        let version = match self.calendar_shift_ms {
+            Some(_) => 4,
+            None => 1 + u8::from((feed, restored) != Default::default()) + u8::from(feed.wall_ms > 0),
+        };
+        out.push(version);
         let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_number(out, *number));
         put(&[self.salt, self.revision, self.keys, self.id]);
         put(&[self.flushes, self.flushes_swept, self.notes, self.notes_swept]);
-        if !is_first {
+        if version > 1 {
             put(&[feed.topics, feed.kept_ms, feed.until_ms]);
             put(&[restored.stage, restored.revision_min, restored.time_shift_ms]);
         }
-        if feed.wall_ms > 0 {
+        if version > 2 {
             put(&[feed.wall_ms]);
         }
+        put(self.calendar_shift_ms.as_slice());
         if self.expiry_held_until_ms > 0 || self.bytes.is_some() {
             put(&[self.expiry_held_until_ms]);
         }
@@ -174,6 +177,9 @@ impl Root {
         if version > 2 {
             root.feed.wall_ms = reader.number()?;
         }
+        if version > 3 {
+            root.calendar_shift_ms = Some(reader.number()?);
+        }
         if !reader.is_empty() {
             root.expiry_held_until_ms = reader.number()?;
         }
@@ -181,5 +187,25 @@ impl Root {
             root.bytes = Some(reader.counter()?);
         }
         Some(root)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_root_with_a_steady_calendar_has_these_bytes_for_ever() {
+        let root = Root {
+            salt: 1,
+            calendar_shift_ms: Some(7),
+            bytes: Some(9),
+            ..Root::default()
+        };
+        assert_eq!(
+            root.encode(),
+            [4, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 9][..]
+        );
+        assert_eq!(Root::decode(&root.encode()), Some(root));
     }
 }

@@ -8,6 +8,7 @@ use crate::groups::Scope;
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Name};
 use crate::page::Range;
+use crate::slots::SLOTS;
 use crate::tx::{State, Tx};
 
 /// The first count of a bucket, which has come up to this name.
@@ -17,11 +18,16 @@ pub(crate) struct Count {
 }
 
 impl Tx {
-    /// The bucket's size with the job's writes; `None` if it has no limit, or is still being counted.
+    /// The size of the bucket, or of the job's group, with the job's writes; `None` if the bucket has no limit, or is
+    /// still being counted. A transaction over several groups sees the sum as of its locks, if it has them all.
     pub fn size_bytes(&self) -> Option<u64> {
         let state = self.state();
+        if let Some(granted) = state.scope.granted() {
+            return granted.size_bytes();
+        }
         let bytes = state.root.bytes.filter(|_| state.has_size())?;
-        Some(bytes.saturating_add_signed(state.growth(None)))
+        let all = bytes.saturating_add_signed(state.growth(|_| true));
+        Some(all.saturating_sub(state.foreign_bytes()?))
     }
 
     /// A whole bucket that [may be split](crate::Moment::may_split) is about so large.
@@ -43,6 +49,12 @@ impl State {
     #[inline]
     pub(crate) fn has_size(&self) -> bool {
         self.moment.size.bytes_max > 0
+    }
+
+    /// The bucket's limit. A group has the share of its slots.
+    pub(crate) fn bytes_max(&self) -> u64 {
+        let slots = self.scope.group().map_or(SLOTS, |group| group.slots().len());
+        (u128::from(self.moment.size.bytes_max) * u128::from(slots) / u128::from(SLOTS)) as u64
     }
 
     #[inline]
@@ -70,17 +82,17 @@ impl State {
         }
     }
 
-    /// What the job's writes add to the size, or only those below a name.
-    fn growth(&self, below: Option<&Name>) -> i64 {
+    /// What the job's writes add to the size, as far as their names are among these.
+    pub(crate) fn growth(&self, is_among: impl Fn(&Name) -> bool) -> i64 {
         if self.draft.writes.bytes() == 0 {
             return 0;
         }
         let (start, end) = self.counted();
-        let range = Range::forwards(start, below.cloned().unwrap_or(end), 1);
+        let range = Range::forwards(start, end, 1);
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
         let writes = self.draft.writes.within(&range);
         writes
-            .filter(|(name, _)| names::has_weight(name, self.root.generation()))
+            .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
             .map(|(name, record)| {
                 weight(name, record.map(|record| record.len())) - weight(name, self.draft.lengths.get(name).copied())
             })
@@ -89,15 +101,16 @@ impl State {
 
     /// The job is over, and its writes count.
     pub(crate) fn update_size(&mut self) {
+        self.update_size_of_copy();
         let count = self.count.take();
         if !self.counts_bytes() {
             if self.draft.writes.bytes() > 0 {
                 self.root.bytes = None;
             }
         } else if let Some(bytes) = self.root.bytes {
-            self.root.bytes = Some(bytes.saturating_add_signed(self.growth(None)));
+            self.root.bytes = Some(bytes.saturating_add_signed(self.growth(|_| true)));
         } else if let Some(Count { from, bytes }) = count {
-            let bytes = bytes.saturating_add_signed(self.growth(Some(&from)));
+            let bytes = bytes.saturating_add_signed(self.growth(|name| *name < from));
             if from < self.counted().1 {
                 self.count = Some(Count { from, bytes });
             } else {

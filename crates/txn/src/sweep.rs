@@ -151,7 +151,30 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
     }
 }
 
-pub(crate) async fn follow_notes(tx: &Tx) {
+/// True if records of deleted keys may be left.
+pub(crate) fn has_notes(tx: &Tx) -> bool {
+    let state = tx.state();
+    if state.root.is_split {
+        state.sweep.notes_from.is_some()
+    } else {
+        state.root.notes_swept < state.root.notes
+    }
+}
+
+/// Deletes a piece of those records, apart from the sweep. False if a lock holds that up.
+pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
+    if !tx.is_split() {
+        follow_notes(tx).await;
+        return true;
+    }
+    let mut from = tx.state().sweep.notes_from.clone();
+    let goes_on = follow_slotted_notes(tx, &mut from).await || from.is_none();
+    tx.state().sweep.notes_from = from;
+    tx.settle();
+    goes_on
+}
+
+async fn follow_notes(tx: &Tx) {
     let mut records_left = PAGE_RECORDS_MAX;
     for _ in 0..NOTES_PER_PIECE {
         let root = tx.state().root;

@@ -18,7 +18,9 @@ pub(crate) struct Deletions {
 impl Deletions {
     pub(crate) fn note(&mut self, class: u16, revision: u64) {
         self.classes.resize(SLOTS.into(), 0);
-        self.classes[usize::from(class)] = revision;
+        // A transaction over several groups is applied at its own revision, which other slots may have passed.
+        let last = &mut self.classes[usize::from(class)];
+        *last = revision.max(*last);
     }
 
     pub(crate) fn last(&self, class: u16) -> u64 {
@@ -28,7 +30,8 @@ impl Deletions {
 }
 
 impl Tx {
-    /// True if the key has certainly not changed since its group was at `revision`.
+    /// True if the key has certainly not changed since its group was at `revision`. The job must
+    /// [declare](crate::Language::declare) the key: a transaction learns of no other key's deletion.
     pub async fn is_unchanged(&self, key: &[u8], revision: u64) -> Result<bool> {
         let head = self.head(key).await?;
         let state = self.state();
@@ -36,7 +39,10 @@ impl Tx {
         let changed = match head {
             Some(head) => head.renewal.unwrap_or(head.revision),
             None if active(Mutant::WatchMissesDeletion) => 0,
-            None => (state.deletions.last(state.root.class(key))).max(grant.map_or(0, |grant| grant.deleted)),
+            None => {
+                let class = state.root.class(key);
+                (state.deletions.last(class)).max(grant.map_or(0, |grant| grant.last_deletion(class)))
+            }
         };
         // A rescue or a restore may have lost what the client has read.
         let revision_min = grant.map_or(state.revision_min(), |grant| grant.revision_min);

@@ -68,11 +68,13 @@ pub enum Flaw {
     /// A member of an older release could not read the setting.
     #[error("buckets can have 'groups' once all nodes are upgraded")]
     SplitsNotUpgraded,
-    /// An available bucket or one with a size was to be split.
+    /// A member of an older release would keep each group to the whole size.
+    #[error("a bucket with 'groups' can have 'bytes_max' or 'eviction' once all nodes are upgraded")]
+    SplitSizeNotUpgraded,
+    /// An available bucket was to be split.
     #[error(
-        "only a consistent bucket with neither 'bytes_max' nor 'eviction' can have 'groups': set 'mode' to \
-         consistent, or leave 'groups' out. A cache stays whole, and an available bucket is spread over all nodes \
-         anyway"
+        "only a consistent bucket can have 'groups': set 'mode' to consistent, or leave 'groups' out. An available \
+         bucket is spread over all nodes anyway"
     )]
     OnlyWhole,
     /// An available bucket was to get a pipeline order.
@@ -130,7 +132,7 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
             return Err(Flaw::Range(name, max));
         }
     }
-    if bucket.groups > 0 && (bucket.mode != Mode::Consistent || bucket.size != Size::default()) {
+    if bucket.groups > 0 && bucket.mode != Mode::Consistent {
         return Err(Flaw::OnlyWhole);
     } else if bucket.mode == Mode::Consistent {
         check_consistent(bucket)?;
@@ -277,6 +279,9 @@ impl Cluster {
     fn check_features(&self, bucket: &Bucket) -> Result<(), Flaw> {
         if bucket.size != Size::default() && !self.has_feature(features::KEYSPACE) {
             return Err(Flaw::KeyspaceNotUpgraded);
+        }
+        if bucket.size != Size::default() && bucket.groups > 0 && !self.has_feature(features::SPLIT_RECOVERY) {
+            return Err(Flaw::SplitSizeNotUpgraded);
         }
         if bucket.pipeline_order == PipelineOrder::Key && !self.has_feature(features::SPLIT_RECOVERY) {
             return Err(Flaw::OrderNotUpgraded);

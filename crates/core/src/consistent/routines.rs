@@ -38,6 +38,7 @@ pub(crate) enum Chore {
 #[derive(Debug)]
 struct Client {
     origin: Origin,
+    since: Time,
     deadline: Time,
     may_write: bool,
     /// Its job may have taken effect.
@@ -167,6 +168,7 @@ impl Groups {
         };
         let client = Client {
             origin: request.origin,
+            since: request.since,
             deadline: request.deadline(),
             may_write: request.job.may_write(),
             is_in_doubt: false,
@@ -327,12 +329,14 @@ impl Groups {
         if (site.routing.ring().cluster().slot_group(group)).is_none_or(|group| group.bucket != bucket) {
             return calls::refuse(origin, Cause::NoSuchBucket, site);
         }
+        let client = (self.routines.running.get(&id)).and_then(|running| running.client.as_ref());
+        let ranked = client.filter(|_| outgoing.has_rank_of_client);
         let request = Request {
             origin,
             bucket,
             job: outgoing.job,
             needs: Needs::default(),
-            since: now,
+            since: ranked.map_or(now, |client| client.since),
             waits_until: now.plus_ms(outgoing.wait_ms),
             timeout_ms: outgoing.timeout_ms,
             is_stale: false,

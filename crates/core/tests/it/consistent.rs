@@ -4,6 +4,7 @@ mod leaders;
 mod memory;
 mod quiescence;
 mod stale_reads;
+mod turns;
 mod weather;
 
 use torc_core::base::features;

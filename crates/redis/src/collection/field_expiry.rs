@@ -1,10 +1,10 @@
 //! The expiry of single fields of a hash. A command removes those that are due when it opens the hash, and the expiry
 //! sweep opens the hashes that nobody asks for. The sweep's index may still name keys that are gone.
-//! A split bucket has the calendar for the group's time here: rows go from group to group unread.
+//! The time here is the group's or, in a split bucket, its [steady date](torc_txn::SteadyDate).
 //!
 //! ```text
-//! rows of `sequence`:  0, field → group's time, calendar        1 + group's time, field → nothing
-//! the index:           e | the group's time of a hash's first expiry | key
+//! rows of `sequence`:  0, field → time, date, [which steady calendar]        1 + time, field → nothing
+//! the index:           e | the time of a hash's first expiry | key
 //! ```
 
 use std::cell::RefCell;
@@ -30,6 +30,74 @@ const HASHES_PER_PIECE: u32 = 64;
 #[derive(Default)]
 struct Swept(RefCell<Name>);
 
+/// A restored field that only a clock which is far off could judge is looked at again after so many milliseconds.
+const UNSOUND_CLOCK_WAIT_MS: u64 = 10_000;
+
+/// The time by which the fields of one hash expire.
+#[derive(Clone, Copy, PartialEq)]
+struct Clock {
+    now_ms: u64,
+    /// See [`SteadyDate::calendar`](torc_txn::SteadyDate::calendar).
+    calendar: Option<u64>,
+    /// Fields whose time is below this are due.
+    due_ms: u64,
+}
+
+/// The expiry of a field, as it is stored.
+struct Row {
+    at_ms: u64,
+    wall_ms: u64,
+    /// Of the clock that `at_ms` refers to.
+    calendar: Option<u64>,
+}
+
+impl Clock {
+    fn of(tx: &Tx, key: &[u8]) -> Self {
+        let moment = tx.moment();
+        let (now_ms, calendar, is_sound) = match tx.steady_date(key) {
+            Some(date) => (date.now_ms, Some(date.calendar), true),
+            // Until a group has a steady calendar it goes by the nodes', and one that is far off expires nothing.
+            None if tx.is_split() => (moment.wall_ms, None, !moment.is_wall_unsound),
+            None => (moment.time_ms, None, true),
+        };
+        let due_ms = if is_sound { now_ms } else { 0 };
+        Self {
+            now_ms,
+            calendar,
+            due_ms,
+        }
+    }
+}
+
+impl Row {
+    fn decode(value: Bytes) -> Result<Self> {
+        let mut reader = Reader::new(&value);
+        let (at_ms, wall_ms) = reader.number().zip(reader.number()).ok_or(Error::DAMAGED)?;
+        let calendar = reader.number();
+        Ok(Self {
+            at_ms,
+            wall_ms,
+            calendar,
+        })
+    }
+
+    /// True if it comes from the backup of another group, so that only its date is exact.
+    fn is_restored(&self, clock: Clock) -> bool {
+        self.calendar.is_some() && self.calendar != clock.calendar
+    }
+
+    /// In the job's time.
+    fn expiry(&self, tx: &Tx, clock: Clock) -> Expiry {
+        let (moment, wall_ms) = (tx.moment(), self.wall_ms);
+        let at_ms = if self.is_restored(clock) {
+            translated(wall_ms, moment.wall_ms, moment.time_ms)
+        } else {
+            translated(self.at_ms, clock.now_ms, moment.time_ms)
+        };
+        Expiry { at_ms, wall_ms }
+    }
+}
+
 impl<'a> Collection<'a> {
     /// Opens the hash of a command. However many fields are due, those that the command names are gone.
     pub(crate) async fn open_hash(tx: &'a Tx, words: &'a [Bytes]) -> Result<Self> {
@@ -41,7 +109,7 @@ impl<'a> Collection<'a> {
     }
 
     pub(super) fn has_due_fields(&self) -> bool {
-        self.indexed_ms.is_some_and(|at_ms| at_ms < now_ms(self.tx)) && !self.tx.keeps_expired()
+        self.indexed_ms.is_some_and(|at_ms| at_ms < self.clock().due_ms) && !self.tx.keeps_expired()
     }
 
     pub(crate) fn has_field_expiry(&self) -> bool {
@@ -52,33 +120,74 @@ impl<'a> Collection<'a> {
         if !self.has_field_expiry() {
             return Ok(None);
         }
-        let (stored, moment) = (self.sequence.get(BY_FIELD, field).await?, self.tx.moment());
-        let in_group_time = |expiry: Expiry| Expiry {
-            at_ms: (moment.time_ms.saturating_add(expiry.at_ms)).saturating_sub(moment.wall_ms),
-            ..expiry
-        };
-        let stored = stored.map(decode).transpose()?;
-        Ok(if self.tx.is_split() {
-            stored.map(in_group_time)
-        } else {
-            stored
-        })
+        let row = self.expiry_row(field).await?;
+        Ok(row.map(|row| row.expiry(self.tx, self.clock())))
     }
 
     /// Changes the expiry of a field that exists.
     pub(crate) async fn set_expiry(&mut self, field: &Bytes, expiry: Option<Expiry>) -> Result<()> {
+        let Some(Expiry { at_ms, wall_ms }) = expiry else {
+            return self.unset_row(field).await;
+        };
+        self.tx.check_members("the expiry of fields")?;
+        self.tx.start_steady_calendar();
+        let Clock { now_ms, calendar, .. } = self.clock();
+        let at_ms = translated(at_ms, self.tx.moment().time_ms, now_ms);
+        self.set_row(
+            field,
+            Row {
+                at_ms,
+                wall_ms,
+                calendar,
+            },
+        )
+        .await
+    }
+
+    async fn set_row(&mut self, field: &Bytes, row: Row) -> Result<()> {
+        self.unset_row(field).await?;
+        let numbers = Vec::from_iter([row.at_ms, row.wall_ms].into_iter().chain(row.calendar));
+        self.sequence.set(BY_FIELD, field, &packed(&numbers, b"")).await?;
+        self.sequence
+            .set(row.at_ms.saturating_add(1), field, &Bytes::new())
+            .await?;
+        Ok(())
+    }
+
+    async fn unset_row(&mut self, field: &Bytes) -> Result<()> {
         if let Some(old) = self.sequence.unset(BY_FIELD, field).await? {
-            self.sequence.unset(decode(old)?.at_ms.saturating_add(1), field).await?;
-        }
-        if let Some(Expiry { at_ms, wall_ms }) = expiry {
-            self.tx.check_members("the expiry of fields")?;
-            let at_ms = if self.tx.is_split() { wall_ms } else { at_ms };
             self.sequence
-                .set(BY_FIELD, field, &packed(&[at_ms, wall_ms], b""))
+                .unset(Row::decode(old)?.at_ms.saturating_add(1), field)
                 .await?;
-            self.sequence.set(at_ms.saturating_add(1), field, &Bytes::new()).await?;
         }
         Ok(())
+    }
+
+    /// The hash at `key` has just been copied from `source`. From another group, its fields get this one's time.
+    pub(crate) async fn retime_fields(tx: &'a Tx, source: &[u8], key: &'a Bytes) -> Result<()> {
+        let clock = Clock::of(tx, source);
+        if clock == Clock::of(tx, key) {
+            return Ok(());
+        }
+        let mut hash = Self::open_as_stored(tx, key, &[Kind::Hash]).await?;
+        if !hash.has_field_expiry() {
+            return Ok(());
+        }
+        for rank in 0..hash.sequence.len() / 2 {
+            let field = hash.sequence.row(rank).await?.key;
+            let mut expiry = hash.expiry_row(&field).await?.ok_or(Error::DAMAGED)?.expiry(tx, clock);
+            expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
+            hash.set_expiry(&field, Some(expiry)).await?;
+        }
+        hash.save().await.map(drop)
+    }
+
+    fn clock(&self) -> Clock {
+        Clock::of(self.tx, self.key)
+    }
+
+    async fn expiry_row(&mut self, field: &Bytes) -> Result<Option<Row>> {
+        self.sequence.get(BY_FIELD, field).await?.map(Row::decode).transpose()
     }
 
     /// Each field has two rows, and those by time come second.
@@ -92,31 +201,45 @@ impl<'a> Collection<'a> {
 
     /// Removes the fields that are due, and saves that.
     pub(super) async fn without_expired_fields(mut self) -> Result<Self> {
-        let now_ms = now_ms(self.tx);
+        let (due_ms, length) = (self.clock().due_ms, self.len());
         for _ in 0..EXPIRED_FIELDS_MAX {
-            if self.first_expiry_ms().await?.is_none_or(|at_ms| at_ms >= now_ms) {
+            if self.first_expiry_ms().await?.is_none_or(|at_ms| at_ms >= due_ms) {
                 break;
             }
             let field = self.sequence.row(self.sequence.len() / 2).await?.key;
-            self.remove(&field).await?.then_some(()).ok_or(Error::DAMAGED)?;
+            self.expire(&field).await?;
         }
-        self.reopened().await
+        self.reopened(length).await
     }
 
     async fn without_due_among(mut self, fields: &[Bytes]) -> Result<Self> {
-        let now_ms = now_ms(self.tx);
+        let (due_ms, length) = (self.clock().due_ms, self.len());
         for field in fields {
-            let expiry = self.sequence.get(BY_FIELD, field).await?.map(decode).transpose()?;
-            if expiry.is_some_and(|expiry| expiry.at_ms < now_ms) {
-                self.remove(field).await?;
+            if self.expiry_row(field).await?.is_some_and(|row| row.at_ms < due_ms) {
+                self.expire(field).await?;
             }
         }
-        self.reopened().await
+        self.reopened(length).await
     }
 
-    async fn reopened(mut self) -> Result<Self> {
-        self.save().await?;
-        notify(self.tx, "hexpired", &[]);
+    /// Removes a field that is due. A restored one may only seem so, since a steady calendar falls behind in each
+    /// outage: it gets what is left until its date.
+    async fn expire(&mut self, field: &Bytes) -> Result<()> {
+        if self.tx.is_split() {
+            let (row, clock) = (self.expiry_row(field).await?.ok_or(Error::DAMAGED)?, self.clock());
+            if row.is_restored(clock) && self.tx.moment().is_wall_unsound {
+                let at_ms = clock.now_ms + UNSOUND_CLOCK_WAIT_MS;
+                return self.set_row(field, Row { at_ms, ..row }).await;
+            } else if row.is_restored(clock) && row.wall_ms >= self.tx.moment().wall_ms {
+                return self.set_expiry(field, Some(row.expiry(self.tx, clock))).await;
+            }
+        }
+        self.remove(field).await?.then_some(()).ok_or(Error::DAMAGED)
+    }
+
+    async fn reopened(mut self, length_before: u64) -> Result<Self> {
+        let has_shrunk = self.save().await? < length_before;
+        notify(self.tx, if has_shrunk { "hexpired" } else { "" }, &[]);
         Self::open_as_stored(self.tx, self.key, &[Kind::Hash]).await
     }
 
@@ -147,7 +270,10 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     if let Some(brought) = tx.take_lowest_timed_key() {
         swept.0.replace_with(|from| from.clone().min(brought));
     }
-    let (from, now) = (swept.0.borrow().clone().max(prefix.clone()), name_of(now_ms(tx), b""));
+    let (from, now) = (
+        swept.0.borrow().clone().max(prefix.clone()),
+        name_of(Clock::of(tx, b"").due_ms, b""),
+    );
     if from >= now || tx.keeps_expired() {
         return false;
     }
@@ -178,21 +304,15 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     from < now
 }
 
-/// The time by which fields expire. A clock that is far off expires none.
-fn now_ms(tx: &Tx) -> u64 {
-    match tx.moment() {
-        moment if !tx.is_split() => moment.time_ms,
-        moment if moment.is_wall_unsound => 0,
-        moment => moment.wall_ms,
+/// A time of one clock as that of another, by what both show now.
+fn translated(at_ms: u64, from_ms: u64, to_ms: u64) -> u64 {
+    if to_ms >= from_ms {
+        at_ms.saturating_add(to_ms - from_ms)
+    } else {
+        at_ms.saturating_sub(from_ms - to_ms)
     }
 }
 
 fn name_of(at_ms: u64, key: &[u8]) -> Name {
     lasting(TIMED_KEYS, &[&at_ms.to_be_bytes(), key].concat())
-}
-
-fn decode(value: Bytes) -> Result<Expiry> {
-    let mut reader = Reader::new(&value);
-    let (at_ms, wall_ms) = reader.number().zip(reader.number()).ok_or(Error::DAMAGED)?;
-    Ok(Expiry { at_ms, wall_ms })
 }

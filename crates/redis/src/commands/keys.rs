@@ -79,7 +79,7 @@ async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if !tx.shares_ids(&words[1], &words[2]) {
         let copy = duplicate(tx, head, &words[2]).await;
         tx.remove(&words[1]).await?;
-        arrive(tx, &words[2], &copy).await?;
+        arrive_from(tx, &words[1], &words[2], &copy).await?;
     } else if words[1] != words[2] {
         tx.detach(&words[1], &head);
         arrive(tx, &words[2], &head).await?;
@@ -115,7 +115,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if words.len() == 3 && tx.head(&words[2]).await?.is_some() {
         return Ok(Reply::flag(false));
     }
-    arrive(tx, &words[2], &duplicate(tx, head, &words[2]).await).await?;
+    arrive_from(tx, &words[1], &words[2], &duplicate(tx, head, &words[2]).await).await?;
     Ok(Reply::flag(true))
 }
 
@@ -132,6 +132,15 @@ async fn duplicate(tx: &Tx, mut head: Head, key: &[u8]) -> Head {
         }
     }
     head
+}
+
+/// [`arrive`] for the copy of a key that may lie in another group.
+async fn arrive_from(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result<()> {
+    arrive(tx, key, head).await?;
+    if head.kind == Kind::Hash {
+        Box::pin(Collection::retime_fields(tx, source, key)).await?;
+    }
+    Ok(())
 }
 
 /// Puts a whole value at a key, and wakes the clients that wait there.

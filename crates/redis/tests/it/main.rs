@@ -15,6 +15,7 @@ mod notifications;
 mod operations;
 mod places;
 mod sizes;
+mod split;
 mod stored;
 mod strings;
 mod sweep;

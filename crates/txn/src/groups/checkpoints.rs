@@ -114,7 +114,8 @@ pub(super) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     let (moment, revision) = (tx.moment(), tx.last_revision());
     let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
     let must_write = turns_feed_on || alignment.revision_min > revision || alignment.checkpoint.is_some();
-    if tx.state().awaits_slots() || (moment.is_full && must_write && moment.majority_has_room) {
+    let is_barred = turns_feed_on && tx.state().group().ledger.bars_feed();
+    if is_barred || tx.state().awaits_slots() || (moment.is_full && must_write && moment.majority_has_room) {
         return Ok(Reply::Busy);
     } else if moment.is_full && must_write {
         return Ok(Reply::Refused(Refusal::DiskFull));

@@ -28,20 +28,17 @@ use crate::groups::recovery::tell_commit;
 use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::{Link, Report, Routine, TIMEOUT_MS};
 use crate::groups::scope::{Need, Scope};
+use crate::groups::turns::{self, Turn};
 use crate::job::Job;
 use crate::kv::ListedPage;
 use crate::language::Languages;
+use crate::limits::{ENVELOPE_BYTES, PIPELINE_BYTES};
 use crate::mutants::{Mutant, active};
 use crate::root::{Feed, Root};
 use crate::scripts::{Misses, Script};
 use crate::slots::{SLOTS, SlotRange, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
 use surveys::AfterGap;
-
-/// A job that waits for elements in several groups looks again after so long, in milliseconds.
-const AWAIT_MS_MAX: u64 = 1_000;
-/// What stands around the effects in a request.
-const ENVELOPE_BYTES: usize = 64 << 10;
 
 impl Routine {
     /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
@@ -84,6 +81,9 @@ impl Routine {
                 job_ms_max,
             };
             while !transaction.coordinator.link.is_cancelled() && !transaction.attempt().await {}
+            if let Some(turn) = transaction.coordinator.turn.take() {
+                turn.give_up(&transaction.coordinator.link);
+            }
         })
     }
 }
@@ -98,6 +98,10 @@ pub(super) struct Coordinator {
     /// When it first asked for locks.
     first_ms: Option<u64>,
     renewed_ms: u64,
+    /// What the last attempt has left to the next, if it has waited for an element.
+    turn: Option<Turn>,
+    /// Above the [round](Wanted::round) of each of its grants.
+    next_round: u32,
 }
 
 /// What came of a two-phase commit.
@@ -119,6 +123,8 @@ impl Coordinator {
             patience_ms: PATIENCE_MS,
             first_ms: None,
             renewed_ms: 0,
+            turn: None,
+            next_round: 0,
         }
     }
 
@@ -137,7 +143,8 @@ impl Coordinator {
     /// `None` if it holds nothing, and may try again.
     pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
         let (link, mut parts) = (self.link.clone(), self.map().share_out(slots));
-        let (txn, began_ms) = (link.random(), link.now_ms());
+        let (turn, began_ms) = (self.turn.take(), link.now_ms());
+        let (txn, mut round) = (turn.as_ref()).map_or_else(|| (link.random(), 0), |turn| (turn.txn, turn.round));
         let mut granted = Granted {
             txn,
             mode,
@@ -156,7 +163,7 @@ impl Coordinator {
         };
         // A slow link must not fail for ever.
         let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
-        let (mut refusal, mut round) = (None, 0);
+        let mut refusal = None;
         while let Some(asked) = parts.chunks(at_once).next() {
             let home = granted.grants.first().map_or(asked[0].0, |(group, _)| *group);
             // Whoever holds up nobody may wait anywhere.
@@ -216,6 +223,7 @@ impl Coordinator {
             round += 1;
             self.renew(&granted);
         }
+        self.next_round = round;
         granted.slack_ms = link.now_ms() - began_ms + 1;
         if parts.is_empty() {
             let moment = link.shared().moment;
@@ -229,6 +237,9 @@ impl Coordinator {
             return Some(granted);
         }
         self.release(&granted);
+        if let Some(turn) = turn {
+            turn.give_up(&link);
+        }
         self.refusals += 1;
         match refusal {
             Some((_, Some(Reply::Busy))) => {
@@ -262,13 +273,20 @@ impl Coordinator {
 
     /// `effects` has one for each grant.
     pub(super) async fn commit(&mut self, granted: &Granted, effects: Vec<Effects>) -> Verdict {
+        let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
         let ((home, held), mut effects) = (granted.held(0), effects.into_iter());
         let own = effects.next().expect("a transaction has a home");
         let prepare = |(place, effects)| {
             let (group, held) = granted.held(place);
-            (group, Request::Prepare { held, home, effects })
+            (self.link).send(group, &Request::Prepare { held, home, effects }, 0, TIMEOUT_MS)
         };
-        let replies = self.link.call_all((1..).zip(effects).map(prepare)).await;
+        let numbers = Vec::from_iter((1..).zip(effects).map(prepare));
+        // Long shares take time to log, in which the home's lock would lapse. A short one is late only if its group is
+        // down, and then the lock should.
+        while is_long && !self.link.end_within(&numbers, LAPSE_MS / 4).await {
+            self.renew(granted);
+        }
+        let replies = self.link.answers(numbers).await;
         if replies.iter().any(|reply| *reply != Some(Reply::Done)) || self.link.is_cancelled() {
             self.release(granted);
             return Verdict::Aborted;
@@ -341,8 +359,13 @@ impl Transaction {
                 Ending::Answered(replies) | Ending::TimedOut(replies) => (done, root, replies),
                 Ending::Waits(signals) => {
                     link.shared().held_bytes = 0;
-                    self.wait(&granted, signals).await;
-                    self.coordinator = Coordinator::new(link);
+                    let groups = turns::await_elements(&link, &granted, signals, self.waits_until_ms).await;
+                    let (txn, round) = (granted.txn, self.coordinator.next_round);
+                    let turn = groups.map(|groups| Turn { txn, round, groups });
+                    self.coordinator = Coordinator {
+                        turn,
+                        ..Coordinator::new(link)
+                    };
                     return false;
                 }
                 other => {
@@ -447,8 +470,13 @@ impl Transaction {
             keeps_expired: granted.mode == Mode::Passing,
             ..link.shared().moment
         };
-        // A group logs the writes twice while its feed is on.
-        moment.limits.writes_bytes = (moment.limits.writes_bytes / 2).min(moment.limits.job_bytes - ENVELOPE_BYTES);
+        let limits = &mut moment.limits;
+        if !moment.has_split_recovery {
+            // A group of release 0.3.0 does not tell of its feed, and takes no request that is longer than a job.
+            limits.writes_bytes = (limits.writes_bytes / 2).min(limits.job_bytes - ENVELOPE_BYTES);
+        } else if granted.has_feed() {
+            limits.writes_bytes /= 2;
+        }
         let mut database = Database::new(self.languages.clone());
         {
             let (state, root) = (&mut *database.tx.state(), granted.root(moment.split?.salt));
@@ -457,6 +485,7 @@ impl Transaction {
         }
         database.begin(CallId::default(), &self.job, moment);
         database.tx.state().draft.is_new = true;
+        database.tx.state().draft.is_out_of_room = granted.is_out_of_room();
         let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
         while !link.is_cancelled() {
             self.coordinator.renew(granted);
@@ -490,26 +519,5 @@ impl Transaction {
             }
         }
         None
-    }
-
-    /// The job has found no element. It unlocks, and goes on when some group may have one.
-    async fn wait(&self, granted: &Granted, signals: Vec<Bytes>) {
-        let (link, mut by_grant) = (&self.coordinator.link, vec![Vec::new(); granted.grants.len()]);
-        granted
-            .by_grant(signals)
-            .for_each(|(place, signal)| by_grant[place].push(signal));
-        let wait_ms = self.waits_until_ms.saturating_sub(link.now_ms()).clamp(1, AWAIT_MS_MAX);
-        let mut numbers = Vec::new();
-        for (place, signals) in by_grant.into_iter().enumerate() {
-            match granted.held(place) {
-                (group, held) if signals.is_empty() => link.tell(group, &Request::Confirm(held)),
-                (group, held) => numbers.push(link.send(group, &Request::Await(held, signals), wait_ms, TIMEOUT_MS)),
-            }
-        }
-        if numbers.is_empty() {
-            link.sleep(wait_ms).await;
-        } else {
-            link.any(&numbers).await;
-        }
     }
 }

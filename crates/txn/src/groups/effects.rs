@@ -10,6 +10,7 @@ use crate::feed::{Position, Write};
 use crate::groups::checkpoints;
 use crate::groups::requests::{NUMBER_MAX, are_shipped};
 use crate::head::Head;
+use crate::limits::{ITEM_BYTES, JobLimits};
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
 use crate::tx::{State, Tx};
@@ -37,6 +38,22 @@ impl Effects {
     pub(super) fn is_sound(&self) -> bool {
         let are_signals = self.signals.iter().all(|signal| !signal.is_empty());
         self.revision.max(self.flushes) < NUMBER_MAX && are_signals && are_shipped(&self.writes)
+    }
+
+    /// What the writes count towards a job's limit.
+    pub(super) fn bytes(&self) -> usize {
+        let weight = |(name, record): &Write| ITEM_BYTES + name.len() + record.as_ref().map_or(0, Bytes::len);
+        self.writes.iter().map(weight).sum()
+    }
+
+    /// True if one entry of the log could not hold the writes twice, as it must while the feed is on.
+    pub(super) fn is_large(&self) -> bool {
+        self.bytes() > JobLimits::LARGE.writes_bytes / 2
+    }
+
+    /// False if they are too large for the group, whose feed was turned on after it had granted the lock.
+    pub(super) fn fit(&self, state: &State) -> bool {
+        !(state.root.feed.is_on() && self.is_large())
     }
 
     /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
@@ -101,6 +118,7 @@ impl State {
                 Answer { time_ms, ..answer }.encode()
             });
         } else if name.starts_with(&names::lasting(names::TIMED_KEYS, b"")) {
+            self.start_steady_calendar();
             let lowest = &mut self.group().lowest_timed_key;
             *lowest = Some(lowest.as_ref().map_or(&name, |lowest| lowest.min(&name)).clone());
         }

@@ -8,7 +8,7 @@ use crate::groups::effects::Effects;
 use crate::groups::handover::Piece;
 use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{Mode, Wanted};
-use crate::groups::requests::{Held, Reads, Reply, Request, decode};
+use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::scope::Redirect;
 use crate::job::{Job, JobWriter};
 use crate::language::Languages;
@@ -30,7 +30,7 @@ pub(super) fn group(slots: SlotRange) -> Memory {
 
 pub(super) fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
     match group.call(job).ending {
-        Ending::Answered(replies) | Ending::TimedOut(replies) => decode(&replies.0),
+        Ending::Answered(replies) | Ending::TimedOut(replies) => Reply::from_bytes(&replies.0),
         _ => None,
     }
 }
@@ -103,13 +103,14 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Reread { slots: upper, from: Bytes::new() },
         Request::Resume { offer, is_copied: true },
         Request::Release(upper.first),
+        Request::AwaitTurn(held, vec!["\x02key".into()]),
     ];
     all
 }
 
 /// Reads bytes as a reply, as a request, and in threes as changes to the samples: which one, where, and to what.
 pub fn take_untrusted(bytes: &[u8]) {
-    drop((decode::<Reply>(bytes), Redirect::from_bytes(bytes)));
+    drop((Reply::from_bytes(bytes), Redirect::from_bytes(bytes)));
     for slots in [SlotRange::ALL, SlotRange::default()] {
         let (mut group, mut held) = (group(slots), Held::default());
         let mut raw = JobWriter::new(GROUP_LANGUAGE);

@@ -25,7 +25,7 @@ pub(crate) struct Grant {
     pub slots: Slots,
     pub revision: u64,
     pub revision_min: u64,
-    /// No key of these slots was deleted after this revision.
+    /// None of the job's keys here was deleted after this revision, unless [`Appendix::deletions`] says so.
     pub deleted: u64,
     pub time_ms: u64,
     pub flushes: u64,
@@ -41,6 +41,24 @@ pub(crate) struct Grant {
     pub statistics: Statistics,
     /// Of the keys that the job names, and the other records that it will read.
     pub heads: Vec<Write>,
+    #[serde(skip)]
+    pub appendix: Appendix,
+}
+
+/// The fields of a grant that release 0.3.0 lacks. They follow the reply, unless all are empty. Until all members can
+/// read them, they are.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Appendix {
+    /// For the [classes](Root::class) of the job's keys: the revision of the last deletion.
+    pub deletions: BTreeMap<u16, u64>,
+    /// In a bucket with a size: the group's, once it is counted.
+    pub size_bytes: Option<u64>,
+    /// The group is above its share of that size, and can evict nothing.
+    pub is_out_of_room: bool,
+    /// The group logs each write twice.
+    pub has_feed: bool,
+    /// See [`Root::calendar_shift_ms`].
+    pub calendar_shift_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -60,6 +78,12 @@ impl Grant {
     pub(super) fn is_sound(&self) -> bool {
         let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
         numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48
+    }
+
+    /// The job's keys of this class were not deleted after this revision.
+    pub(crate) fn last_deletion(&self, class: u16) -> u64 {
+        let of_class = self.appendix.deletions.get(&class);
+        of_class.map_or(self.deleted, |last| self.deleted.max(*last))
     }
 }
 
@@ -112,6 +136,20 @@ impl Granted {
 
     pub(super) fn is_full(&self) -> bool {
         self.each(|grant| grant.is_full).any(|is_full| is_full)
+    }
+
+    pub(super) fn is_out_of_room(&self) -> bool {
+        self.grants.iter().any(|(_, grant)| grant.appendix.is_out_of_room)
+    }
+
+    pub(super) fn has_feed(&self) -> bool {
+        self.grants.iter().any(|(_, grant)| grant.appendix.has_feed)
+    }
+
+    /// The size of the bucket, if all its groups have told theirs.
+    pub(crate) fn size_bytes(&self) -> Option<u64> {
+        let mut sizes = self.each(|grant| grant.appendix.size_bytes);
+        (sizes.try_fold(0_u64, |sum, bytes| sum.checked_add(bytes?))).filter(|_| self.is_bucket)
     }
 
     /// How far a group's time is behind the job's.

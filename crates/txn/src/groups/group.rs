@@ -40,6 +40,16 @@ pub(crate) struct Group {
     pub(super) lowest_timed_key: Option<Name>,
     /// No leftover lies below this name.
     leftovers_from: Name,
+    /// While it has leftovers: their size, if this leader knows it.
+    pub(super) leftovers: Option<Leftovers>,
+}
+
+/// The size of the records that are yet to be deleted, of slots that have left.
+#[derive(Clone, Copy)]
+pub(super) struct Leftovers {
+    pub bytes: u64,
+    /// How many flushes the group has had. After the next one the records count no longer.
+    pub flushes: u64,
 }
 
 /// The record [`names::GROUP`], after its version.
@@ -105,11 +115,12 @@ impl Group {
     /// Gives up the slots from `end` on, and keeps no copy of them.
     pub(super) fn narrow(&mut self, end: u16) {
         (self.stored.slots.end, self.copy) = (end, None);
-        self.begin_deleting();
+        self.begin_deleting(None);
     }
 
     /// The sweep is to go through all records, and delete those of slots that the group neither has nor keeps.
-    pub(super) fn begin_deleting(&mut self) {
+    pub(super) fn begin_deleting(&mut self, leftovers: Option<Leftovers>) {
+        self.leftovers = leftovers;
         (self.stored.has_leftovers, self.leftovers_from) = (true, Name::new());
     }
 }
@@ -231,6 +242,7 @@ impl State {
     pub(crate) fn look_at_locks(&mut self) {
         let now_ms = self.moment.time_ms;
         let Some(group) = self.scope.group_mut() else { return };
+        group.locks.waiters.retain(|_, waiter| now_ms <= waiter.until_ms);
         let mut lapsed = Vec::from_iter(group.locks.abandoned(now_ms));
         for (&txn, lock) in &mut group.locks.held {
             let silent_ms = now_ms.saturating_sub(lock.heard_ms);
@@ -264,16 +276,22 @@ pub(crate) async fn delete_leftovers(tx: &Tx) -> bool {
     // They have not changed: another group has them.
     state.settle();
     state.draft.fed.is_on = false;
-    let mut keys = 0;
-    for (name, _) in page.records {
+    let (mut keys, mut bytes) = (0, 0);
+    for (name, record) in page.records {
         if matches!(names::home_of(&name), Home::Slot(slot) if !slots.contains(slot) && !state.group().keeps(slot)) {
             keys += u64::from(names::is_head(&name) && names::generation_of(&name) == state.root.generation());
+            if names::has_weight(&name, state.root.generation()) {
+                bytes += (name.len() + record.len()) as u64;
+            }
             state.draft.write(name, None);
         }
     }
     state.root.keys = state.root.keys.saturating_sub(keys);
     let (group, next) = (state.group(), page.next.or(after));
     group.stored.left_keys.0 = group.stored.left_keys.0.saturating_sub(keys);
+    if let Some(leftovers) = &mut group.leftovers {
+        leftovers.bytes = leftovers.bytes.saturating_sub(bytes);
+    }
     (group.stored.has_leftovers, group.leftovers_from) = (next.is_some(), next.unwrap_or_default());
     if keys > 0 || !group.stored.has_leftovers {
         state.save_group();

@@ -63,7 +63,7 @@ pub(super) struct Copy {
     /// The records from this name on are yet to be read.
     next: Option<Name>,
     written: BTreeSet<Name>,
-    /// The size of the records that were read.
+    /// The size of the records below `next`.
     bytes: u64,
     /// The last piece and its number, for a call that is repeated.
     last: (u64, Piece),
@@ -109,6 +109,19 @@ impl State {
         let is_flushed = copy.flushes != self.root.flushes && !active(Mutant::CopyOutlastsFlush);
         if is_flushed || copy.written.len() > WRITTEN_MAX {
             group.copy = None;
+        }
+    }
+
+    /// Counts the writes of a job that is over, as far as the copy has passed their names.
+    #[inline]
+    pub(crate) fn update_size_of_copy(&mut self) {
+        let Some(copy) = self.scope.group().and_then(|group| group.copy.as_ref()) else {
+            return;
+        };
+        let is_passed = |name: &Name| copy.next.as_ref().is_none_or(|next| name < next);
+        let growth = self.growth(|name| is_passed(name) && is_copied(name, copy.slots, self.root.generation()));
+        if let Some(copy) = &mut self.group().copy {
+            copy.bytes = copy.bytes.saturating_add_signed(growth);
         }
     }
 
@@ -369,6 +382,7 @@ pub(super) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
         flushes: parent.flushes,
         flushes_swept: parent.flushes,
         expiry_held_until_ms: parent.expiry_held_until_ms,
+        calendar_shift_ms: parent.calendar_shift_ms,
         feed: Feed {
             topics: state.root.feed.topics,
             ..parent.feed

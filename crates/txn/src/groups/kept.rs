@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::database::Database;
 use crate::error::Result;
 use crate::feed::RESTORE_STEP;
-use crate::groups::group::{Group, slotted_from};
+use crate::groups::group::{Group, Leftovers, slotted_from};
 use crate::groups::handover::{Inheritance, Piece, inherit, is_copied, skip_to};
 use crate::groups::history::Fork;
 use crate::groups::requests::Reply;
@@ -25,7 +25,7 @@ pub(crate) struct Kept {
     /// How many flushes the group has had by then. The next one deletes the keys.
     pub(super) flushes: u64,
     pub(super) keys: u64,
-    /// As they were first read, so it is an estimate.
+    /// Their share of the size in the root.
     pub(super) bytes: u64,
 }
 
@@ -56,15 +56,37 @@ impl State {
         all.filter(|kept| kept.flushes == self.root.flushes)
     }
 
+    /// How much of the root's size belongs to slots that have left. `None` while a leader deletes leftovers that it has
+    /// not released itself.
+    pub(crate) fn foreign_bytes(&self) -> Option<u64> {
+        let left_bytes = match self.scope.group().filter(|group| group.stored.has_leftovers) {
+            Some(group) => {
+                let Leftovers { bytes, flushes } = group.leftovers?;
+                if flushes == self.root.flushes { bytes } else { 0 }
+            }
+            None => 0,
+        };
+        Some(left_bytes + self.kept_bytes())
+    }
+
+    fn kept_bytes(&self) -> u64 {
+        self.unflushed_copies().map(|kept| kept.bytes).sum()
+    }
+
     /// Leaves the copy that begins at this slot to the sweep. The caller saves the group's record.
     pub(super) fn release_copy(&mut self, first: u16) {
+        let foreign_bytes = self.foreign_bytes();
         let (own_keys, kept) = (self.own_keys(), &mut self.group().stored.recovery.kept);
         kept.retain(|kept| kept.slots.first != first);
         let kept_keys: u64 = self.unflushed_copies().map(|kept| kept.keys).sum();
         let left_keys = (self.root.keys.saturating_sub(own_keys + kept_keys), self.root.flushes);
+        let leftovers = foreign_bytes.map(|bytes| Leftovers {
+            bytes: bytes - self.kept_bytes(),
+            flushes: self.root.flushes,
+        });
         let group = self.group();
         group.stored.left_keys = left_keys;
-        group.begin_deleting();
+        group.begin_deleting(leftovers);
     }
 }
 
@@ -83,9 +105,9 @@ impl Database {
         slots.filter(|slots| !slots.is_empty())
     }
 
-    /// About how much of [`Database::group_bytes`] is kept for new groups.
+    /// How much of [`Database::group_bytes`] is kept for new groups.
     pub fn kept_bytes(&self) -> u64 {
-        self.tx.state().unflushed_copies().map(|kept| kept.bytes).sum()
+        self.tx.state().kept_bytes()
     }
 
     /// Says whether every replica has the entry with which the group got its slots, and all records before it.

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::error::{Error, Result};
 use crate::groups::requests::{Reply, Request, encode};
-use crate::groups::{backups, checkpoints, handover, kept, participant};
+use crate::groups::{backups, checkpoints, handover, kept, participant, turns};
 use crate::job::Job;
 use crate::language::{Language, LanguageId};
 use crate::scripts::Script;
@@ -36,7 +36,7 @@ impl Language for GroupLanguage {
             state.moment.limits.writes_bytes = usize::MAX;
         }
         let reply = serve(&tx, request).await?;
-        tx.state().draft.replies = encode(&reply).into();
+        tx.state().draft.replies = reply.to_bytes().into();
         Ok(())
     }
 
@@ -54,6 +54,7 @@ async fn serve(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Renew(txn) => participant::renew(&mut tx.state(), txn),
         Request::Confirm(held) => participant::confirm(&mut tx.state(), held),
         Request::Await(held, signals) => participant::wait(&mut tx.state(), held, signals),
+        Request::AwaitTurn(held, signals) => turns::wait(tx, held, signals).await,
         Request::Prepare { held, home, effects } => participant::prepare(&mut tx.state(), held, home, effects),
         Request::Decide { held, others, effects } => participant::decide(tx, held, others, effects).await?,
         Request::End { txn, is_committed } => participant::end(tx, txn, is_committed).await?,

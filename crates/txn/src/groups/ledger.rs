@@ -49,6 +49,8 @@ pub(super) struct Ledger {
     /// No entry has one of these indexes, nor any from `end` on.
     free: BTreeSet<u32>,
     end: u32,
+    /// The indexes of prepared shares that are [large](Effects::is_large).
+    large: BTreeSet<u32>,
 }
 
 impl Entry {
@@ -74,6 +76,9 @@ impl Ledger {
                 (index.filter(|index| *index < 1 << 24).zip(Entry::decode(&record))).ok_or(Error::Damaged)?;
             ledger.free.extend(ledger.end..index);
             ledger.end = index + 1;
+            if let Entry::Prepared { effects, .. } = &entry {
+                ledger.note_size(index, effects);
+            }
             match entry {
                 Entry::Prepared { .. } if active(Mutant::PreparedNotRelocked) => {}
                 Entry::Prepared {
@@ -113,6 +118,17 @@ impl Ledger {
 
     pub(super) fn free_index(&mut self, index: u32) {
         self.free.insert(index);
+        self.large.remove(&index);
+    }
+
+    /// The entry at this index has these effects.
+    pub(super) fn note_size(&mut self, index: u32, effects: &Effects) {
+        self.large.extend(effects.is_large().then_some(index));
+    }
+
+    /// True if the feed must stay off until some prepared share has ended.
+    pub(super) fn bars_feed(&self) -> bool {
+        !self.large.is_empty()
     }
 
     /// The decisions that their coordinators should have seen through by now.
@@ -123,5 +139,70 @@ impl Ledger {
             let others = decision.others.clone();
             Errand::Tell { txn, others }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::groups::checkpoints::Alignment;
+    use crate::groups::fuzzing::{group, reply_to};
+    use crate::groups::locks::Wanted;
+    use crate::groups::requests::{Reads, Reply, Request};
+    use crate::limits::JobLimits;
+    use crate::memory::Memory;
+    use crate::slots::SlotRange;
+
+    fn ask(group: &mut Memory, request: Request) -> Reply {
+        reply_to(&request.job(), group).expect("it is answered")
+    }
+
+    /// Locks slot 0, lets something happen, and prepares more than half of what a job may write.
+    fn prepare_large(group: &mut Memory, meanwhile: impl FnOnce(&mut Memory)) -> Reply {
+        let wanted = Wanted {
+            txn: 1,
+            mode: Mode::Exclusive,
+            slots: [0].into_iter().collect(),
+            age_ms: 0,
+            round: 0,
+        };
+        let Reply::Granted(grant) = ask(group, Request::Lock(wanted, Reads::default())) else {
+            panic!("the slot is free");
+        };
+        meanwhile(group);
+        let (name, record) = (
+            names::at_slot(b"\0\x01E", 0),
+            vec![0; JobLimits::LARGE.writes_bytes / 2],
+        );
+        let effects = Effects {
+            writes: vec![(name, Some(record.into()))],
+            ..Effects::default()
+        };
+        let held = Held {
+            txn: 1,
+            ticket: grant.ticket,
+        };
+        ask(group, Request::Prepare { held, home: 2, effects })
+    }
+
+    fn turn_feed_on(group: &mut Memory) -> bool {
+        let alignment = Alignment {
+            kept_ms: 1_000,
+            revision_min: 0,
+            checkpoint: None,
+        };
+        matches!(ask(group, Request::Align(alignment)), Reply::Standing(_))
+    }
+
+    #[test]
+    fn a_share_that_no_entry_could_hold_twice_never_meets_the_feed() {
+        let mut one = group(SlotRange::ALL);
+        assert_eq!(prepare_large(&mut one, |_| {}), Reply::Done);
+        assert!(!turn_feed_on(&mut one));
+        one.change_leader();
+        assert!(!turn_feed_on(&mut one));
+        let (txn, is_committed) = (1, true);
+        ask(&mut one, Request::End { txn, is_committed });
+        assert_eq!(prepare_large(&mut one, |one| assert!(turn_feed_on(one))), Reply::Lost);
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::database::Database;
 use crate::groups::map::GroupNumber;
+use crate::groups::turns::Waiter;
 use crate::slots::{SLOTS, Slots};
 
 /// A lock that is not prepared ends when its coordinator has been silent for so long, in milliseconds.
@@ -74,6 +75,8 @@ struct Waiting {
 pub(crate) struct Locks {
     pub(super) held: BTreeMap<TxnId, Lock>,
     waiting: Vec<Waiting>,
+    /// The transactions that wait for elements, and are to get their locks back then.
+    pub(super) waiters: BTreeMap<TxnId, Waiter>,
     arrivals: u64,
     /// By slot: how many share it, or `WRITER`. Empty until the first lock.
     holders: Vec<u16>,
@@ -180,6 +183,7 @@ impl Locks {
 
     /// Ends a transaction's lock or request, and adds the signals of those who may go on.
     pub(super) fn release(&mut self, txn: TxnId, signals: &mut Vec<Bytes>) {
+        self.waiters.remove(&txn);
         if let Some(lock) = self.held.remove(&txn) {
             self.count(&lock, |holders| {
                 if holders == WRITER {

@@ -32,6 +32,7 @@ mod requests;
 mod routine;
 mod scope;
 mod splitting;
+mod turns;
 
 pub(crate) use checkpoints::{ask_for_checkpoint, wants_checkpoint};
 pub use directory::Plan;

@@ -4,12 +4,15 @@
 //! transaction later shows its tickets in a request that is answered only once all before it is committed, and a
 //! majority has confirmed the leader. A home that has lost the lock never gets its ticket back, so "aborted" is final.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::error::{Error, Result};
+use crate::eviction::make_room;
 use crate::feed::Refusal;
 use crate::groups::effects::Effects;
-use crate::groups::granted::Grant;
+use crate::groups::granted::{Appendix, Grant};
 use crate::groups::ledger::{Decision, Entry};
 use crate::groups::locks::{Lock, Mode, TxnId, Wanted};
 use crate::groups::map::GroupNumber;
@@ -24,6 +27,11 @@ use crate::statistics::Statistics;
 use crate::tx::{State, Tx};
 
 pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
+    // Nothing can be evicted from slots that are locked, so a writer's room is made first.
+    if wanted.mode == Mode::Exclusive && tx.state().has_size() {
+        Box::pin(make_room(tx)).await;
+        tx.settle();
+    }
     let drawn = tx.random();
     let ticket = match take_lock(&mut tx.state(), &wanted, drawn) {
         Ok(ticket) => ticket,
@@ -37,6 +45,9 @@ pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
             break;
         }
         let record = tx.get(&name).await;
+        if record.is_some() && names::is_head(&name) {
+            tx.note_use(&name[8..]);
+        }
         bytes += name.len() + record.as_ref().map_or(0, Bytes::len);
         heads.push((name, record));
     }
@@ -51,12 +62,14 @@ pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
             ..Statistics::default()
         }
     };
+    let (size_bytes, is_out_of_room) = (tx.size_bytes(), tx.is_out_of_room());
     let state = tx.state();
+    let (deleted, deletions) = deletions_of(&state, &reads.keys);
     Reply::Granted(Box::new(Grant {
         ticket,
         revision: state.root.revision,
         revision_min: state.revision_min(),
-        deleted: slots.iter().map(|slot| state.deletions.last(slot)).max().unwrap_or(0),
+        deleted,
         time_ms: state.moment.time_ms,
         flushes: state.root.flushes,
         flushes_swept: state.root.flushes_swept,
@@ -68,22 +81,45 @@ pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
         statistics,
         slots,
         heads,
+        appendix: Appendix {
+            deletions,
+            size_bytes,
+            is_out_of_room,
+            has_feed: state.moment.has_split_recovery && state.root.feed.is_on(),
+            calendar_shift_ms: state.root.calendar_shift_ms,
+        },
     }))
 }
 
+/// [`Grant::deleted`] and [`Appendix::deletions`].
+fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
+    let classes = keys.iter().map(|key| state.root.class(key));
+    let lasts = classes.map(|class| (class, state.deletions.last(class)));
+    let later = lasts.filter(|(_, last)| *last > state.deletions.any);
+    if state.moment.has_split_recovery {
+        (state.deletions.any, later.collect())
+    } else {
+        let latest = later.map(|(_, last)| last).max();
+        (latest.unwrap_or(state.deletions.any), BTreeMap::new())
+    }
+}
+
 /// Answers the ticket.
-fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Result<u64, Reply> {
+pub(super) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Result<u64, Reply> {
     let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
     state.draft.is_provisional = true;
     let (now_ms, floor) = (state.moment.time_ms, state.root.revision);
     let mapped_end = state.has_lost_split().then(|| state.mapped_slots().end);
     let group = state.scope.group_mut().expect("the job runs in a group");
+    group.locks.waiters.remove(&txn);
     if let Some(lock) = group.locks.held.get_mut(&txn) {
         // The release of the earlier grant may still be on its way.
         if wanted.round > lock.round && lock.prepared.is_none() {
             (lock.ticket, lock.round) = (ticket, wanted.round);
         }
-        return (lock.slots == *slots).then_some(lock.ticket).ok_or(Reply::Lost);
+        return (lock.slots == *slots && lock.mode == mode)
+            .then_some(lock.ticket)
+            .ok_or(Reply::Lost);
     }
     let mut own = group.slots();
     // After a rescue it may have old records of others' slots. They are there only to be copied.
@@ -227,12 +263,17 @@ pub(super) fn prepare(state: &mut State, held: Held, home: GroupNumber, effects:
         drop(take_lock(state, &wanted, held.ticket));
         state.draft.is_provisional = false;
     }
+    let fits = effects.fit(state);
     let Some(lock) = state.lock_of(held).filter(|lock| lock.mode == Mode::Exclusive) else {
         return Reply::Lost;
     };
     if lock.prepared.is_none() {
+        if !fits {
+            return Reply::Lost;
+        }
         let (slots, floor) = (lock.slots.clone(), lock.floor);
         let index = state.group().ledger.take_index();
+        state.group().ledger.note_size(index, &effects);
         let entry = Entry::Prepared {
             held,
             home,
@@ -252,6 +293,9 @@ pub(super) async fn decide(tx: &Tx, held: Held, others: Vec<GroupNumber>, effect
         None if active(Mutant::DecideWithoutLock) => 0,
         _ => return Ok(Reply::Lost),
     };
+    if !effects.fit(&tx.state()) {
+        return Ok(Reply::Lost);
+    }
     apply(tx, effects, first_slot).await?;
     let (state, txn) = (&mut *tx.state(), held.txn);
     if !others.is_empty() {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::feed::{Checkpoint, Record, Refusal, Write};
 use crate::groups::checkpoints::{Alignment, Standing};
 use crate::groups::effects::Effects;
-use crate::groups::granted::Grant;
+use crate::groups::granted::{Appendix, Grant};
 use crate::groups::handover::{Handover, Piece};
 use crate::groups::kept::Offer;
 use crate::groups::language::GROUP_LANGUAGE;
@@ -121,6 +121,9 @@ pub(super) enum Request {
     GetScript(Bytes),
     /// `Done`; `Lost` if it has been flushed on its way; or `Busy`.
     KeepScript(Script),
+
+    /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
+    AwaitTurn(Held, Vec<Bytes>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -154,6 +157,27 @@ pub(super) enum Reply {
     /// One for each SHA-1, and the end of the group's slots.
     HasScripts(Vec<bool>, u16),
     Script(Option<Script>),
+}
+
+impl Reply {
+    pub(super) fn to_bytes(&self) -> Bytes {
+        match self {
+            Self::Granted(grant) if grant.appendix != Appendix::default() => encode(&(self, &grant.appendix)),
+            _ => encode(self),
+        }
+    }
+
+    /// `None` if it is malformed.
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        match postcard::take_from_bytes(bytes).ok()? {
+            (reply, []) => Some(reply),
+            (Self::Granted(mut grant), rest) => {
+                grant.appendix = decode(rest)?;
+                Some(Self::Granted(grant))
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Reads {
@@ -204,6 +228,7 @@ impl Request {
                     && (1..=2 * PAGE_RECORDS_MAX).contains(&range.records_max)
             }
             Self::Await(_, signals) => !signals.is_empty(),
+            Self::AwaitTurn(_, signals) => !signals.is_empty() && signals.iter().all(|signal| !signal.is_empty()),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
             Self::Begin(first) | Self::Release(first) => *first < SLOTS,

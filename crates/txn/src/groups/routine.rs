@@ -14,7 +14,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 
 use crate::groups::map::{GroupNumber, Map};
-use crate::groups::requests::{Reply, Request, decode};
+use crate::groups::requests::{Reply, Request};
 use crate::job::{Job, Replies};
 use crate::names::mixed;
 use crate::step::Moment;
@@ -32,6 +32,8 @@ pub struct Outgoing {
     /// How long it may wait for a signal. That does not count for the timeout.
     pub wait_ms: u64,
     pub timeout_ms: u64,
+    /// Among those that wait, it ranks by when the routine's client began to.
+    pub has_rank_of_client: bool,
 }
 
 /// What a routine tells its driver.
@@ -48,7 +50,8 @@ pub enum Report {
     Published(Bytes, Bytes),
     /// The group should be split at this slot.
     Median(u16),
-    /// No split would help: this slot has nearly all of the group's bytes, or no slot has any.
+    /// No split would help: this slot has nearly all of the group's bytes. Without a slot, none has any, or they lie
+    /// too unevenly for a bucket with a size.
     Indivisible(Option<u16>),
     /// The new group serves.
     Split,
@@ -119,7 +122,7 @@ impl Routine {
     /// `None` if the call has failed. It may still run.
     pub fn on_answer(&mut self, number: u32, replies: Option<&Replies>) {
         if let Some(answer) = self.link.shared().answers.get_mut(&number) {
-            *answer = Some(replies.and_then(|replies| decode(&replies.0)));
+            *answer = Some(replies.and_then(|replies| Reply::from_bytes(&replies.0)));
         }
     }
 
@@ -193,6 +196,7 @@ impl Link {
             job: request.job(),
             wait_ms,
             timeout_ms,
+            has_rank_of_client: matches!(request, Request::AwaitTurn(..)),
         }));
         shared.calls
     }
@@ -212,6 +216,7 @@ impl Link {
                 job: job.clone(),
                 wait_ms: 0,
                 timeout_ms: TIMEOUT_MS,
+                has_rank_of_client: false,
             }));
         }
     }
@@ -246,6 +251,21 @@ impl Link {
         numbers
             .iter()
             .for_each(|number| _ = self.shared().answers.remove(number));
+    }
+
+    /// Waits until all these calls have ended (true), or for so long (false).
+    pub(super) async fn end_within(&self, numbers: &[u32], ms: u64) -> bool {
+        let until_ms = self.now_ms().saturating_add(ms);
+        poll_fn(|_| {
+            let shared = &mut *self.shared();
+            let have_ended = numbers.iter().all(|number| shared.has_answer(*number));
+            if have_ended || shared.now_ms >= until_ms {
+                return Poll::Ready(have_ended);
+            }
+            shared.due_ms = until_ms;
+            Poll::Pending
+        })
+        .await
     }
 
     async fn until(&self, holds: impl Fn(&Shared) -> bool) {

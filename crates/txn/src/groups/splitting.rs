@@ -24,6 +24,8 @@ const ROUNDS_MAX: u64 = 100;
 const LOCK_ATTEMPTS_MAX: usize = 20;
 /// Each half of an automatic split has at least this share of the bytes.
 const HALF_SHARE_MIN: u64 = 10;
+/// In a bucket with a size, a half's share of the bytes exceeds its share of the slots by so much at most.
+const UNEVEN_PERCENT_MAX: u128 = 10;
 
 impl Routine {
     /// Makes one attempt to move the slots from `first` on, and reports [`Report::Split`] if they have moved.
@@ -54,9 +56,34 @@ impl Routine {
                 next = rest;
             }
             let largest = sizes.iter().max_by_key(|(_, bytes)| **bytes).map(|(slot, _)| *slot);
-            link.report(median(&sizes).map_or(Report::Indivisible(largest), Report::Median));
+            let slots = link
+                .map()
+                .ranges()
+                .find(|(other, _)| *other == group)
+                .map(|(_, slots)| slots);
+            let may_split = |first| moment.size.bytes_max == 0 || slots.is_some_and(|it| is_even(&sizes, it, first));
+            link.report(match median(&sizes) {
+                Some(first) if may_split(first) => Report::Median(first),
+                Some(_) => Report::Indivisible(None),
+                None => Report::Indivisible(largest),
+            });
         })
     }
+}
+
+/// False if one half would have far more of the bytes than of the slots. Its share of a size would make it evict keys
+/// that the bucket has room for.
+fn is_even(sizes: &BTreeMap<u16, u64>, slots: SlotRange, first: u16) -> bool {
+    let (all, below) = (
+        sizes.values().sum::<u64>(),
+        sizes.range(..first).map(|(_, bytes)| bytes).sum(),
+    );
+    let lower = first.saturating_sub(slots.first);
+    let fits = |(bytes, own): (u64, u16)| {
+        100 * u128::from(bytes) * u128::from(slots.len())
+            <= (100 + UNEVEN_PERCENT_MAX) * u128::from(all) * u128::from(own)
+    };
+    fits((below, lower)) && fits((all - below, slots.len().saturating_sub(lower)))
 }
 
 /// The slot from which on the bytes are nearest to half.

@@ -1,5 +1,6 @@
 //! Split buckets on real processes. Each test replaces `strong`, which is database 1.
 
+mod caches;
 mod commands;
 mod growth;
 mod isolation;
@@ -51,15 +52,11 @@ fn scanned(redis: &mut Resp, mut between: impl FnMut()) -> Vec<String> {
 }
 
 #[test]
-fn only_a_new_consistent_bucket_without_a_size_is_split() {
+fn only_a_new_consistent_bucket_is_split() {
     let cluster = start(1, 2, "");
     run(&cluster, "bucket create whole --mode consistent");
     for (line, words) in [
         ("create a --groups 2", "only a consistent bucket"),
-        (
-            "create a --mode consistent --groups 2 --bytes-max 1GiB",
-            "neither 'bytes_max' nor 'eviction'",
-        ),
         ("set whole --groups auto", "a whole bucket can't become split"),
         ("set strong --groups 0", "write auto, or a number from 1 to 4096"),
     ] {

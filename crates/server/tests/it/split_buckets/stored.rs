@@ -6,12 +6,14 @@ use std::process::Command;
 use super::*;
 
 const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
-const WRITES: [&str; 6] = [
+const WRITES: [&str; 8] = [
     "MSET a 1 b 2 c 3 d 4",
     "SET lease 5 EX 300000000",
     "HSET hash field 6",
     "HEXPIRE hash 300000000 FIELDS 1 field",
+    "SCRIPT FLUSH",
     "SCRIPT LOAD return(7)",
+    "EVAL return(8) 1 b",
     "DEL d",
 ];
 
@@ -63,11 +65,18 @@ fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
             let replies = lines.map(|line| redis.call(line).text());
             assert_eq!(replies, ["6", "1 2 3 nil 5", "6", "7", "1"], "{bucket}");
             assert_eq!(redis.call("LINDEX list 0").text(), "x".repeat(5_000));
-            assert!(
-                ["TTL lease", "HTTL hash FIELDS 1 field"]
-                    .iter()
-                    .all(|line| redis.call(line).text().len() > 6)
-            );
+            for line in ["TTL lease", "HTTL hash FIELDS 1 field"] {
+                let seconds: i64 = redis.call(line).text().parse().expect("a number");
+                assert!(
+                    (1_000_000..=300_000_000).contains(&seconds),
+                    "{bucket}: {line}: {seconds}"
+                );
+            }
+            if release != "0.3.0" {
+                let evaluated = "ac755094c6f49e2db217979cda1c2f2456002853";
+                assert_eq!(redis.call(&format!("EVALSHA {evaluated} 1 a")).text(), "8", "{bucket}");
+                assert!(run(&cluster, &format!("bucket show {bucket}")).contains("pipeline_order   key"));
+            }
         }
         run(&cluster, "restore latest --bucket ddb.Orders --as ddb.Restored --yes");
         for (table, index) in ["Orders", "Restored"]
@@ -96,7 +105,7 @@ fn store_a_split_bucket() {
     WRITES
         .iter()
         .for_each(|line| assert!(!matches!(redis.call(line), Reply::Error(_)), "{line}"));
-    run(&cluster, "bucket set strong --groups 4");
+    run(&cluster, "bucket set strong --groups 4 --pipeline-order key");
     cluster.await_groups(|count| count == 4);
     tables::create(&cluster[0]);
     tables::put(&cluster[0], 0, 1);

@@ -1,0 +1,105 @@
+//! Split buckets, whose groups are maps in memory.
+
+mod fields;
+mod sizes;
+mod transactions;
+
+use std::rc::Rc;
+
+use torc_redis::{Job, Memory, Redis, RedisReplies};
+use torc_txn::groups::{Map, Needs, Report, Routine};
+use torc_txn::slots::{SLOTS, SlotRange};
+use torc_txn::{Ending, Moment, Split};
+
+use crate::lines::{pipeline, shown};
+
+const MIDDLE: u16 = SLOTS / 2;
+
+/// Once it is split in the middle, `b` and `c` are in its first group, and `a` and `d` in its second.
+struct Bucket {
+    groups: Vec<Memory>,
+    map: Rc<Map>,
+}
+
+impl Bucket {
+    fn of_one_group() -> Self {
+        let mut group = Memory::new(None);
+        let slots = SlotRange::ALL;
+        (group.moment.split, group.moment.has_split_recovery) = (Some(Split { salt: 1, slots }), true);
+        group.sweep();
+        Self {
+            groups: vec![group],
+            map: Rc::new(Map::new([(0, 0)], false)),
+        }
+    }
+
+    fn of_two_groups() -> Self {
+        let mut bucket = Self::of_one_group();
+        bucket.split(|_| {});
+        bucket
+    }
+
+    /// `between` gets the parent after each call.
+    fn split(&mut self, mut between: impl FnMut(&mut Memory)) {
+        let (mut child, moment) = (Memory::new(None), self.groups[0].moment);
+        let with_slots = |first, end| {
+            let slots = SlotRange { first, end };
+            Some(Split { salt: 1, slots })
+        };
+        child.moment = Moment {
+            split: with_slots(0, 0),
+            time_ms: 77,
+            ..moment
+        };
+        self.groups.push(child);
+        let routine = Routine::split(self.map.clone(), moment, 0, 1, MIDDLE);
+        let reports = self.drive(routine, |groups| between(&mut groups[0]));
+        assert!(matches!(reports.last(), Some(Report::Split)), "{reports:?}");
+        self.groups[0].moment.split = with_slots(0, MIDDLE);
+        self.groups[1].moment.split = with_slots(MIDDLE, SLOTS);
+        self.map = Rc::new(Map::new([(0, 0), (MIDDLE, 1)], false));
+    }
+
+    fn change(&mut self, change: impl Fn(&mut Moment)) {
+        self.groups.iter_mut().for_each(|group| change(&mut group.moment));
+    }
+
+    /// Runs one command at a coordinator.
+    fn ask(&mut self, command: &str) -> String {
+        self.run(pipeline(command), |_| {})
+    }
+
+    /// `between` gets the groups after each call.
+    fn run(&mut self, job: Job, between: impl FnMut(&mut [Memory])) -> String {
+        let (map, moment, languages) = (self.map.clone(), self.groups[0].moment, Redis::default().into());
+        let routine = Routine::transaction(map, moment, languages, (job, Needs::default()), (0, 1_000));
+        match self.drive(routine, between).pop() {
+            Some(Report::Answer(replies)) => shown(&replies.decode().expect("replies")),
+            other => panic!("{other:?} is no answer"),
+        }
+    }
+
+    /// Answers its reports, other than calls. No time passes.
+    fn drive(&mut self, mut routine: Routine, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
+        let (mut reports, mut now_ms) = (Vec::new(), 0);
+        while !routine.is_over() {
+            assert!(now_ms < 1_000, "it does not end");
+            for report in routine.go_on(now_ms, self.groups[0].moment.wall_ms, &self.map) {
+                let Report::Call(call) = report else {
+                    reports.push(report);
+                    continue;
+                };
+                let job = Job::from_bytes(call.job.as_bytes().clone()).expect("another node takes it");
+                let Ending::Answered(replies) = self.groups[call.group as usize].call(&job).ending else {
+                    panic!("no call waits");
+                };
+                call.number.inspect(|number| routine.on_answer(*number, Some(&replies)));
+                between(&mut self.groups);
+            }
+            if routine.due_ms() < u64::MAX {
+                now_ms = routine.due_ms();
+            }
+        }
+        reports
+    }
+}

@@ -1,0 +1,151 @@
+//! Each group keeps to its share of a bucket's size.
+
+use std::ops::Range;
+
+use torc_redis::Memory;
+use torc_redis::notifications::parse_events;
+use torc_txn::groups::{Report, Routine};
+use torc_txn::names::{Home, home_of};
+use torc_txn::{Eviction, Size};
+
+use super::{Bucket, MIDDLE};
+use crate::lines::{ask, pipeline, transaction};
+
+const BYTES_MAX: u64 = 40_000;
+
+fn cache(mut bucket: Bucket, eviction: Eviction) -> Bucket {
+    let bytes_max = BYTES_MAX;
+    bucket.change(|moment| moment.size = Size { bytes_max, eviction });
+    bucket
+}
+
+fn value() -> String {
+    "x".repeat(100)
+}
+
+fn fill(group: &mut Memory, prefix: &str, numbers: Range<usize>) {
+    for number in numbers {
+        assert_eq!(ask(group, &format!("SET {prefix}{number} {} EX 9000", value())), "OK");
+    }
+}
+
+/// The bytes of the keys that the first group has in the lower slots, and the second in the upper ones.
+fn stored(bucket: &Bucket) -> [u64; 2] {
+    [0, 1].map(|place| {
+        let is_own = |name: &[u8]| matches!(home_of(name), Home::Slot(slot) if usize::from(slot / MIDDLE) == place);
+        let records = bucket.groups[place].records.iter();
+        let own = records.filter(|(name, _)| matches!(name[..], [0, 1, b'E' | b'H', ..]) && is_own(name));
+        own.map(|(name, record)| (name.len() + record.len()) as u64).sum()
+    })
+}
+
+fn assert_counted(bucket: &mut Bucket) {
+    let (numbers, bytes) = (bucket.ask("TORC.KEYSPACE"), stored(bucket).iter().sum::<u64>());
+    assert!(numbers.ends_with(&format!(" {bytes}]")), "{numbers} for {bytes}");
+}
+
+#[test]
+fn transactions_evict_in_all_their_groups_and_the_keys_that_they_read_stay() {
+    for eviction in [Eviction::AllKeysLru, Eviction::VolatileLfu] {
+        let mut bucket = cache(Bucket::of_two_groups(), eviction);
+        bucket.run(transaction("SET a hot EX 9000; SET b hot EX 9000"), |_| {});
+        for number in 0..1_000 {
+            let set = |prefix| format!("SET {prefix}{number} {} EX 9000", value());
+            let job = transaction(&format!("{}; {}", set("one"), set("other")));
+            assert_eq!(bucket.run(job, |_| {}), "[OK OK]");
+            assert_eq!(bucket.ask("MGET a b"), "[hot hot]");
+        }
+        for bytes in stored(&bucket) {
+            assert!(bytes.abs_diff(BYTES_MAX / 2) < 500, "{bytes} with {eviction:?}");
+        }
+        assert_counted(&mut bucket);
+    }
+}
+
+#[test]
+fn the_records_of_slots_that_have_left_neither_count_nor_are_evicted() {
+    for (eviction, keeps_copy) in [
+        (Eviction::AllKeysLru, true),
+        (Eviction::VolatileTtl, true),
+        (Eviction::AllKeysLru, false),
+    ] {
+        let mut bucket = cache(Bucket::of_one_group(), eviction);
+        bucket.change(|moment| moment.has_split_recovery = keeps_copy);
+        fill(&mut bucket.groups[0], "key", 0..200);
+        // It grows behind the copy, until its slot is locked.
+        bucket.split(|parent| drop(parent.call(&pipeline("APPEND a 0123456789"))));
+        let left = |bucket: &Bucket| {
+            let is_upper = |name: &&bytes::Bytes| matches!(home_of(name), Home::Slot(slot) if slot >= MIDDLE);
+            bucket.groups[0].records.keys().filter(is_upper).count()
+        };
+        let left_before = left(&bucket);
+        assert_counted(&mut bucket);
+        fill(&mut bucket.groups[0], "{b}", 0..300);
+        assert!(
+            stored(&bucket)[0].abs_diff(BYTES_MAX / 2) < 200,
+            "{:?}",
+            stored(&bucket)
+        );
+        assert_eq!(left(&bucket), left_before);
+        bucket.groups[0].page_records_max = 20;
+        for _ in 0..50 {
+            bucket.groups[0].sweep_once();
+            assert_counted(&mut bucket);
+        }
+        assert_eq!(left(&bucket), if keeps_copy { left_before } else { 0 });
+    }
+}
+
+#[test]
+fn a_key_is_not_evicted_while_a_transaction_holds_it() {
+    for eviction in [Eviction::AllKeysLru, Eviction::VolatileTtl] {
+        let mut bucket = cache(Bucket::of_two_groups(), eviction);
+        bucket.ask("SET a held EX 10");
+        let mut calls = 0;
+        let reply = bucket.run(transaction("GET a; SET b 1"), |groups| {
+            calls += 1;
+            // After the second group's lock, and after it has prepared.
+            if [2, 3].contains(&calls) {
+                fill(&mut groups[1], "{d}", 1_000 * calls..1_000 * calls + 500);
+            }
+        });
+        assert_eq!((&*reply, &*bucket.ask("GET a")), ("[held OK]", "held"));
+        fill(&mut bucket.groups[1], "{d}", 0..2_000);
+        assert_eq!(bucket.ask("GET a"), "nil");
+    }
+}
+
+#[test]
+fn without_eviction_a_full_group_refuses_transactions_until_its_deleted_elements_are_swept() {
+    let mut bucket = cache(Bucket::of_two_groups(), Eviction::Never);
+    bucket.ask(&format!("RPUSH a {}", vec![value(); 300].join(" ")));
+    assert!(bucket.ask("MSET b 1 d 1").starts_with("OOM "));
+    assert!(ask(&mut bucket.groups[1], "SET d 1").starts_with("OOM "));
+    assert_eq!(bucket.ask("DEL a b"), "1");
+    assert_eq!(bucket.ask("MSET b 1 d 1"), "OK");
+}
+
+#[test]
+fn clients_hear_of_the_keys_that_a_transaction_has_evicted() {
+    let mut bucket = cache(Bucket::of_two_groups(), Eviction::AllKeysLru);
+    bucket.change(|moment| (moment.events, moment.databases) = (parse_events(b"Ee").expect("letters"), 1));
+    bucket.ask(&format!("SET a {}", "x".repeat(BYTES_MAX as usize)));
+    assert_eq!(bucket.ask("MSET b 1 d 1"), "OK");
+    let published = bucket.groups[1].sweep_once().published;
+    assert_eq!(published, [("__keyevent@0__:evicted".into(), "a".into())]);
+}
+
+#[test]
+fn a_cache_is_not_split_where_a_half_would_lose_the_room_for_its_keys() {
+    for (prefixes, is_split) in [(["one", "other"], true), (["{b}", "{c}"], false)] {
+        let mut bucket = cache(Bucket::of_one_group(), Eviction::AllKeysLru);
+        prefixes
+            .iter()
+            .for_each(|prefix| fill(&mut bucket.groups[0], prefix, 0..140));
+        // With tags, the upper half would have more than half of the slots and a quarter of the bytes.
+        (0..100).for_each(|number| drop(ask(&mut bucket.groups[0], &format!("DEL {{c}}{number}"))));
+        let routine = Routine::measure(bucket.map.clone(), bucket.groups[0].moment, 0);
+        let reports = bucket.drive(routine, |_| {});
+        assert_eq!(matches!(reports[..], [Report::Median(_)]), is_split, "{reports:?}");
+    }
+}
