@@ -163,7 +163,7 @@ pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
 pub enum Home {
     /// The one that owns this slot.
     Slot(u16),
-    /// All have the same: scripts and libraries.
+    /// All have the same, such as libraries. Only their [caches of scripts](crate::scripts) may differ.
     Everywhere,
     /// Each has its own: root, answers, feed and ledger.
     Group,

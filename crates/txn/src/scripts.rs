@@ -79,7 +79,7 @@ pub async fn find(tx: &Tx, sha: &[u8]) -> Option<(Shelf, Bytes)> {
 /// A text that any group has. `key` is one that the job uses. An error ends the job, and it runs again.
 pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Option<Bytes>> {
     let found = find(tx, sha).await;
-    if found.is_none() && sha.len() == SHA_BYTES && has_cache_per_group(tx) && !has_flushed(tx) {
+    if found.is_none() && sha.len() == SHA_BYTES && has_cache_per_group(tx) && !has_flushed(tx) && !tx.is_alone() {
         tx.need_coordinator(key)?;
         tx.hold(SHA_BYTES)?;
         tx.memo::<Misses>().0.borrow_mut().insert(Bytes::copy_from_slice(sha));
@@ -89,7 +89,7 @@ pub async fn find_anywhere(tx: &Tx, sha: &[u8], key: Option<&[u8]>) -> Result<Op
 
 /// Stores a text that is not on this shelf. `key` and errors are as for [`find_anywhere`].
 pub async fn keep(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &Bytes, key: Option<&[u8]>) -> Result<()> {
-    if !has_cache_per_group(tx) {
+    if !has_cache_per_group(tx) || tx.is_alone() {
         shelve(tx, shelf, sha, text).await;
         return Ok(());
     }
@@ -147,11 +147,13 @@ impl Script {
     /// A copy for another group.
     pub(crate) async fn read(tx: &Tx, sha: Bytes) -> Option<Self> {
         let (shelf, text) = find(tx, &sha).await?;
+        // A rescue may have lost a flush that other groups have. It has raised the revisions above that one's.
+        let flushed = last_flush(tx).await.max(tx.state().revision_min());
         Some(Self {
             sha,
             shelf,
             text,
-            flushed: last_flush(tx).await,
+            flushed,
         })
     }
 
@@ -187,8 +189,13 @@ async fn last_flush(tx: &Tx) -> u64 {
 
 async fn shelve(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &[u8]) {
     let (tag, counter) = (&[shelf as u8][..], lasting(SHELVES, &[shelf as u8]));
-    let count = number_in(tx.get(&counter).await);
-    let place = lasting(SHELVES, &[tag, &(count % SCRIPTS_KEPT_MAX).to_be_bytes()].concat());
+    let place_of = |count: u64| lasting(SHELVES, &[tag, &(count % SCRIPTS_KEPT_MAX).to_be_bytes()].concat());
+    let mut count = number_in(tx.get(&counter).await);
+    // A restore may have set the counter back.
+    while count < SCRIPTS_KEPT_MAX && tx.get(&place_of(count)).await.is_some() {
+        count += 1;
+    }
+    let place = place_of(count);
     if let Some(oldest) = tx.get(&place).await
         && find(tx, &oldest).await.is_some_and(|(other, _)| other == shelf)
     {

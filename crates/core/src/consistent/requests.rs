@@ -9,6 +9,7 @@ use torc_txn::{Job, LanguageId};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, RequestId};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
 use crate::consistent::calls::{self, Request};
@@ -111,7 +112,7 @@ impl Groups {
             timeout_ms: now.ms_until(deadline),
             is_stale: call.options.stale,
         };
-        if call.options.by_key
+        if (call.options.by_key || active(Mutant::OrderIgnored))
             && let Some(map) = self.router.map(request.bucket)
             && self.objection(&request, deadline, site).is_none()
             && let parts = map.divide(&self.settings.languages, &request.job)
@@ -228,7 +229,7 @@ impl Groups {
 }
 
 /// True if this node can reach most of the group's replicas.
-fn has_majority(group: GroupId, site: &Site) -> bool {
+pub(super) fn has_majority(group: GroupId, site: &Site) -> bool {
     part_of(group, site).is_some_and(|part| {
         let reachable = part.replicas.iter().filter(|replica| site.is_reachable(**replica));
         2 * reachable.count() > part.replicas.len()

@@ -14,6 +14,7 @@ use crate::base::time::Time;
 use crate::cluster;
 use crate::consistent::calls::{self, Request};
 use crate::consistent::moment::moment_in;
+use crate::consistent::requests::has_majority;
 use crate::consistent::{Groups, part_of, publish};
 use crate::model::bucket::language_of;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
@@ -328,6 +329,9 @@ impl Groups {
         // Another node may have named a group that this one has yet to hear of.
         if (site.routing.ring().cluster().slot_group(group)).is_none_or(|group| group.bucket != bucket) {
             return calls::refuse(origin, Cause::NoSuchBucket, site);
+        }
+        if outgoing.is_optional && !has_majority(group, site) {
+            return calls::refuse(origin, Cause::Unavailable(UNSERVED.into()), site);
         }
         let client = (self.routines.running.get(&id)).and_then(|running| running.client.as_ref());
         let ranked = client.filter(|_| outgoing.has_rank_of_client);

@@ -142,7 +142,13 @@ impl Coordinator {
 
     /// `None` if it holds nothing, and may try again.
     pub(super) async fn lock(&mut self, slots: &Slots, mode: Mode, reads: &Reads) -> Option<Granted> {
-        let (link, mut parts) = (self.link.clone(), self.map().share_out(slots));
+        let link = self.link.clone();
+        let holds_up_all = mode != Mode::Passing && slots.is_all() && self.map().ranges().count() > 1;
+        let asks_first = holds_up_all && link.shared().moment.has_split_recovery;
+        if asks_first && !surveys::all_answer(&link).await {
+            return None;
+        }
+        let mut parts = self.map().share_out(slots);
         let (turn, began_ms) = (self.turn.take(), link.now_ms());
         let (txn, mut round) = (turn.as_ref()).map_or_else(|| (link.random(), 0), |turn| (turn.txn, turn.round));
         let mut granted = Granted {
@@ -291,6 +297,9 @@ impl Coordinator {
             self.release(granted);
             return Verdict::Aborted;
         }
+        if is_long {
+            self.link.tell(home, &Request::Renew(granted.txn));
+        }
         self.link.report(Report::InDoubt(true));
         let (others, effects) = (others_of(granted), own);
         match self.link.call(home, &Request::Decide { held, others, effects }).await {
@@ -408,11 +417,9 @@ impl Transaction {
 
     async fn lock(&mut self, slots: &Slots, mode: Mode) -> Option<Granted> {
         let link = self.coordinator.link.clone();
-        let asks_first = slots.is_all() && link.shared().moment.has_split_recovery && link.map().ranges().count() > 1;
         match (mode, self.page) {
             (Mode::Passing, Some(ListedPage::Scan(first))) => surveys::lock(&link, first, AfterGap::Stop).await,
             (Mode::Passing, Some(ListedPage::Statistics)) => surveys::lock(&link, 0, AfterGap::GoOn).await,
-            (Mode::Shared | Mode::Exclusive, _) if asks_first && !surveys::all_answer(&link).await => None,
             _ => self.coordinator.lock(slots, mode, &self.reads).await,
         }
     }

@@ -30,6 +30,11 @@ impl Scope {
 }
 
 impl Tx {
+    /// True if the job runs in the only group of a split bucket, and no transaction or split has a lock there.
+    pub(crate) fn is_alone(&self) -> bool {
+        (self.state().scope.group()).is_some_and(|group| group.slots() == SlotRange::ALL && group.locks.len() == 0)
+    }
+
     /// In a group an error ends the job. It runs again as a transaction, with a lock on the slot of a key that it uses.
     pub(crate) fn need_coordinator(&self, key: Option<&[u8]>) -> Result<()> {
         if self.is_coordinated() {

@@ -34,6 +34,8 @@ pub struct Outgoing {
     pub timeout_ms: u64,
     /// Among those that wait, it ranks by when the routine's client began to.
     pub has_rank_of_client: bool,
+    /// The routine can do without the answer, so the call should fail at once if the group seems to be down.
+    pub is_optional: bool,
 }
 
 /// What a routine tells its driver.
@@ -187,6 +189,21 @@ impl Link {
 
     /// Makes a call, and answers its number.
     pub(super) fn send(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
+        self.begin_call(group, request, (wait_ms, timeout_ms), false)
+    }
+
+    /// The same for an [optional](Outgoing::is_optional) call.
+    pub(super) fn send_optional(&self, group: GroupNumber, request: &Request, wait_ms: u64, timeout_ms: u64) -> u32 {
+        self.begin_call(group, request, (wait_ms, timeout_ms), true)
+    }
+
+    fn begin_call(
+        &self,
+        group: GroupNumber,
+        request: &Request,
+        (wait_ms, timeout_ms): (u64, u64),
+        is_optional: bool,
+    ) -> u32 {
         let shared = &mut *self.shared();
         shared.calls = shared.calls.wrapping_add(1);
         shared.answers.insert(shared.calls, None);
@@ -197,6 +214,7 @@ impl Link {
             wait_ms,
             timeout_ms,
             has_rank_of_client: matches!(request, Request::AwaitTurn(..)),
+            is_optional,
         }));
         shared.calls
     }
@@ -217,6 +235,7 @@ impl Link {
                 wait_ms: 0,
                 timeout_ms: TIMEOUT_MS,
                 has_rank_of_client: false,
+                is_optional: false,
             }));
         }
     }

@@ -139,7 +139,7 @@ impl State {
     pub(crate) fn check_read(&mut self, name: &[u8]) -> bool {
         self.note_obstacle(match (names::home_of(name), &self.scope) {
             (Home::Slot(slot), scope) => scope.obstacle_at(slot, Mode::Shared),
-            // Whoever writes it has locked all slots.
+            // A transaction that changes it in all groups has locked all slots. A cached script may arrive at any time.
             (Home::Everywhere, Scope::Group(group)) => {
                 group.is_all_locked().then_some(Obstacle::Locked(group.slots().first))
             }

@@ -69,7 +69,8 @@ struct Followed {
     /// Some command has gone by other numbers since, even if they have been changed back.
     is_remapped: bool,
     members: BTreeMap<u64, Member>,
-    readers: BTreeMap<Bytes, Vec<u64>>,
+    /// By slot and key, so that the keys of a group are a range.
+    readers: BTreeMap<(u16, Bytes), Vec<u64>>,
     bytes: usize,
     /// By the clock, when a key of each class last changed.
     changed_at: Vec<u64>,
@@ -145,7 +146,7 @@ impl Tracker {
         let mut bytes: usize = state.buckets.values().map(|followed| followed.bytes).sum();
         while bytes > BYTES_MAX
             && let Some(largest) = state.buckets.values_mut().max_by_key(|followed| followed.bytes)
-            && let Some(first) = largest.readers.keys().next().cloned()
+            && let Some((_, first)) = largest.readers.keys().next().cloned()
         {
             bytes -= largest.invalidate_readers(&first);
         }
@@ -156,7 +157,7 @@ impl Tracker {
             return false;
         };
         if member.prefixes.is_none() {
-            let readers = followed.readers.entry(key.clone()).or_default();
+            let readers = followed.readers.entry(with_slot(key)).or_default();
             followed.bytes -= weight(key, readers);
             // Those that have gone would pile up at a key that never changes.
             readers.retain(|other| *other != id && followed.members.contains_key(other));
@@ -167,19 +168,19 @@ impl Tracker {
     }
 
     /// True if the client was registered for this key.
-    pub(super) fn unregister(&self, bucket: BucketId, id: u64, key: &[u8]) -> bool {
+    pub(super) fn unregister(&self, bucket: BucketId, id: u64, key: &Bytes) -> bool {
         let mut state = lock(&self.state);
         let Some(followed) = state.buckets.get_mut(&bucket) else {
             return false;
         };
-        let Some((key, mut readers)) = followed.readers.remove_entry(key) else {
+        let Some(((slot, key), mut readers)) = followed.readers.remove_entry(&with_slot(key)) else {
             return false;
         };
         followed.bytes -= weight(&key, &readers);
         let was_reader = readers.extract_if(.., |other| *other == id).count() > 0;
         followed.bytes += weight(&key, &readers);
         if !readers.is_empty() {
-            followed.readers.insert(key, readers);
+            followed.readers.insert((slot, key), readers);
         }
         was_reader
     }
@@ -293,13 +294,16 @@ impl Followed {
         if !missed.is_empty() {
             self.invalidate_slots(missed, now);
         }
+        let lacked_cursor = self.groups.get(&first_slot).is_none_or(|group| group.cursor.is_none());
+        let next = self.advance(first_slot, changes.as_ref());
         // While the cursor was missing, each read was invalidated at once. But a listener to prefixes serves the reads
-        // of other connections, so it is told again when no more changes are missed.
-        if changes.is_some() && self.groups.get(&first_slot).is_none_or(|group| group.cursor.is_none()) {
+        // of other connections, so it is told after each such call. If a further group has turned up, the first call of
+        // that group tells it instead.
+        if lacked_cursor && next.is_none() {
             let listeners = self.members.values().filter(|member| member.prefixes.is_some());
             listeners.for_each(|member| member.mailbox.invalidate(None));
         }
-        self.advance(first_slot, changes.as_ref())
+        next
     }
 
     /// Moves a group's cursor. Answers the first slot of the group after it, if that was not known yet.
@@ -337,8 +341,8 @@ impl Followed {
         if is_all {
             (self.readers, self.bytes) = (BTreeMap::new(), 0);
         }
-        let keys = self.readers.keys().filter(|key| slots.contains(slot_of(key)));
-        for key in Vec::from_iter(keys.cloned()) {
+        let entries = (self.readers).range((slots.first, Bytes::new())..(slots.end, Bytes::new()));
+        for key in Vec::from_iter(entries.map(|((_, key), _)| key.clone())) {
             self.invalidate_readers(&key);
         }
         // Nobody knows which keys a listener to prefixes has cached.
@@ -371,8 +375,8 @@ impl Followed {
     }
 
     /// Answers the bytes that this frees.
-    fn invalidate_readers(&mut self, key: &[u8]) -> usize {
-        let Some((key, readers)) = self.readers.remove_entry(key) else {
+    fn invalidate_readers(&mut self, key: &Bytes) -> usize {
+        let Some(((_, key), readers)) = self.readers.remove_entry(&with_slot(key)) else {
             return 0;
         };
         for member in readers.iter().filter_map(|id| self.members.get(id)) {
@@ -381,6 +385,10 @@ impl Followed {
         self.bytes -= weight(&key, &readers);
         weight(&key, &readers)
     }
+}
+
+fn with_slot(key: &Bytes) -> (u16, Bytes) {
+    (slot_of(key), key.clone())
 }
 
 fn weight(key: &[u8], readers: &[u64]) -> usize {
@@ -434,7 +442,7 @@ mod tests {
         assert_eq!(followed.advance(0, changes(None, 8_192).as_ref()), Some(8_192));
         assert_eq!(followed.on_changes(8_192, changes(None, SLOTS), 1), None);
         for key in KEYS {
-            followed.readers.insert(key.into(), vec![1]);
+            followed.readers.insert(with_slot(&key.into()), vec![1]);
             followed.bytes += weight(key.as_bytes(), &[1]);
         }
         followed
@@ -444,7 +452,7 @@ mod tests {
     fn cached(followed: &Followed, since: u64) -> [String; 2] {
         let stay = KEYS
             .into_iter()
-            .filter(|key| followed.readers.contains_key(key.as_bytes()));
+            .filter(|key| followed.readers.contains_key(&with_slot(&Bytes::from(*key))));
         let new = KEYS
             .into_iter()
             .filter(|key| followed.is_unchanged(key.as_bytes(), since));
@@ -471,5 +479,25 @@ mod tests {
         followed.on_changes(4_096, changes(None, 8_192), 3);
         assert_eq!(cached(&followed, 2), ["bda", "bda"]);
         assert_eq!(cached(&followed, 3), ["bda", "bcda"]);
+    }
+
+    #[test]
+    fn a_listener_drops_all_at_each_failed_call_and_once_when_all_groups_are_found() {
+        let (mut followed, mailbox) = (Followed::default(), Arc::new(Mailbox::default()));
+        let listener = Member {
+            mailbox: Arc::clone(&mailbox),
+            prefixes: Some(vec![Bytes::new()]),
+        };
+        followed.members.insert(1, listener);
+        followed.advance(0, changes(None, 4_096).as_ref());
+        let mut is_told = |first_slot, changes| {
+            followed.on_changes(first_slot, changes, 1);
+            mailbox.take_invalid() == [None]
+        };
+        assert!(is_told(4_096, None));
+        assert!(is_told(4_096, None));
+        assert!(!is_told(4_096, changes(None, 8_192)));
+        assert!(is_told(8_192, changes(None, SLOTS)));
+        assert!(!is_told(8_192, changes(Some(Vec::new()), SLOTS)));
     }
 }

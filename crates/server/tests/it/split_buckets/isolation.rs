@@ -110,6 +110,9 @@ fn info_scan_and_tracking_do_without_a_group_that_is_down() {
     await_cached(&mut redis, &others);
 
     // Each group has one key, so the estimate is exact.
+    eventually("a plain INFO gets the counts before it gives up", SOON, || {
+        redis.call("INFO").text().contains("db1:keys=8,")
+    });
     let info = served(&mut redis, &["INFO", "keyspace"]);
     assert!(info.contains("db1:keys=8,"), "{info}");
 
@@ -200,4 +203,35 @@ fn keys_and_randomkey_show_no_expired_key() {
             assert_eq!(served(&mut redis, &Vec::from_iter(line.split(' '))), "stays");
         }
     }
+}
+
+#[test]
+fn scripts_need_no_transaction_in_a_bucket_of_one_group() {
+    let cluster = start(1, 1, "");
+    let mut redis = cluster[0].database(1);
+    served(&mut redis, &["SET", "a", "1"]);
+    let before = transactions(&cluster[0]);
+    assert_eq!(served(&mut redis, &["EVAL", "return(2)", "1", "a"]), "2");
+    let sha = served(&mut redis, &["SCRIPT", "LOAD", GET]);
+    assert!(served(&mut redis, &["EVALSHA", &"0".repeat(40), "1", "a"]).starts_with("NOSCRIPT"));
+    assert_eq!(transactions(&cluster[0]), before);
+    run(&cluster, "bucket set strong --groups 2");
+    cluster.await_groups(|count| count == 2);
+    assert_eq!(served(&mut redis, &["EVALSHA", &sha, "1", "a"]), "1");
+}
+
+#[test]
+fn new_texts_of_eval_log_nothing_in_other_groups() {
+    let cluster = start(1, 2, "");
+    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let entries = || (node.get("/metrics")).metric(r#"torc_raft_committed_index{bucket="strong",first_slot="8192"}"#);
+    let mut texts = (0..).map(|number| format!("return({number})"));
+    // The log also gets entries as time passes, so a slow round proves nothing.
+    eventually("a round logs far fewer entries than it has texts", SOON, || {
+        let before = entries();
+        for text in texts.by_ref().take(20) {
+            served(&mut redis, &["EVAL", &text, "1", "b"]);
+        }
+        entries() - before < 10.0
+    });
 }

@@ -1,5 +1,5 @@
-//! Copies scripts between the [caches](crate::scripts) of the groups, while the coordinator holds no lock. A new script
-//! goes to all groups, and nobody waits for them. A group that has missed it gets it when a job asks for it.
+//! Copies scripts between the [caches](crate::scripts) of the groups, while the coordinator holds no lock. SCRIPT LOAD
+//! sends its text to all groups, and nobody waits for them. A group that lacks a text gets it when a job asks for it.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +9,17 @@ use crate::groups::granted::Granted;
 use crate::groups::map::GroupNumber;
 use crate::groups::requests::{Reply, Request, SHAS_MAX};
 use crate::groups::routine::Link;
-use crate::scripts::Script;
+use crate::scripts::{Script, Shelf};
 
 /// How long a search waits for the groups, in milliseconds: at first, and then for an election among those that were
 /// silent. Clients must hear of a miss well before their timeout, so that they can send the text.
 const SEARCH_MS: [u64; 2] = [250, 2_500];
 
-/// Sends a committed transaction's new scripts to the groups that had no part in it.
+/// Sends the scripts that a committed transaction has loaded to the groups that had no part in it. Those of EVAL stay:
+/// some programs make a new text for each call, which would then cost an entry in every group's log.
 pub(super) fn spread(link: &Link, granted: &Granted, scripts: Vec<Script>) {
     let is_other = |group: &GroupNumber| granted.grants.iter().all(|(other, _)| other != group);
-    for script in scripts {
+    for script in scripts.into_iter().filter(|script| script.shelf == Shelf::Loaded) {
         let map = link.map();
         let others = map.ranges().map(|(group, _)| group).filter(is_other);
         link.tell_all(others, &Request::KeepScript(script));
@@ -43,7 +44,7 @@ async fn fetch_some(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()
         let asked = std::mem::take(&mut unheard);
         let calls = asked
             .iter()
-            .map(|(group, _)| link.send(*group, &request, 0, timeout_ms));
+            .map(|(group, _)| link.send_optional(*group, &request, 0, timeout_ms));
         let replies = link.answers(calls.collect()).await;
         for ((group, mapped), reply) in asked.into_iter().zip(replies) {
             match reply {
@@ -54,8 +55,15 @@ async fn fetch_some(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()
                 }
                 Some(Reply::HasScripts(flags, _)) => {
                     for (sha, _) in shas.iter().zip(flags).filter(|(_, is_there)| *is_there) {
-                        if missing.contains(sha) && copy(link, group, home, sha).await? {
-                            missing.remove(sha);
+                        if !missing.contains(sha) {
+                            continue;
+                        }
+                        match copy(link, group, home, sha).await? {
+                            Reply::Done => _ = missing.remove(sha),
+                            Reply::Busy => return None,
+                            // The home's disk is full, so it would refuse every other copy too.
+                            Reply::Refused(_) => return Some(()),
+                            _ => {}
                         }
                     }
                 }
@@ -66,13 +74,12 @@ async fn fetch_some(link: &Link, home: GroupNumber, shas: &[Bytes]) -> Option<()
     (!link.is_cancelled()).then_some(())
 }
 
-/// False if the script is gone, or `target` refuses it.
-async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes) -> Option<bool> {
+/// The reply of `target`, or `Lost` if `source` no longer has the script.
+async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes) -> Option<Reply> {
     let Reply::Script(Some(script)) = link.call(source, &Request::GetScript(sha.clone())).await? else {
-        return Some(false);
+        return Some(Reply::Lost);
     };
-    let reply = link.call(target, &Request::KeepScript(script)).await?;
-    (reply != Reply::Busy).then_some(reply == Reply::Done)
+    link.call(target, &Request::KeepScript(script)).await
 }
 
 #[cfg(test)]
@@ -84,7 +91,7 @@ mod tests {
     use crate::groups::locks::{Mode, Wanted};
     use crate::groups::requests::{Held, Reads};
     use crate::names::lasting;
-    use crate::scripts::{SHA_BYTES, Shelf, is_cached};
+    use crate::scripts::{SHA_BYTES, is_cached};
     use crate::slots::SlotRange;
 
     fn ask(group: &mut Memory, request: Request) -> Reply {
@@ -132,5 +139,36 @@ mod tests {
         assert!(!group.records.keys().any(|name| is_cached(name)));
         assert_eq!(ask(&mut group, keep(b'b', 7)), Reply::Done);
         assert!(group.records.keys().any(|name| is_cached(name)));
+    }
+
+    fn get(group: &mut Memory, letter: u8) -> Option<Script> {
+        match ask(group, Request::GetScript(vec![letter; SHA_BYTES].into())) {
+            Reply::Script(script) => script,
+            other => panic!("{other:?} is no script"),
+        }
+    }
+
+    #[test]
+    fn a_group_that_has_lost_a_flush_in_a_rescue_can_still_give_copies() {
+        let (mut rescued, mut other) = (group(SlotRange::ALL), group(SlotRange::ALL));
+        (other.records).insert(lasting(b'r', b""), 7_u64.to_be_bytes().to_vec().into());
+        ask(&mut rescued, keep(b'a', 0));
+        for (revision_min, expected) in [(0, Reply::Lost), (1 << 44, Reply::Done)] {
+            rescued.moment.revision_min = revision_min;
+            let script = get(&mut rescued, b'a').expect("it was kept");
+            assert_eq!(ask(&mut other, Request::KeepScript(script)), expected);
+        }
+    }
+
+    #[test]
+    fn a_counter_that_a_restore_has_set_back_evicts_no_script() {
+        let mut group = group(SlotRange::ALL);
+        ask(&mut group, keep(b'a', 0));
+        ask(&mut group, keep(b'b', 0));
+        let counter = lasting(b't', &[Shelf::Loaded as u8]);
+        group.records.insert(counter, 1_u64.to_be_bytes().to_vec().into());
+        group.change_leader();
+        ask(&mut group, keep(b'c', 0));
+        assert!(b"abc".iter().all(|letter| get(&mut group, *letter).is_some()));
     }
 }

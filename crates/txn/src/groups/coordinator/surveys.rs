@@ -32,7 +32,12 @@ pub(super) async fn lock(link: &Link, first: u16, after_gap: AfterGap) -> Option
         };
         // The other groups' locks must outlast the wait for this one.
         let (wait_ms, timeout_ms) = (PATIENCE_MS_MAX / 2, LAPSE_MS / 2);
-        link.send(*group, &Request::Lock(wanted, Reads::default()), wait_ms, timeout_ms)
+        let request = Request::Lock(wanted, Reads::default());
+        if after_gap == AfterGap::Stop && slots.bounds().first == first {
+            link.send(*group, &request, wait_ms, timeout_ms)
+        } else {
+            link.send_optional(*group, &request, wait_ms, timeout_ms)
+        }
     };
     let replies = link.answers(parts.iter().map(send).collect()).await;
     let (mut grants, mut has_gap, mut has_moved) = (Vec::new(), false, false);
@@ -81,4 +86,39 @@ pub(super) async fn all_answer(link: &Link) -> bool {
         link.sleep(AGAIN_MS).await;
     }
     have_answered
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use super::*;
+    use crate::groups::coordinator::Coordinator;
+    use crate::groups::fuzzing::group;
+    use crate::groups::map::Map;
+    use crate::groups::routine::{Report, Routine};
+
+    #[test]
+    fn whoever_needs_all_slots_locks_none_while_a_group_is_down() {
+        let map = Rc::new(Map::new([(0, 0), (SLOTS / 2, 1)], false));
+        let mut moment = group(SlotRange::ALL).moment;
+        moment.has_split_recovery = true;
+        let mut routine = Routine::new(map.clone(), moment, async |link| {
+            let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+            assert!(
+                Coordinator::new(link)
+                    .lock(&all, Mode::Exclusive, &reads)
+                    .await
+                    .is_none()
+            );
+        });
+        for now_ms in [0, 1, 1 + AGAIN_MS] {
+            for report in routine.go_on(now_ms, 0, &map) {
+                let Report::Call(call) = report else { continue };
+                assert_eq!(call.job.as_bytes(), Request::Serves.job().as_bytes());
+                routine.on_answer(call.number.expect("it waits"), None);
+            }
+        }
+        assert!(routine.is_over());
+    }
 }
