@@ -77,6 +77,7 @@ fn ordinary_sweep_command(seeds: u64) -> ExitCode {
         ("access", access::SEEDS_FROM),
         ("tables", consistent::tables::SEEDS_FROM),
         ("split buckets", consistent::split::SEEDS_FROM),
+        ("pipelines", consistent::split::PIPELINE_SEEDS_FROM),
         ("rescues of split buckets", consistent::split::RESCUE_SEEDS_FROM),
         ("flushes of split buckets", consistent::split::FLUSH_SEEDS_FROM),
         ("split tables", consistent::split_tables::SEEDS_FROM),

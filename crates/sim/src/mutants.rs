@@ -85,6 +85,10 @@ impl Bug {
             | Self::Consistent(mutant @ (Mutant::IgnoresBackpressure | Mutant::DroppedLogUncounted)) => {
                 judge(mutant, seed)
             }
+            Self::Consistent(Mutant::PartsUnawaited | Mutant::OrderIgnored)
+            | Self::Command(commands::Mutant::BarrierPassed) => {
+                run(consistent::split::PIPELINE_SEEDS_FROM + seed, 0).violation
+            }
             // Only in those runs do the members have these features.
             Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted | Mutant::ChildLacksVoter) => {
                 run(consistent::split::SEEDS_FROM + seed, 0).violation

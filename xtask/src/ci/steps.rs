@@ -296,6 +296,7 @@ fn search(root: &Path) -> anyhow::Result<String> {
         ("3000000000", SEARCH_SEEDS),
         ("4500000000", SEARCH_SEEDS),
         ("6000000000", SEARCH_SEEDS),
+        ("6400000000", SHORT_SEARCH_SEEDS),
         ("6500000000", SEARCH_SEEDS),
         ("6700000000", SHORT_SEARCH_SEEDS),
         ("7000000000", SEARCH_SEEDS),
@@ -306,7 +307,7 @@ fn search(root: &Path) -> anyhow::Result<String> {
     }
     Ok(format!(
         ": {SEARCH_SEEDS} seeds, and as many each about moves, securing, whole and split buckets, rescues and tables; \
-         {SHORT_SEARCH_SEEDS} each about flushes and rescues of tables"
+         {SHORT_SEARCH_SEEDS} each about pipelines, flushes and rescues of tables"
     ))
 }
 

@@ -277,6 +277,8 @@ pub enum Mutant {
     RepeatRerouted,
     /// A divided pipeline is answered when its first part is.
     PartsUnawaited,
+    /// A pipeline is divided although it must keep the order of its connection.
+    OrderIgnored,
     /// The new group of a split is founded without a replica that is down.
     ChildLacksVoter,
     /// A member serves pages of records that it lacks.
@@ -498,6 +500,7 @@ impl Mutant {
         Self::DigestOfNameAlone,
         Self::RepeatRerouted,
         Self::PartsUnawaited,
+        Self::OrderIgnored,
         Self::ChildLacksVoter,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,

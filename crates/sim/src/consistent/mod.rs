@@ -91,6 +91,8 @@ pub(crate) fn run(plan: &GroupPlan, world: World, tells_trace: bool) -> Report {
         run_with(plan, world, tells_trace, |run| {
             run.play_rescue(Run::judge_rescued_lists)
         })
+    } else if (split::PIPELINE_SEEDS_FROM..split::RESCUE_SEEDS_FROM).contains(&world.setup.seed) {
+        run_with::<split::Pipelines>(plan, world, tells_trace, Run::play)
     } else if world.setup.is_split() {
         run_with::<split::Clients>(plan, world, tells_trace, Run::play)
     } else {

@@ -173,6 +173,10 @@ impl Language for Lists {
         None
     }
 
+    fn divide<'a>(&self, job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
+        self.0.divide(job, part_of)
+    }
+
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> Result<()> {
         if !job.is_transaction() {
             return self.0.clone().run(tx, job).await;

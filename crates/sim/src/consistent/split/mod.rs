@@ -1,6 +1,6 @@
 //! Simulation of a split bucket, with the faults, ring changes and Raft checkers of a consistent one. Clients append to
 //! lists and take leases in transactions, while groups split. Others scan, rename, wait at queues, watch and back up.
-//! Runs about flushes also have stale reads, tracking and a restore.
+//! Runs about flushes also have stale reads, tracking and a restore. Those about pipelines have other clients.
 
 mod clients;
 mod commands;
@@ -9,6 +9,7 @@ mod history;
 mod keys;
 mod language;
 mod leases;
+mod pipelines;
 mod queues;
 mod readers;
 mod renames;
@@ -32,6 +33,8 @@ use self::history::Versions;
 pub(crate) use self::language::Lists;
 use self::language::Step;
 pub(super) use self::language::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
+pub use self::pipelines::PIPELINE_SEEDS_FROM;
+pub(super) use self::pipelines::Pipelines;
 use self::queues::{QUEUE_CLIENTS, QUEUES};
 use self::renames::RENAMER;
 pub use self::rescue::RESCUE_SEEDS_FROM;
