@@ -46,7 +46,11 @@ impl State {
     pub(crate) fn feed_since(&mut self, savepoint: &Savepoint) {
         // The groups' caches of scripts differ, and a backup has the first one's.
         let has_scripts = self.scope.group().is_none_or(|group| group.slots().first == 0);
-        let is_fed = |name: &[u8]| names::is_data(name) && (has_scripts || !scripts::is_cached(name));
+        // A group works its index of expiries out by itself, so a coordinator can't count it towards its limit.
+        let is_split = self.root.is_split;
+        let is_fed = |name: &[u8]| {
+            names::is_data(name) && !(is_split && names::is_expiry(name)) && (has_scripts || !scripts::is_cached(name))
+        };
         let (root, fed) = (&mut self.root, &mut self.draft.fed);
         let writes = self.draft.writes.since(&savepoint.mark);
         let mut writes = writes.filter(|(name, _)| is_fed(name)).peekable();
