@@ -6,7 +6,7 @@ use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, Survey};
 use torc_core::gossip::member::Usage;
-use torc_core::model::bucket::Bucket;
+use torc_core::model::bucket::{Bucket, POOL};
 use torc_core::raft::MemberId;
 
 use crate::http::tests::documents::held;
@@ -282,4 +282,26 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
             "{told}"
         );
     }
+}
+
+#[test]
+fn a_rescue_of_a_split_bucket_says_once_what_its_groups_may_disagree_about() {
+    let members = ["n1", "n2", "n3"].map(|name| Member {
+        features: torc_core::base::features::ALL,
+        ..Member::named(name)
+    });
+    let mut cluster = Cluster::found(7, 16, members.into(), Bucket::initial());
+    put(&mut cluster, "wide", &json!({ "mode": "consistent", "groups": 1 })).expect("it is sound");
+    put(&mut cluster, "whole", &json!({ "mode": "consistent" })).expect("it is sound");
+    let ring = Ring::of(cluster.clone().into());
+    let [split, whole] = ["wide", "whole"].map(|name| GroupId::of(ring.catalog().named(name).expect("it is there").id));
+    let remedies = |bucket: &str, group: GroupId| {
+        let mut view = RescueView::of(&cluster, &[]);
+        view.add(bucket, group, None, &cluster);
+        view.add(bucket, group, None, &cluster);
+        ["FUNCTION FLUSH", "into a new cluster"].map(|remedy| view.warnings.concat().matches(remedy).count())
+    };
+    assert_eq!(remedies("wide", split), [1, 0]);
+    assert_eq!(remedies(POOL, split), [0, 1]);
+    assert_eq!(remedies("whole", whole), [0, 0]);
 }
