@@ -151,6 +151,7 @@ impl Situation {
                 Self::RescueUsesKeptCopy,
                 Self::RescueForgetsGroup,
             ],
+            split::PIPELINE_SEEDS_FROM.. => Vec::new(),
             split::SEEDS_FROM.. => Self::of_split_buckets(),
             _ => Vec::new(),
         }
