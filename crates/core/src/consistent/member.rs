@@ -88,8 +88,8 @@ impl GroupMember {
     /// A leader that a move takes away lets the transactions with wide locks finish first. It grants no further ones,
     /// so the wait ends with their timeouts at the latest.
     fn wait_for_wide_locks(&mut self, site: &mut Site) {
-        let holds_one = |service: &Service| service.database.holds_wide_lock();
-        let waits = !self.journal.raft.may_stay() && self.service.as_ref().is_some_and(holds_one);
+        let has_one = |service: &Service| service.has_wide_transaction(&self.journal);
+        let waits = !self.journal.raft.may_stay() && self.service.as_ref().is_some_and(has_one);
         if waits != self.journal.raft.delays_abdication() {
             (self.journal).act(site, |raft, now, out| raft.delay_abdication(now, waits, out));
         }

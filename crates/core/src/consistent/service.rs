@@ -51,6 +51,14 @@ pub(crate) struct Round {
     index: u64,
     /// And for this heartbeat to be confirmed.
     heartbeat: u64,
+    /// See [`Running::may_end_wide_lock`].
+    may_end_wide_lock: bool,
+}
+
+impl Round {
+    fn is_over(&self, journal: &Journal, confirmed: u64) -> bool {
+        self.index <= journal.raft.committed() && self.heartbeat <= confirmed
+    }
 }
 
 /// The job that runs.
@@ -64,6 +72,8 @@ struct Running {
     ahead: Vec<RecordKey>,
     /// The store was told of them.
     has_told: bool,
+    /// The leader is to hand over, and waits for a wide lock that this job may prepare or end.
+    may_end_wide_lock: bool,
 }
 
 #[derive(Debug)]
@@ -181,6 +191,16 @@ impl Service {
         self.running.as_ref().is_some_and(is_long)
     }
 
+    /// True if a transfer of leadership would abort a transaction with a wide lock. That holds beyond the job that
+    /// prepares or ends the lock, until its round is over: a leader that hands over begins no further round.
+    pub(crate) fn has_wide_transaction(&self, journal: &Journal) -> bool {
+        let is_awaited = |round: &Round| round.may_end_wide_lock && !round.is_over(journal, self.confirmed);
+        self.database.holds_wide_lock()
+            || self.running.as_ref().is_some_and(|running| running.may_end_wide_lock)
+            || self.gathering.may_end_wide_lock
+            || self.rounds.iter().any(is_awaited)
+    }
+
     /// Runs jobs until one must wait for the store, or the turn's work is done.
     pub(crate) fn run(&mut self, journal: &mut Journal, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
         if journal.applied() < self.first || !self.may_write(journal) {
@@ -253,8 +273,10 @@ impl Service {
                 site.stats.expired_keys += u64::from(done.deleted.expired);
                 site.stats.evicted_keys += u64::from(done.deleted.evicted);
                 site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
-                let task = self.running.take().and_then(|running| running.task);
+                let (task, may_end_wide_lock) = (running.task.take(), running.may_end_wide_lock);
+                self.running = None;
                 self.end(task, done, share, site.now.time);
+                self.gathering.may_end_wide_lock |= may_end_wide_lock && !self.gathering.answers.is_empty();
                 return true;
             }
         };
@@ -295,6 +317,7 @@ impl Service {
             majority_has_room: !self.shortage.has_lasted(now),
             ..moment(journal, site)?
         };
+        let may_end_wide_lock = journal.raft.delays_abdication() && self.database.holds_wide_lock();
         match &task {
             Some(task) if active(Mutant::LeaderForgetsAnswers) => {
                 let caller = task.call.caller ^ self.term;
@@ -309,6 +332,7 @@ impl Service {
         Some(Running {
             ahead: keys.map(|key| self.key_of_head(key)).collect(),
             has_told: false,
+            may_end_wide_lock,
             task,
             deadline: if is_endless {
                 Time::NEVER
@@ -492,7 +516,7 @@ impl Service {
 
     /// The next round whose answers may leave.
     pub(crate) fn take_round(&mut self, journal: &Journal) -> Option<Round> {
-        let is_over = |round: &mut Round| round.index <= journal.raft.committed() && round.heartbeat <= self.confirmed;
+        let is_over = |round: &mut Round| round.is_over(journal, self.confirmed);
         let round = if self.provisional.answers.is_empty() {
             self.rounds.pop_front_if(is_over)?
         } else {

@@ -144,14 +144,11 @@ impl Setup {
     /// run has either all that and few clients, or many clients and short turns.
     fn offer_what_can_be_served(&mut self) {
         let has_few_clients = self.seed % 4 < 2;
-        // A change of a table waits for one busy group after another, and begins again if one gets a new leader.
-        if !has_few_clients || self.has_tables() {
-            self.network.delay_us = self.network.delay_us.min((200, 20_000));
-        }
         let plan = self.group.as_mut().expect("it was just drawn");
         if has_few_clients {
             self.load.clients = 2;
         } else {
+            self.network.delay_us = self.network.delay_us.min((200, 20_000));
             (plan.page_records_max, plan.budget.backlog) = (u32::MAX, Budget::default().backlog);
         }
     }

@@ -387,7 +387,7 @@ fn a_chore_ends_only_once_every_share_is_committed() {
 }
 
 /// Leaders handed over, for balance or for moves, while an `UpdateTable` had locked all slots. Each transfer aborted
-/// it, until it had timed out.
+/// it, until it had timed out. A leader that waited for the lock still handed over before it had logged the commit.
 #[test]
 fn a_leader_hands_over_between_transactions_that_lock_all_slots() {
     for seed in [5_226, 7_123, 9_014] {

@@ -21,6 +21,7 @@ use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 4_050;
+/// The server gives a change of a table longer, which would hide that one is aborted again and again.
 const TIMEOUT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
 
