@@ -190,7 +190,11 @@ async fn evict_to_fit(tx: &Tx) -> bool {
         }
         let keys = tx.state().own_keys();
         let keys_over = (bytes - bytes_max).div_ceil((bytes / keys.max(1)).max(1));
-        let victims = victims(tx, eviction, keys_over).await;
+        let mut victims = victims(tx, eviction, keys_over).await;
+        if has_notes(tx) {
+            // The elements of a collection would wait behind that note, so evicting it would free nothing.
+            victims.keys.retain(|(_, head)| head.id.is_none());
+        }
         evict(tx, victims.keys, bytes - bytes_max);
         if tx.state().own_keys() == keys {
             tx.state().draft.is_out_of_room = !victims.are_more_to_come;

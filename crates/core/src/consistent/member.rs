@@ -115,7 +115,7 @@ impl GroupMember {
         let is_calm = self
             .service
             .as_ref()
-            .is_some_and(|service| !service.is_in_long_job(now) && !service.database.holds_wide_lock());
+            .is_some_and(|service| !service.is_in_long_job(now) && !service.has_wide_transaction(&self.journal));
         is_calm && self.handover.steady_successor(node, &self.journal, now).is_some()
     }
 

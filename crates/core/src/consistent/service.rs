@@ -72,7 +72,7 @@ struct Running {
     ahead: Vec<RecordKey>,
     /// The store was told of them.
     has_told: bool,
-    /// The leader is to hand over, and waits for a wide lock that this job may prepare or end.
+    /// The job may prepare or end a wide lock, for which a transfer of leadership waits.
     may_end_wide_lock: bool,
 }
 
@@ -317,7 +317,8 @@ impl Service {
             majority_has_room: !self.shortage.has_lasted(now),
             ..moment(journal, site)?
         };
-        let may_end_wide_lock = journal.raft.delays_abdication() && self.database.holds_wide_lock();
+        let is_of_coordinator = task.as_ref().is_some_and(|task| task.job.language() == GROUP_LANGUAGE);
+        let may_end_wide_lock = is_of_coordinator && self.database.holds_wide_lock();
         match &task {
             Some(task) if active(Mutant::LeaderForgetsAnswers) => {
                 let caller = task.call.caller ^ self.term;
@@ -327,14 +328,13 @@ impl Service {
             None => self.database.begin_sweep(moment),
         }
         let keys = task.iter().flat_map(|task| self.database.later_keys(&task.job));
-        // A prepared transaction must be applied, however long that takes.
-        let is_endless = task.as_ref().is_some_and(|task| task.job.language() == GROUP_LANGUAGE);
         Some(Running {
             ahead: keys.map(|key| self.key_of_head(key)).collect(),
             has_told: false,
             may_end_wide_lock,
             task,
-            deadline: if is_endless {
+            // A prepared transaction must be applied, however long that takes.
+            deadline: if is_of_coordinator {
                 Time::NEVER
             } else {
                 now.plus_ms(JOB_MS_MAX)

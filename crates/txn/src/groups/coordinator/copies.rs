@@ -79,7 +79,15 @@ async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes
     let Reply::Script(Some(script)) = link.call(source, &Request::GetScript(sha.clone())).await? else {
         return Some(Reply::Lost);
     };
-    link.call(target, &Request::KeepScript(script)).await
+    let request = Request::KeepScript(script);
+    let reply = link.call(target, &request).await?;
+    if reply == Reply::Done {
+        // The text is in use in several groups. Otherwise each of the rest would ask all others for it.
+        let map = link.map();
+        let groups = map.ranges().map(|(group, _)| group);
+        link.tell_all(groups.filter(|group| ![source, target].contains(group)), &request);
+    }
+    Some(reply)
 }
 
 #[cfg(test)]
