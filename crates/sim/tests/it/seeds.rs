@@ -363,6 +363,18 @@ fn the_first_seeds_about_flushes_are_clean() {
     (split::FLUSH_SEEDS_FROM..split::FLUSH_SEEDS_FROM + 10).for_each(is_clean);
 }
 
+/// A client watched from a follower's revision, which had passed that of a transaction with a lock on the list.
+#[test]
+fn a_stale_read_is_watched_from_the_revision_of_its_key() {
+    is_clean(split::FLUSH_SEEDS_FROM + 11);
+}
+
+/// The bucket was empty, so the flush deleted nothing, and the checker asked that all keys be invalidated.
+#[test]
+fn a_flush_of_an_empty_bucket_need_not_be_tracked() {
+    is_clean(split::FLUSH_SEEDS_FROM + 142);
+}
+
 #[test]
 fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
     (split_tables::RESCUE_SEEDS_FROM..split_tables::RESCUE_SEEDS_FROM + 5).for_each(is_clean);

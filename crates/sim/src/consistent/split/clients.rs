@@ -6,6 +6,7 @@ use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 
+use super::history::entries_in;
 use super::language::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use super::queues::Queues;
 use super::readers::Readers;
@@ -242,7 +243,13 @@ impl Client {
             return Violation::new("watch", format!("its list has changed since it was watched: {call}"));
         }
         if let Some((&Step::Read(list), answer)) = steps.iter().zip(answers).next_back() {
-            self.watch = Some((list, answer[1] as u64, length(answer)));
+            // WATCH is never stale. A follower knows no locks, so its revision may be above that of a transaction which
+            // has yet to write the list. The list's own revision, as in an `ETag`, holds all the same.
+            let revision = match call.shape {
+                Shape::Stale => entries_in(answer).last().map_or(0, |last| last.1),
+                _ => answer[1] as u64,
+            };
+            self.watch = Some((list, revision, length(answer)));
         }
         Ok(())
     }

@@ -18,6 +18,8 @@ pub(super) struct Flushes<'a> {
     jobs: &'a [Script],
     /// Those that ran, each with its revision.
     ran: Vec<(&'a Call, u64)>,
+    /// The lowest revision at which the bucket is known to have had a key.
+    filled_at: u64,
 }
 
 /// The one number with which a call about a loose key was answered.
@@ -31,7 +33,12 @@ fn revision_in(call: &Call) -> Option<u64> {
 impl<'a> Flushes<'a> {
     pub(super) fn new(calls: &'a [Call], jobs: &'a [Script], versions: &Versions) -> Self {
         let flushes = versions[0].iter().filter(|(call, _)| jobs[*call].is_flush());
+        let is_loose = |(_, job): &(_, &Script)| matches!(job.steps[0], Step::Put(_) | Step::Get(_));
+        let of_loose = (calls.iter().zip(jobs).filter(is_loose)).filter_map(|(call, _)| revision_in(call));
+        let of_lists = versions.iter().flatten().map(|(_, revision)| *revision);
+        let written = of_loose.chain(of_lists).filter(|revision| *revision > 0);
         Self {
+            filled_at: written.min().unwrap_or(u64::MAX),
             calls,
             jobs,
             ran: flushes.map(|(call, revision)| (&calls[*call], *revision)).collect(),
@@ -40,6 +47,11 @@ impl<'a> Flushes<'a> {
 
     pub(super) fn has_any(&self) -> bool {
         !self.ran.is_empty()
+    }
+
+    /// True if this call is a flush that has found keys. One of an empty bucket changes nothing.
+    pub(super) fn has_deleted(&self, number: usize) -> bool {
+        (self.ran.iter()).any(|(flush, at)| flush.number == number && *at > self.filled_at)
     }
 
     /// Judges the writes and reads of loose keys.

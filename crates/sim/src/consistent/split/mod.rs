@@ -118,9 +118,10 @@ impl Workload for Clients {
         leases::check(calls, jobs, run.world.setup.is_calm())?;
         run.clients.readers.check(&versions, calls)?;
         run.clients.scans.check(&versions, calls)?;
-        Flushes::new(calls, jobs, &versions).check_calls()?;
+        let flushes = Flushes::new(calls, jobs, &versions);
+        flushes.check_calls()?;
         let applied = history::applied(calls, jobs, &versions);
-        run.clients.tracker.check(calls, jobs, &versions, &applied)?;
+        run.clients.tracker.check(calls, &flushes, &versions, &applied)?;
         stale_reads::check(calls, &versions, &applied, &mut run.world)?;
         let left = QUEUES.map(|queue| run.command(hosts[0], &format!("LRANGE {queue} 0 -1")));
         let left = left.into_iter().collect::<Result<Vec<_>, _>>()?;

@@ -1,6 +1,6 @@
 //! Check for CLIENT TRACKING in a split bucket. A node follows each group's changed keys, and learns of the next group
 //! from the end of one's slots. It hears of each append, or that any key of that group may have changed. Only the
-//! latter will do for a flush.
+//! latter will do for a flush that has deleted keys.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,9 @@ use torc_txn::ChangeCursor;
 use torc_txn::slots::{SLOTS, SlotRange, slot_of};
 
 use super::clients::TIMEOUT_MS;
+use super::flushes::Flushes;
 use super::history::{Applied, Versions};
-use super::language::{Script, list_key};
+use super::language::list_key;
 use crate::checkers::Violation;
 use crate::consistent::BUCKET;
 use crate::consistent::call::Call;
@@ -116,7 +117,7 @@ impl Tracker {
     pub(super) fn check(
         &self,
         calls: &[Call],
-        jobs: &[Script],
+        flushes: &Flushes,
         versions: &Versions,
         applied: &Applied,
     ) -> Result<(), Violation> {
@@ -127,7 +128,7 @@ impl Tracker {
                 let Some(last) = answers.iter().position(|answer| answer.sent_us > applied_us) else {
                     break;
                 };
-                let (call, is_flush) = (&calls[number], jobs[number].is_flush());
+                let (call, is_flush) = (&calls[number], flushes.has_deleted(number));
                 let tells =
                     |answer: &&Answer| (answer.keys.as_ref()).is_none_or(|keys| !is_flush && keys.contains(&key));
                 let mut timely = answers[..=last]
