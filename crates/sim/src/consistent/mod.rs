@@ -216,7 +216,8 @@ impl<W: Workload> Run<W> {
     fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
         if self.checks_raft {
             let of_log = |members: &Members| (members.group(), members.records.records.clone());
-            return Ok(self.groups().map(of_log).collect());
+            let kept = self.groups().filter(|members| !self.was_replaced(members));
+            return Ok(kept.map(of_log).collect());
         }
         let of_leader = |group: GroupId| {
             let leads = |host: &usize| {
@@ -237,6 +238,16 @@ impl<W: Workload> Run<W> {
             .filter(|group| cluster.descriptor(*group).is_some())
             .map(of_leader))
         .collect()
+    }
+
+    /// True for the child of a split that was reassigned: it has left the map, and has never committed an entry.
+    fn was_replaced(&self, members: &Members) -> bool {
+        let mapped = self
+            .world
+            .ring
+            .cluster()
+            .all_groups_of(self.world.setup.called_bucket());
+        members.log.is_empty() && !mapped.contains(&members.group())
     }
 
     /// True if the loss of a disk could cost some group its majority.

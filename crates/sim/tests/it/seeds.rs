@@ -392,6 +392,12 @@ fn the_first_seeds_about_split_tables_are_clean() {
     (first..first + 10).for_each(is_clean);
 }
 
+/// A split was reassigned, and the checker looked for the schemas in the child that was never founded.
+#[test]
+fn a_replaced_child_needs_no_shared_records() {
+    is_clean(split_tables::SEEDS_FROM + 138);
+}
+
 /// A group reported its share of a chore before that was committed, and then lost it with its leader.
 #[test]
 fn a_chore_ends_only_once_every_share_is_committed() {
