@@ -114,7 +114,7 @@ pub(super) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     let (moment, revision) = (tx.moment(), tx.last_revision());
     let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
     let must_write = turns_feed_on || alignment.revision_min > revision || alignment.checkpoint.is_some();
-    let is_barred = turns_feed_on && tx.state().group().ledger.bars_feed();
+    let is_barred = turns_feed_on && bars_feed(tx, revision);
     if is_barred || tx.state().awaits_slots() || (moment.is_full && must_write && moment.majority_has_room) {
         return Ok(Reply::Busy);
     } else if moment.is_full && must_write {
@@ -147,6 +147,14 @@ pub(super) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
         floor,
         latest,
     }))
+}
+
+/// True if the feed must not begin after this revision yet. A writer of all slots may be a mark, whose backup needs the
+/// feed from the revision of its grant on. The group can rise beyond that meanwhile, as when a split begins.
+fn bars_feed(tx: &Tx, revision: u64) -> bool {
+    let state = &mut *tx.state();
+    let group = state.group();
+    group.ledger.bars_feed() || group.locks.has_writer_below(group.slots(), revision)
 }
 
 fn name_of(since: u64) -> Name {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::database::Database;
 use crate::groups::map::GroupNumber;
 use crate::groups::turns::Waiter;
-use crate::slots::{SLOTS, Slots};
+use crate::slots::{SLOTS, SlotRange, Slots};
 
 /// A lock that is not prepared ends when its coordinator has been silent for so long, in milliseconds.
 pub(super) const LAPSE_MS: u64 = 2_000;
@@ -215,6 +215,12 @@ impl Locks {
     pub(super) fn floor(&self) -> u64 {
         let writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
         writers.map(|lock| lock.floor).min().unwrap_or(u64::MAX)
+    }
+
+    /// True if a writer has held all of `slots` since before this revision.
+    pub(super) fn has_writer_below(&self, slots: SlotRange, revision: u64) -> bool {
+        let mut writers = self.held.values().filter(|lock| lock.mode == Mode::Exclusive);
+        writers.any(|lock| lock.floor < revision && lock.slots.ranges() == [slots])
     }
 
     fn count(&mut self, lock: &Lock, change: impl Fn(u16) -> u16) {
