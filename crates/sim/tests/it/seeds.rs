@@ -17,6 +17,14 @@ fn a_repeated_forward_is_run_once() {
     is_clean(9);
 }
 
+/// While a backup's mark held its lock, a split took a revision, and a watch turned the feed on after that one.
+/// The feed so began later than the mark, and the backup lapsed.
+#[test]
+fn a_watch_does_not_turn_the_feed_on_above_a_mark() {
+    is_clean(6_700_001_037);
+    is_clean(6_700_001_224);
+}
+
 /// A read's look into the store overlapped a commit: it found the new record, which was not on disk yet, and said so.
 #[test]
 fn a_read_that_overlaps_a_commit_waits_for_it() {
@@ -373,6 +381,12 @@ fn a_stale_read_is_watched_from_the_revision_of_its_key() {
 #[test]
 fn a_flush_of_an_empty_bucket_need_not_be_tracked() {
     is_clean(split::FLUSH_SEEDS_FROM + 142);
+}
+
+/// A page read the new generation of keys in a group that had yet to apply the flush.
+#[test]
+fn a_scan_beside_a_flush_finds_the_keys_that_it_writes_again() {
+    is_clean(split::FLUSH_SEEDS_FROM + 583);
 }
 
 #[test]

@@ -357,6 +357,13 @@ impl Transaction {
             self.coordinator.release(&granted);
             return false;
         }
+        if mode == Mode::Passing && self.page != Some(ListedPage::Statistics) && granted.differ_in_flushes() {
+            // It would miss the keys that the flush's transaction writes again. Shared locks wait for its end.
+            self.page = None;
+            self.needs.add(Need::Bucket);
+            self.coordinator.release(&granted);
+            return false;
+        }
         let (link, ran) = (self.coordinator.link.clone(), self.run(&mut granted).await);
         if ran.is_some() && !self.missed.is_empty() {
             self.coordinator.release(&granted);

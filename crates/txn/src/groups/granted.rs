@@ -175,7 +175,13 @@ impl Granted {
         heads
     }
 
-    /// The root of the locked groups together. They differ in their flushes only if a rescue has lost some.
+    /// True if some groups have had a flush that others lack. A rescue has lost it, or the locks are passing ones and
+    /// it is under way.
+    pub(super) fn differ_in_flushes(&self) -> bool {
+        self.each(|grant| grant.flushes).min() != self.each(|grant| grant.flushes).max()
+    }
+
+    /// The root of the locked groups together, after the last flush that any of them has had.
     pub(super) fn root(&self, salt: u64) -> Root {
         let flushes = self.each(|grant| grant.flushes).max().unwrap_or(0);
         let counted = if active(Mutant::OwnRevisionOnly) { 1 } else { usize::MAX };

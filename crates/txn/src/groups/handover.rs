@@ -286,11 +286,8 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
     if !state.moment.has_split_recovery {
         state.release_copy(slots.first);
     }
-    let group = state.group();
-    let passing = group.locks.held.iter().filter(|(_, lock)| lock.mode == Mode::Passing);
-    for txn in Vec::from_iter(passing.map(|(txn, _)| *txn).chain([held.txn])) {
-        state.unlock(txn);
-    }
+    state.end_passing_locks();
+    state.unlock(held.txn);
     state.save_group();
     state.draft.wakes_all = !active(Mutant::WaiterStays);
     state.draft.is_provisional |= active(Mutant::HandedBeforeCommit);

@@ -171,6 +171,15 @@ impl State {
         group.locks.release(txn, &mut self.draft.plain_signals);
     }
 
+    /// Their jobs begin again, since the records that they read are about to be deleted or moved.
+    pub(crate) fn end_passing_locks(&mut self) {
+        let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
+        let passing = held.filter(|(_, lock)| lock.mode == Mode::Passing);
+        for txn in Vec::from_iter(passing.map(|(txn, _)| *txn)) {
+            self.unlock(txn);
+        }
+    }
+
     fn may_read(&mut self, held: Held) -> bool {
         self.draft.is_provisional = true;
         self.lock_of(held).is_some()

@@ -329,6 +329,7 @@ impl State {
 
     /// Begins a later generation, without keys.
     pub(crate) fn flush_to(&mut self, flushes: u64, revision: u64) {
+        self.end_passing_locks();
         self.deletions.any = self.deletions.any.max(revision);
         (self.root.flushes, self.root.keys) = (flushes, 0);
         self.root.bytes = self.counts_bytes().then_some(0);
