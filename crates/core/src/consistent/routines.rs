@@ -179,7 +179,9 @@ impl Groups {
             self.routines.blocking.insert(id, self.routines.last_id + 1);
         }
         let wait_ms = request.waits_until.0.saturating_sub(now.0).div_ceil(1_000);
-        let routine = if request.job.language() == FEED_LANGUAGE {
+        // A wait for an element gives no claim to locks.
+        let since_ms = (!request.may_block()).then_some(request.since.0 / 1_000);
+        let mut routine = if request.job.language() == FEED_LANGUAGE {
             Routine::feed(map, moment, request.job, wait_ms)
         } else {
             site.stats.transactions += 1;
@@ -192,6 +194,9 @@ impl Groups {
                 (wait_ms, JOB_MS_MAX),
             )
         };
+        if let Some(since_ms) = since_ms {
+            routine.rank_from(since_ms);
+        }
         self.routines.add(routine, bucket, Some(client), None, now);
     }
 

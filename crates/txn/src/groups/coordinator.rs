@@ -95,7 +95,7 @@ pub(super) struct Coordinator {
     map: Option<Rc<Map>>,
     refusals: u32,
     patience_ms: u64,
-    /// When it first asked for locks.
+    /// When its client began, if it [knows](Routine::rank_from), and else when it first asked for locks.
     first_ms: Option<u64>,
     renewed_ms: u64,
     /// What the last attempt has left to the next, if it has waited for an element.
@@ -159,7 +159,8 @@ impl Coordinator {
             slack_ms: 0,
             wall_ms: 0,
         };
-        let first_ms = *self.first_ms.get_or_insert(began_ms);
+        let since_ms = link.shared().since_ms.take().unwrap_or(began_ms);
+        let first_ms = *self.first_ms.get_or_insert(since_ms.min(began_ms));
         self.renewed_ms = began_ms;
         let is_passing = mode == Mode::Passing;
         let mut at_once = if self.refusals == 0 || is_passing {

@@ -40,7 +40,7 @@ pub(super) struct Wanted {
     pub txn: TxnId,
     pub mode: Mode,
     pub slots: Slots,
-    /// Since its coordinator first asked for locks.
+    /// Since its client began, or else since its coordinator first asked for locks.
     pub age_ms: u64,
     /// Rises each time that the attempt asks. It may have given an earlier grant back.
     pub round: u32,

@@ -84,6 +84,8 @@ pub(super) struct Shared {
     calls: u32,
     draws: u64,
     due_ms: u64,
+    /// See [`Routine::rank_from`]. The first request for locks takes it.
+    pub since_ms: Option<u64>,
 }
 
 impl Routine {
@@ -103,9 +105,16 @@ impl Routine {
             calls: 0,
             draws: 0,
             due_ms: 0,
+            since_ms: None,
         })));
         let future = Some(Box::pin(run(link.clone())) as _);
         Self { future, link }
+    }
+
+    /// Its job has waited since then, by the clock of [`Self::go_on`], and goes before younger ones in the queues for
+    /// locks. It may have waited long in one group before it learnt that it needs others.
+    pub fn rank_from(&mut self, since_ms: u64) {
+        self.link.shared().since_ms = Some(since_ms);
     }
 
     /// Runs it until it waits. `wall_ms` is the calendar.
