@@ -426,3 +426,10 @@ fn a_leader_hands_over_between_transactions_that_lock_all_slots() {
         is_clean(split_tables::SEEDS_FROM + seed);
     }
 }
+
+/// A leader with a full disk answered a watch's renewal without making it, and the feed ended under the watcher.
+#[test]
+fn a_full_disk_confirms_no_renewal_of_the_feed() {
+    is_clean(split::SEEDS_FROM + 1_587);
+    is_clean(split::SEEDS_FROM + 3_566);
+}

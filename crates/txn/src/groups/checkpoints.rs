@@ -113,7 +113,8 @@ pub(super) fn on_transaction(tx: &Tx, revision: u64) {
 pub(super) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     let (moment, revision) = (tx.moment(), tx.last_revision());
     let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
-    let must_write = turns_feed_on || alignment.revision_min > revision || alignment.checkpoint.is_some();
+    // A renewal is a write too: whoever gets an answer relies on the feed for `kept_ms` from now.
+    let must_write = alignment.kept_ms > 0 || alignment.revision_min > revision || alignment.checkpoint.is_some();
     let is_barred = turns_feed_on && bars_feed(tx, revision);
     if is_barred || tx.state().awaits_slots() || (moment.is_full && must_write && moment.majority_has_room) {
         return Ok(Reply::Busy);
