@@ -170,9 +170,7 @@ impl Import {
     }
 
     fn add(&mut self, entry: Entry, target: &Target) -> Result<(), Failure> {
-        // Batches run side by side, and sorting has put the lines of a key together. The first must win.
-        let is_full = |times| self.batch.len() >= times * LINES_MAX || self.batch_bytes >= times * BYTES_MAX;
-        if is_full(2) || (is_full(1) && self.batch.last().map(slot_in) != Some(slot_in(&entry))) {
+        if ends_before(&self.batch, self.batch_bytes, &entry) {
             self.flush(target)?;
         }
         self.batch_bytes += entry.record.len();
@@ -210,6 +208,13 @@ impl Import {
             records => flaw.reworded(|why| format!("{records} records were merged, and then: {why}")),
         }
     }
+}
+
+/// Batches run side by side, and sorting has put the lines of a key together. The first must win, so a full batch takes
+/// the rest of its last slot, up to twice its size.
+fn ends_before(batch: &[Entry], bytes: usize, next: &Entry) -> bool {
+    let is_full = |times| batch.len() >= times * LINES_MAX || bytes >= times * BYTES_MAX;
+    is_full(2) || (is_full(1) && batch.last().map(slot_in) != Some(slot_in(next)))
 }
 
 fn slot_in(entry: &Entry) -> u16 {
@@ -273,4 +278,39 @@ fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> R
         unfinished.join(", ")
     );
     Err(Failure::local("bad_line", text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(key: &str) -> Entry {
+        Entry {
+            number: 1,
+            key: key.into(),
+            sort: String::new(),
+            record: bytes::Bytes::new(),
+            piece: None,
+        }
+    }
+
+    #[test]
+    fn a_full_batch_keeps_the_lines_of_its_last_key_together_and_still_has_a_bound() {
+        for (lines, bytes, next, is_ended) in [
+            (LINES_MAX - 1, BYTES_MAX - 1, "b", false),
+            (LINES_MAX, 0, "b", true),
+            (1, BYTES_MAX, "b", true),
+            (LINES_MAX, BYTES_MAX, "a", false),
+            (LINES_MAX, BYTES_MAX, "%61", false),
+            (2 * LINES_MAX, 0, "a", true),
+            (1, 2 * BYTES_MAX, "a", true),
+        ] {
+            let batch = Vec::from_iter((0..lines).map(|_| line("a")));
+            assert_eq!(
+                ends_before(&batch, bytes, &line(next)),
+                is_ended,
+                "{lines}, {bytes}, {next}"
+            );
+        }
+    }
 }
