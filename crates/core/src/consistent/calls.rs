@@ -108,6 +108,14 @@ impl Calls {
         self.lanes.len() - self.free.len()
     }
 
+    /// How many of its calls were made by routines, or by nobody who waits for the answer.
+    pub(crate) fn without_client(&self) -> usize {
+        let origins = self.lanes.iter().flatten().map(|pending| pending.request.origin);
+        origins
+            .filter(|origin| matches!(origin, Origin::Routine(..) | Origin::Nobody))
+            .count()
+    }
+
     /// True if this request may wait for an element, and has no outcome yet.
     pub(crate) fn is_blocking(&self, request: RequestId) -> bool {
         self.blocking.contains_key(&request)

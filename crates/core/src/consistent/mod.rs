@@ -475,4 +475,9 @@ impl Groups {
     pub fn in_flight(&self) -> usize {
         self.index.calls() + self.router.len() + self.routines.len()
     }
+
+    /// The calls among those that matter only while a routine waits for them. It looks at every call.
+    pub(crate) fn calls_without_client(&self) -> usize {
+        self.groups.values().map(|group| group.calls.without_client()).sum()
+    }
 }

@@ -207,6 +207,13 @@ impl Node {
             + self.site.locks.len()
     }
 
+    /// True if something is in flight for which a clean stop waits. The calls that a transaction has left behind are
+    /// not among that: the groups do without them, and their answers no longer reach a node that is stopping.
+    #[must_use]
+    pub fn holds_up_stop(&self) -> bool {
+        self.in_flight() > self.consistent.calls_without_client()
+    }
+
     /// The groups of all consistent buckets.
     #[must_use]
     pub fn groups(&self) -> Vec<GroupView> {

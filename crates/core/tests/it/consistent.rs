@@ -4,6 +4,7 @@ mod leaders;
 mod memory;
 mod quiescence;
 mod stale_reads;
+mod stopping;
 mod turns;
 mod weather;
 

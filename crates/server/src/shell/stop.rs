@@ -116,7 +116,7 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     })
     .await;
     engine().stop_hearing();
-    wait_while(commits_end, || engine().node().in_flight() > 0).await;
+    wait_while(commits_end, || engine().node().holds_up_stop()).await;
     // What the others wait for is on its way by now.
     engine().links.finish();
     wait_while(connections_end, || engine().links.is_any_connected()).await;

@@ -417,7 +417,7 @@ impl Engine {
     /// # Errors
     /// If the store fails.
     pub fn stop(&mut self) -> Result<Option<CleanMarker>, StoreError> {
-        let idle = self.node.in_flight() == 0;
+        let idle = !self.node.holds_up_stop();
         let marker = if idle { self.node.clean_marker() } else { None };
         self.store.stop(marker, &self.node.checkpoint())?;
         Ok(marker)
