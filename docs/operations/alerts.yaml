@@ -82,7 +82,7 @@ groups:
         labels: { severity: ticket, finding: split_blocked }
         annotations:
           summary: "a group of a split bucket can't split, and may outgrow its disks{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the groups that it may have, raise group_bytes_max."
+          action: "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the groups that it may have, raise group_bytes_max. If keys lie unevenly, spread them over more tags, or raise group_bytes_max."
           manual: "docs/guide/split-buckets.md#splits"
       - alert: TorcSlotTooLarge
         expr: max by (job, bucket) (torc_finding{finding="slot_too_large"} > 0)

@@ -42,6 +42,8 @@ pub struct GroupView {
 pub enum Oversize {
     /// This slot has nearly all of its bytes.
     Slot(u16),
+    /// The bucket has a size, and one half would have more bytes than its share of that.
+    Uneven,
     /// The cluster has as many groups as it may.
     TooManyGroups,
 }

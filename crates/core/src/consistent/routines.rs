@@ -12,6 +12,7 @@ use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::limits::{CALLS_MAX, JOB_MS_MAX};
 use crate::base::time::Time;
 use crate::cluster;
+use crate::cluster::group_view::Oversize;
 use crate::consistent::calls::{self, Request};
 use crate::consistent::moment::moment_in;
 use crate::consistent::requests::has_majority;
@@ -181,8 +182,8 @@ impl Groups {
         let wait_ms = request.waits_until.0.saturating_sub(now.0).div_ceil(1_000);
         // A wait for an element gives no claim to locks.
         let since_ms = (!request.may_block()).then_some(request.since.0 / 1_000);
-        let mut routine = if request.job.language() == FEED_LANGUAGE {
-            Routine::feed(map, moment, request.job, wait_ms)
+        let routine = if request.job.language() == FEED_LANGUAGE {
+            Routine::feed(map, moment, request.job, since_ms, wait_ms)
         } else {
             site.stats.transactions += 1;
             let languages = self.settings.languages.only(language_of(bucket));
@@ -191,12 +192,10 @@ impl Groups {
                 moment,
                 languages,
                 (request.job, request.needs),
+                since_ms,
                 (wait_ms, JOB_MS_MAX),
             )
         };
-        if let Some(since_ms) = since_ms {
-            routine.rank_from(since_ms);
-        }
         self.routines.add(routine, bucket, Some(client), None, now);
     }
 
@@ -322,9 +321,14 @@ impl Groups {
                 self.splits.on_median(group);
                 self.proposals.push(cluster::Command::Split { group, first });
             }
-            (Report::Indivisible(slot), Some(&Chore::Measure(group))) => self.splits.on_indivisible(group, slot),
+            (Report::Indivisible(slot), Some(&Chore::Measure(group))) => {
+                self.splits.on_indivisible(group, Oversize::Slot(slot));
+            }
+            (Report::Uneven, Some(&Chore::Measure(group))) => self.splits.on_indivisible(group, Oversize::Uneven),
             (Report::Split, Some(&Chore::Split(_, child))) => self.proposals.push(cluster::Command::SplitDone(child)),
-            (Report::Median(_) | Report::Indivisible(_) | Report::Split, _) => unreachable!("only chores report that"),
+            (Report::Median(_) | Report::Indivisible(_) | Report::Uneven | Report::Split, _) => {
+                unreachable!("only chores report that")
+            }
         }
     }
 

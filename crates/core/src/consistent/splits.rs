@@ -25,6 +25,8 @@ const GROUPS_PER_NODE: usize = 4;
 const EARLY_SHARE: u64 = 16;
 /// A group is measured this often at most, in milliseconds.
 const MEASURE_MS: u64 = 2_000;
+/// A group of a bucket with a size that can't be split is measured again after so many milliseconds.
+const REMEASURE_MS: u64 = 3_600_000;
 /// A split that a rescue has lost is ordered this often until the cluster has it, in milliseconds.
 const REORDER_MS: u64 = 2_000;
 
@@ -44,14 +46,20 @@ struct Measurement {
     bytes: u64,
     /// It has found that no split would help.
     is_indivisible: bool,
-    /// The slot that then had nearly all bytes.
-    large_slot: Option<u16>,
+    /// Why no split would help.
+    why: Option<Oversize>,
+    /// The bucket had a size then.
+    had_size: bool,
 }
 
 impl Measurement {
-    /// A group that can't be split is read again only once it has grown by half, or shrunk by a third.
-    fn holds_at(&self, bytes: u64) -> bool {
-        self.is_indivisible && (self.bytes - self.bytes / 3..=self.bytes + self.bytes / 2).contains(&bytes)
+    /// A group that can't be split is read again only once it has grown by half, or shrunk by a third. A group that
+    /// evicts does neither while its keys change, so it is also read again after a while, or when the size is taken
+    /// away.
+    fn holds(&self, bytes: u64, has_size: bool, now: Time) -> bool {
+        let is_outdated = self.had_size && (!has_size || self.at.plus_ms(REMEASURE_MS) <= now);
+        let is_as_large = (self.bytes - self.bytes / 3..=self.bytes + self.bytes / 2).contains(&bytes);
+        self.is_indivisible && is_as_large && !is_outdated
     }
 }
 
@@ -74,14 +82,12 @@ impl Splits {
     }
 
     pub(crate) fn on_median(&mut self, group: GroupId) {
-        self.measured
-            .entry(group)
-            .and_modify(|measured| measured.large_slot = None);
+        self.measured.entry(group).and_modify(|measured| measured.why = None);
     }
 
-    pub(crate) fn on_indivisible(&mut self, group: GroupId, large_slot: Option<u16>) {
+    pub(crate) fn on_indivisible(&mut self, group: GroupId, why: Oversize) {
         if let Some(measured) = self.measured.get_mut(&group) {
-            (measured.is_indivisible, measured.large_slot) = (true, large_slot);
+            (measured.is_indivisible, measured.why) = (true, Some(why));
         }
     }
 }
@@ -89,9 +95,9 @@ impl Splits {
 impl Groups {
     /// Why a group of this size, which this node leads, stays above `group_bytes_max`.
     pub(super) fn oversize(&self, id: GroupId, bytes: u64, site: &Site) -> Option<Oversize> {
-        let large_slot = self.splits.measured.get(&id).and_then(|measured| measured.large_slot);
+        let measured = self.splits.measured.get(&id).and_then(|measured| measured.why);
         let has_no_room = site.routing.ring().cluster().slot_groups().count() >= GROUPS_MAX.into();
-        let why = (large_slot.map(Oversize::Slot)).or(has_no_room.then_some(Oversize::TooManyGroups));
+        let why = measured.or(has_no_room.then_some(Oversize::TooManyGroups));
         why.filter(|_| bytes > self.settings.group_bytes_max)
     }
 
@@ -199,7 +205,11 @@ impl Groups {
             self.settings.group_bytes_max,
             site.routing.ring().cluster(),
         );
-        let is_news = |last: &Measurement| last.at.plus_ms(MEASURE_MS) <= now && !last.holds_at(bytes);
+        let has_size = site
+            .catalog
+            .bucket(bucket)
+            .is_some_and(|bucket| bucket.size.bytes_max > 0);
+        let is_news = |last: &Measurement| last.at.plus_ms(MEASURE_MS) <= now && !last.holds(bytes, has_size, now);
         if bytes <= bytes_max / EARLY_SHARE || !self.splits.measured.get(&id).is_none_or(is_news) {
             return;
         }
@@ -209,13 +219,14 @@ impl Groups {
         // Measuring reads all its records, which is in vain if the cluster would refuse the split.
         let may_split = !is_restored && cluster.has_room_for_split(bucket);
         if (bytes > bytes_max || has_few) && may_split && !self.routines.is_doing(&Chore::Measure(id)) {
-            // The operator goes on being told of a large slot while it is measured again.
-            let large_slot = self.splits.measured.get(&id).and_then(|last| last.large_slot);
+            // The operator goes on being told the last reason while the group is measured again.
+            let why = self.splits.measured.get(&id).and_then(|last| last.why);
             let measurement = Measurement {
                 at: now,
                 bytes,
                 is_indivisible: false,
-                large_slot,
+                why,
+                had_size: has_size,
             };
             self.splits.measured.insert(id, measurement);
             self.begin_chore(Chore::Measure(id), bucket, site, |map, moment| {

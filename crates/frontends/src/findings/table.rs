@@ -84,7 +84,8 @@ table! {
         alert "TorcSplitBlocked" after "15m":
         "a group of a split bucket can't split, and may outgrow its disks",
         "Start or replace the nodes that `torc status` names, or free space on them. If the cluster has all the \
-         groups that it may have, raise group_bytes_max.";
+         groups that it may have, raise group_bytes_max. If keys lie unevenly, spread them over more tags, or raise \
+         group_bytes_max.";
     SLOT_TOO_LARGE = "slot_too_large", Warning, Cluster, "guide/split-buckets.md#splits",
         alert "TorcSlotTooLarge" after "15m":
         "one slot keeps a group above group_bytes_max, and no split can divide a slot",

@@ -38,15 +38,17 @@ use crate::root::{Feed, Root};
 use crate::scripts::{Misses, Script};
 use crate::slots::{SLOTS, SlotRange, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
-use surveys::AfterGap;
 
 impl Routine {
     /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
+    /// `since_ms` is when its client began, by the clock of [`Self::go_on`]: older jobs go first in the queues for
+    /// locks.
     pub fn transaction(
         map: Rc<Map>,
         moment: Moment,
         languages: Languages,
         (job, mut needs): (Job, Needs),
+        since_ms: Option<u64>,
         (wait_ms, job_ms_max): (u64, u64),
     ) -> Self {
         Self::new(map, moment, async move |link| {
@@ -73,7 +75,7 @@ impl Routine {
                 missed: Vec::new(),
                 sought: BTreeSet::new(),
                 waits_until_ms: link.now_ms().saturating_add(wait_ms),
-                coordinator: Coordinator::new(link),
+                coordinator: Coordinator::new(link, since_ms),
                 languages,
                 job,
                 reads,
@@ -95,8 +97,9 @@ pub(super) struct Coordinator {
     map: Option<Rc<Map>>,
     refusals: u32,
     patience_ms: u64,
-    /// When its client began, if it [knows](Routine::rank_from), and else when it first asked for locks.
-    first_ms: Option<u64>,
+    /// When its client began, if it was told, and else when it first asked for locks. The job may have waited long in
+    /// one group before it learnt that it needs others.
+    since_ms: Option<u64>,
     renewed_ms: u64,
     /// What the last attempt has left to the next, if it has waited for an element.
     turn: Option<Turn>,
@@ -115,13 +118,13 @@ pub(super) enum Verdict {
 }
 
 impl Coordinator {
-    pub(super) fn new(link: Link) -> Self {
+    pub(super) fn new(link: Link, since_ms: Option<u64>) -> Self {
         Self {
             link,
             map: None,
             refusals: 0,
             patience_ms: PATIENCE_MS,
-            first_ms: None,
+            since_ms,
             renewed_ms: 0,
             turn: None,
             next_round: 0,
@@ -132,7 +135,7 @@ impl Coordinator {
     pub(super) fn within(link: Link, group: GroupNumber) -> Self {
         Self {
             map: Some(Rc::new(Map::new([(0, group)], false))),
-            ..Self::new(link)
+            ..Self::new(link, None)
         }
     }
 
@@ -159,8 +162,7 @@ impl Coordinator {
             slack_ms: 0,
             wall_ms: 0,
         };
-        let since_ms = link.shared().since_ms.take().unwrap_or(began_ms);
-        let first_ms = *self.first_ms.get_or_insert(since_ms.min(began_ms));
+        let since_ms = *self.since_ms.get_or_insert(began_ms);
         self.renewed_ms = began_ms;
         let is_passing = mode == Mode::Passing;
         let mut at_once = if self.refusals == 0 || is_passing {
@@ -181,7 +183,7 @@ impl Coordinator {
                     txn,
                     mode,
                     slots: slots.clone(),
-                    age_ms: link.now_ms() - first_ms,
+                    age_ms: link.now_ms().saturating_sub(since_ms),
                     round,
                 };
                 let wait_ms = if is_patient { self.patience_ms } else { 0 };
@@ -381,7 +383,7 @@ impl Transaction {
                     let turn = groups.map(|groups| Turn { txn, round, groups });
                     self.coordinator = Coordinator {
                         turn,
-                        ..Coordinator::new(link)
+                        ..Coordinator::new(link, None)
                     };
                     return false;
                 }
@@ -416,7 +418,8 @@ impl Transaction {
         let effects = granted.effects(&root, done.writes, done.signals);
         let verdict = self.coordinator.commit(&granted, effects).await;
         if verdict == Verdict::Committed {
-            copies::spread(&link, &granted, scripts);
+            let holders = Vec::from_iter(granted.grants.iter().map(|(group, _)| *group));
+            copies::spread(&link, &holders, scripts);
             self.answer(replies, done.published);
             self.coordinator.finish(&granted).await;
         }
@@ -426,8 +429,9 @@ impl Transaction {
     async fn lock(&mut self, slots: &Slots, mode: Mode) -> Option<Granted> {
         let link = self.coordinator.link.clone();
         match (mode, self.page) {
-            (Mode::Passing, Some(ListedPage::Scan(first))) => surveys::lock(&link, first, AfterGap::Stop).await,
-            (Mode::Passing, Some(ListedPage::Statistics)) => surveys::lock(&link, 0, AfterGap::GoOn).await,
+            (Mode::Passing, Some(page @ (ListedPage::Scan(_) | ListedPage::Statistics))) => {
+                surveys::lock(&link, page).await
+            }
             _ => self.coordinator.lock(slots, mode, &self.reads).await,
         }
     }

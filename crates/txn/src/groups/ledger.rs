@@ -146,29 +146,16 @@ impl Ledger {
 mod tests {
     use super::*;
     use crate::groups::checkpoints::Alignment;
-    use crate::groups::fuzzing::{group, reply_to};
-    use crate::groups::locks::Wanted;
-    use crate::groups::requests::{Reads, Reply, Request};
+    use crate::groups::fuzzing::group;
+    use crate::groups::helpers::{ask, lock};
+    use crate::groups::requests::{Reply, Request};
     use crate::limits::JobLimits;
     use crate::memory::Memory;
     use crate::slots::SlotRange;
 
-    fn ask(group: &mut Memory, request: Request) -> Reply {
-        reply_to(&request.job(), group).expect("it is answered")
-    }
-
     /// Locks slot 0, lets something happen, and prepares more than half of what a job may write.
     fn prepare_large(group: &mut Memory, meanwhile: impl FnOnce(&mut Memory)) -> Reply {
-        let wanted = Wanted {
-            txn: 1,
-            mode: Mode::Exclusive,
-            slots: [0].into_iter().collect(),
-            age_ms: 0,
-            round: 0,
-        };
-        let Reply::Granted(grant) = ask(group, Request::Lock(wanted, Reads::default())) else {
-            panic!("the slot is free");
-        };
+        let held = lock(group, SlotRange { first: 0, end: 1 });
         meanwhile(group);
         let (name, record) = (
             names::at_slot(b"\0\x01E", 0),
@@ -177,10 +164,6 @@ mod tests {
         let effects = Effects {
             writes: vec![(name, Some(record.into()))],
             ..Effects::default()
-        };
-        let held = Held {
-            txn: 1,
-            ticket: grant.ticket,
         };
         ask(group, Request::Prepare { held, home: 2, effects })
     }

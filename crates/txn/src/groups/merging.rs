@@ -33,11 +33,11 @@ const GATHER_MS_MAX: u64 = 100;
 type Attempt = Result<Option<Vec<u8>>, Refusal>;
 
 impl Routine {
-    /// Runs a job in the feed's language, which may wait for `wait_ms`.
-    pub fn feed(map: Rc<Map>, moment: Moment, job: Job, wait_ms: u64) -> Self {
+    /// Runs a job in the feed's language, which may wait for `wait_ms`. `since_ms` is as for [`Self::transaction`].
+    pub fn feed(map: Rc<Map>, moment: Moment, job: Job, since_ms: Option<u64>, wait_ms: u64) -> Self {
         Self::new(map, moment, async move |link| {
-            let (mut coordinator, waits_until_ms) =
-                (Coordinator::new(link.clone()), link.now_ms().saturating_add(wait_ms));
+            let mut coordinator = Coordinator::new(link.clone(), since_ms);
+            let waits_until_ms = link.now_ms().saturating_add(wait_ms);
             while !link.is_cancelled() {
                 let attempt = match Call::of(&job) {
                     Some(Call::Mark { kept_ms }) => mark(&mut coordinator, kept_ms).await,

@@ -16,6 +16,8 @@ mod fuzzing;
 mod granted;
 mod group;
 mod handover;
+#[cfg(test)]
+mod helpers;
 mod history;
 mod kept;
 mod language;

@@ -4,8 +4,9 @@ use std::panic::catch_unwind;
 use std::rc::Rc;
 
 use crate::groups::effects::Effects;
-use crate::groups::fuzzing::{group, reply_to};
+use crate::groups::fuzzing::group;
 use crate::groups::handover::Piece;
+use crate::groups::helpers::ask;
 use crate::groups::locks::{Mode, Wanted};
 use crate::groups::requests::{Held, Reads, Reply, Request, decode};
 use crate::groups::{Map, Needs, Report, Routine};
@@ -49,10 +50,6 @@ fn job(may_write: bool) -> Job {
     }
     writer.out().push(0);
     writer.finish()
-}
-
-fn ask(group: &mut Memory, request: Request) -> Reply {
-    reply_to(&request.job(), group).expect("it is answered")
 }
 
 fn request(mode: Mode, slot: u16, round: u32) -> Request {
@@ -152,6 +149,7 @@ fn a_job_that_needs_more_slots_gives_its_own_back_first() {
         one.moment,
         languages,
         (job(true), Needs::default()),
+        None,
         (0, 1_000),
     );
     let mut grants = 0;
@@ -200,6 +198,7 @@ fn a_reader_that_has_lost_a_lock_reads_again() {
         groups[0].moment,
         languages,
         (job(false), needs),
+        None,
         (0, 1_000),
     );
     let mut locks = 0;
@@ -235,7 +234,7 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
     let (other, mut needs) = (lock(&mut groups[0], Mode::Exclusive), Needs::default());
     needs.add(crate::groups::Need::Bucket);
     let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
-    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), (0, 1_000));
+    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), None, (0, 1_000));
     let mut held = 0;
     for now_ms in 0..18 {
         for report in routine.go_on(now_ms, 0, &map) {
@@ -265,7 +264,14 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
     let (map, mut needs) = (Rc::new(Map::new([(0, 0)], false)), Needs::default());
     needs.add(crate::groups::Need::Bucket);
     let languages = Languages::default().with(OfBucket);
-    let mut routine = Routine::transaction(map.clone(), busy.moment, languages, (job(false), needs), (0, 1_000));
+    let mut routine = Routine::transaction(
+        map.clone(),
+        busy.moment,
+        languages,
+        (job(false), needs),
+        None,
+        (0, 1_000),
+    );
     let mut waits_ms = Vec::new();
     for now_ms in (0..3_000).step_by(100) {
         for report in routine.go_on(now_ms, 0, &map) {
@@ -288,7 +294,7 @@ fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
     let (mut map, mut needs) = (Rc::new(Map::new([(0, 0), (100, 1)], false)), Needs::default());
     needs.add(crate::groups::Need::Bucket);
     let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
-    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), (0, 1_000));
+    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..100 {
         for report in routine.go_on(now_ms, 0, &map) {

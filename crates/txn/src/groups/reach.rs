@@ -10,6 +10,11 @@ use crate::slots::{SLOTS, SlotRange, slot_of};
 use crate::tx::Tx;
 
 impl Group {
+    /// True if it is its bucket's only group, and no transaction or split has a lock there.
+    pub(super) fn is_alone(&self) -> bool {
+        self.slots() == SlotRange::ALL && self.locks.len() == 0
+    }
+
     /// True if a writer may have locked all its slots.
     pub(super) fn is_all_locked(&self) -> bool {
         let ends = [self.slots().first, self.slots().end.saturating_sub(1)];
@@ -30,9 +35,9 @@ impl Scope {
 }
 
 impl Tx {
-    /// True if the job runs in the only group of a split bucket, and no transaction or split has a lock there.
+    /// True if the job runs in a group that [is alone](Group::is_alone).
     pub(crate) fn is_alone(&self) -> bool {
-        (self.state().scope.group()).is_some_and(|group| group.slots() == SlotRange::ALL && group.locks.len() == 0)
+        self.state().scope.group().is_some_and(Group::is_alone)
     }
 
     /// In a group an error ends the job. It runs again as a transaction, with a lock on the slot of a key that it uses.

@@ -52,9 +52,10 @@ pub enum Report {
     Published(Bytes, Bytes),
     /// The group should be split at this slot.
     Median(u16),
-    /// No split would help: this slot has nearly all of the group's bytes. Without a slot, none has any, or they lie
-    /// too unevenly for a bucket with a size.
-    Indivisible(Option<u16>),
+    /// No split would help: this slot has nearly all of the group's bytes.
+    Indivisible(u16),
+    /// The bucket has a size, and a split would leave one half with far more of the bytes than of the slots.
+    Uneven,
     /// The new group serves.
     Split,
 }
@@ -84,8 +85,6 @@ pub(super) struct Shared {
     calls: u32,
     draws: u64,
     due_ms: u64,
-    /// See [`Routine::rank_from`]. The first request for locks takes it.
-    pub since_ms: Option<u64>,
 }
 
 impl Routine {
@@ -105,16 +104,9 @@ impl Routine {
             calls: 0,
             draws: 0,
             due_ms: 0,
-            since_ms: None,
         })));
         let future = Some(Box::pin(run(link.clone())) as _);
         Self { future, link }
-    }
-
-    /// Its job has waited since then, by the clock of [`Self::go_on`], and goes before younger ones in the queues for
-    /// locks. It may have waited long in one group before it learnt that it needs others.
-    pub fn rank_from(&mut self, since_ms: u64) {
-        self.link.shared().since_ms = Some(since_ms);
     }
 
     /// Runs it until it waits. `wall_ms` is the calendar.

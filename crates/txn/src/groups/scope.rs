@@ -110,7 +110,7 @@ impl Scope {
     fn has_bucket(&self, need: Need) -> bool {
         match self {
             Self::Whole => true,
-            Self::Group(group) => group.slots() == SlotRange::ALL && group.locks.len() == 0,
+            Self::Group(group) => group.is_alone(),
             Self::Transaction(granted) => granted.meets(need),
         }
     }

@@ -42,7 +42,8 @@ impl Routine {
         })
     }
 
-    /// Reads the group's records, and reports [`Report::Median`] or [`Report::Indivisible`], unless a call fails.
+    /// Reads the group's records, and reports [`Report::Median`], [`Report::Indivisible`] or [`Report::Uneven`], unless
+    /// a call fails or the group has been emptied.
     pub fn measure(map: Rc<Map>, moment: Moment, group: GroupNumber) -> Self {
         Self::new(map, moment, async move |link| {
             let (mut sizes, mut next) = (BTreeMap::<u16, u64>::new(), Some(Name::new()));
@@ -55,7 +56,9 @@ impl Routine {
                 }
                 next = rest;
             }
-            let largest = sizes.iter().max_by_key(|(_, bytes)| **bytes).map(|(slot, _)| *slot);
+            let Some((&largest, _)) = sizes.iter().max_by_key(|(_, bytes)| **bytes) else {
+                return;
+            };
             let slots = link
                 .map()
                 .ranges()
@@ -64,7 +67,7 @@ impl Routine {
             let may_split = |first| moment.size.bytes_max == 0 || slots.is_some_and(|it| is_even(&sizes, it, first));
             link.report(match median(&sizes) {
                 Some(first) if may_split(first) => Report::Median(first),
-                Some(_) => Report::Indivisible(None),
+                Some(_) => Report::Uneven,
                 None => Report::Indivisible(largest),
             });
         })

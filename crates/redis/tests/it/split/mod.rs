@@ -72,7 +72,7 @@ impl Bucket {
     /// `between` gets the groups after each call.
     fn run(&mut self, job: Job, between: impl FnMut(&mut [Memory])) -> String {
         let (map, moment, languages) = (self.map.clone(), self.groups[0].moment, Redis::default().into());
-        let routine = Routine::transaction(map, moment, languages, (job, Needs::default()), (0, 1_000));
+        let routine = Routine::transaction(map, moment, languages, (job, Needs::default()), None, (0, 1_000));
         match self.drive(routine, between).pop() {
             Some(Report::Answer(replies)) => shown(&replies.decode().expect("replies")),
             other => panic!("{other:?} is no answer"),

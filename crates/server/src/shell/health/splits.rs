@@ -37,6 +37,13 @@ fn obstacle(group: &GroupView, survey: &Survey, ring: &Ring) -> Option<(&'static
             let why = format!("has {size}, most of it in slot {slot}, which no split can divide");
             Some((&table::SLOT_TOO_LARGE, why))
         }
+        Some(Oversize::Uneven) => {
+            let why = format!(
+                "has {size}, and can't split: its keys lie so unevenly that one half would exceed its share of the \
+                 bucket's bytes_max"
+            );
+            Some((&table::SPLIT_BLOCKED, why))
+        }
         Some(Oversize::TooManyGroups) => {
             let why = format!("has {size}, and can't split: a cluster may have {GROUPS_MAX} groups");
             Some((&table::SPLIT_BLOCKED, why))

@@ -46,3 +46,30 @@ fn a_tag_that_outgrows_its_group_is_named_by_its_slot() {
     redis.insist(&[b"DEL", b"{a}0", b"{a}1", b"{a}2", b"{a}3"]);
     seen.go(&cluster[0]);
 }
+
+#[test]
+fn a_cache_that_is_too_uneven_to_split_says_so_until_its_size_is_taken_away() {
+    let cluster = Cluster::start(&Settings {
+        top: "partitions = 16\ngroup_bytes_max = \"1MiB\"",
+        ..small(1)
+    });
+    cluster.split_strong(1);
+    let set_size = |size| {
+        eventually("the size is set", WAIT, || {
+            let output = torc(&cluster, &["bucket", "set", "strong", "--bytes-max", size]);
+            output.status.success()
+        });
+    };
+    set_size("1GiB");
+    // The tags have the slots 3300 and 7365. Below the latter lie 45% of the slots, and 75% of the bytes.
+    let keys = Vec::from_iter((0..16).map(|key| format!("{{{}}}{key}", if key < 12 { 'b' } else { 'c' })));
+    let value = vec![b'v'; 80_000];
+    let mut words = vec![&b"MSET"[..]];
+    words.extend(keys.iter().flat_map(|key| [key.as_bytes(), &value[..]]));
+    cluster[0].database(1).insist(&words);
+    let seen = come(&cluster[0], &[&table::SPLIT_BLOCKED]);
+    assert!(seen.cause(0).contains("its keys lie so unevenly"), "{}", seen.cause(0));
+    set_size("0");
+    cluster.await_groups(|count| count > 1);
+    seen.go(&cluster[0]);
+}

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::groups::granted::Granted;
 use crate::groups::map::GroupNumber;
 use crate::groups::requests::{Reply, Request, SHAS_MAX};
 use crate::groups::routine::Link;
@@ -17,13 +16,16 @@ const SEARCH_MS: [u64; 2] = [250, 2_500];
 
 /// Sends the scripts that a committed transaction has loaded to the groups that had no part in it. Those of EVAL stay:
 /// some programs make a new text for each call, which would then cost an entry in every group's log.
-pub(super) fn spread(link: &Link, granted: &Granted, scripts: Vec<Script>) {
-    let is_other = |group: &GroupNumber| granted.grants.iter().all(|(other, _)| other != group);
+pub(super) fn spread(link: &Link, holders: &[GroupNumber], scripts: Vec<Script>) {
     for script in scripts.into_iter().filter(|script| script.shelf == Shelf::Loaded) {
-        let map = link.map();
-        let others = map.ranges().map(|(group, _)| group).filter(is_other);
-        link.tell_all(others, &Request::KeepScript(script));
+        tell_others(link, holders, &Request::KeepScript(script));
     }
+}
+
+fn tell_others(link: &Link, holders: &[GroupNumber], request: &Request) {
+    let map = link.map();
+    let groups = map.ranges().map(|(group, _)| group);
+    link.tell_all(groups.filter(|group| !holders.contains(group)), request);
 }
 
 /// Gives `home` those of the scripts that a group has which answers. `None` if it is to be tried again.
@@ -83,9 +85,7 @@ async fn copy(link: &Link, source: GroupNumber, target: GroupNumber, sha: &Bytes
     let reply = link.call(target, &request).await?;
     if reply == Reply::Done {
         // The text is in use in several groups. Otherwise each of the rest would ask all others for it.
-        let map = link.map();
-        let groups = map.ranges().map(|(group, _)| group);
-        link.tell_all(groups.filter(|group| ![source, target].contains(group)), &request);
+        tell_others(link, &[source, target], &request);
     }
     Some(reply)
 }
@@ -95,39 +95,50 @@ mod tests {
     use super::*;
     use crate::Memory;
     use crate::groups::effects::Effects;
-    use crate::groups::fuzzing::{group, reply_to};
-    use crate::groups::locks::{Mode, Wanted};
-    use crate::groups::requests::{Held, Reads};
+    use crate::groups::fuzzing::group;
+    use crate::groups::helpers::{ask, drive, equal_groups, lock};
     use crate::names::lasting;
     use crate::scripts::{SHA_BYTES, is_cached};
     use crate::slots::SlotRange;
 
-    fn ask(group: &mut Memory, request: Request) -> Reply {
-        reply_to(&request.job(), group).expect("it is answered")
+    fn script(letter: u8, shelf: Shelf) -> Script {
+        Script {
+            sha: vec![letter; SHA_BYTES].into(),
+            shelf,
+            text: "return".into(),
+            flushed: 0,
+        }
     }
 
     fn keep(letter: u8, flushed: u64) -> Request {
         Request::KeepScript(Script {
-            sha: vec![letter; SHA_BYTES].into(),
-            shelf: Shelf::Loaded,
-            text: "return".into(),
             flushed,
+            ..script(letter, Shelf::Loaded)
         })
     }
 
-    fn lock(group: &mut Memory, slots: SlotRange) -> Held {
-        let wanted = Wanted {
-            txn: 1,
-            mode: Mode::Exclusive,
-            slots: slots.into(),
-            age_ms: 0,
-            round: 0,
-        };
-        let Reply::Granted(grant) = ask(group, Request::Lock(wanted, Reads::default())) else {
-            panic!("nobody else has a lock");
-        };
-        let (txn, ticket) = (1, grant.ticket);
-        Held { txn, ticket }
+    fn have(groups: &mut [Memory], letter: u8) -> Vec<bool> {
+        groups.iter_mut().map(|group| get(group, letter).is_some()).collect()
+    }
+
+    #[test]
+    fn a_loaded_script_goes_to_the_other_groups_and_an_evaluated_one_stays() {
+        let scripts = vec![script(b'a', Shelf::Loaded), script(b'b', Shelf::Evaluated)];
+        let mut groups = equal_groups(4);
+        drive(&mut groups, async move |link| spread(&link, &[1], scripts));
+        assert_eq!(have(&mut groups, b'a'), [true, false, true, true]);
+        assert_eq!(have(&mut groups, b'b'), [false; 4]);
+    }
+
+    #[test]
+    fn a_script_that_a_second_group_needs_goes_to_all() {
+        let (mut groups, evaluated) = (equal_groups(4), script(b'a', Shelf::Evaluated));
+        let shas = [evaluated.sha.clone()];
+        ask(&mut groups[2], Request::KeepScript(evaluated));
+        drive(&mut groups, async move |link| {
+            assert!(fetch(&link, 0, &shas).await.is_some())
+        });
+        assert_eq!(have(&mut groups, b'a'), [true; 4]);
     }
 
     #[test]

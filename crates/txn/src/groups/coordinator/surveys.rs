@@ -6,22 +6,26 @@ use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS_MAX, Wanted};
 use crate::groups::map::GroupNumber;
 use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::Link;
+use crate::kv::ListedPage;
 use crate::slots::{SLOTS, SlotRange, Slots};
 
 /// The pause after a survey has got nothing, in milliseconds.
 const AGAIN_MS: u64 = 20;
+/// A page of SCAN asks so many groups at most. If they have fewer keys than it wants, it is short.
+const SCAN_GROUPS_MAX: usize = 32;
 
-/// What becomes of the groups after one that does not answer.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum AfterGap {
-    Stop,
-    GoOn,
-}
-
-/// Asks for the slots from `first` on. `None` if it has got none, and may try again.
-pub(super) async fn lock(link: &Link, first: u16, after_gap: AfterGap) -> Option<Granted> {
+/// For a [scan](ListedPage::Scan), locks the groups from its slot on, up to the first that does not answer. For any
+/// other page, locks all that answer. `None` if it has got none, and may try again.
+pub(super) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
     let (txn, mode, began_ms) = (link.random(), Mode::Passing, link.now_ms());
-    let parts = link.map().share_out(&SlotRange { first, end: SLOTS }.into());
+    let (is_scan, first) = match page {
+        ListedPage::Scan(first) => (true, first),
+        _ => (false, 0),
+    };
+    let mut parts = link.map().share_out(&SlotRange { first, end: SLOTS }.into());
+    if is_scan {
+        parts.truncate(SCAN_GROUPS_MAX);
+    }
     let send = |(group, slots): &(GroupNumber, Slots)| {
         let wanted = Wanted {
             txn,
@@ -33,7 +37,7 @@ pub(super) async fn lock(link: &Link, first: u16, after_gap: AfterGap) -> Option
         // The other groups' locks must outlast the wait for this one.
         let (wait_ms, timeout_ms) = (PATIENCE_MS_MAX / 2, LAPSE_MS / 2);
         let request = Request::Lock(wanted, Reads::default());
-        if after_gap == AfterGap::Stop && slots.bounds().first == first {
+        if is_scan && slots.bounds().first == first {
             link.send(*group, &request, wait_ms, timeout_ms)
         } else {
             link.send_optional(*group, &request, wait_ms, timeout_ms)
@@ -55,7 +59,7 @@ pub(super) async fn lock(link: &Link, first: u16, after_gap: AfterGap) -> Option
     }
     let (mut kept, mut end) = (0, first);
     for (_, grant) in grants.iter().filter(|_| !has_moved) {
-        if after_gap == AfterGap::GoOn || grant.slots.bounds().first == end {
+        if !is_scan || grant.slots.bounds().first == end {
             (kept, end) = (kept + 1, grant.slots.bounds().end);
         }
     }
@@ -70,7 +74,7 @@ pub(super) async fn lock(link: &Link, first: u16, after_gap: AfterGap) -> Option
     Some(Granted {
         txn,
         mode,
-        is_bucket: first == 0 && !has_gap,
+        is_bucket: first == 0 && end == SLOTS && !has_gap,
         grants,
         slack_ms: link.now_ms() - began_ms + 1,
         wall_ms: 0,
@@ -95,6 +99,7 @@ mod tests {
     use super::*;
     use crate::groups::coordinator::Coordinator;
     use crate::groups::fuzzing::group;
+    use crate::groups::helpers::{drive, equal_groups};
     use crate::groups::map::Map;
     use crate::groups::routine::{Report, Routine};
 
@@ -106,7 +111,7 @@ mod tests {
         let mut routine = Routine::new(map.clone(), moment, async |link| {
             let (all, reads) = (SlotRange::ALL.into(), Reads::default());
             assert!(
-                Coordinator::new(link)
+                Coordinator::new(link, None)
                     .lock(&all, Mode::Exclusive, &reads)
                     .await
                     .is_none()
@@ -120,5 +125,23 @@ mod tests {
             }
         }
         assert!(routine.is_over());
+    }
+
+    #[test]
+    fn a_page_of_scan_asks_few_groups_and_statistics_ask_all() {
+        // Each group has 128 slots.
+        for (page, asked, is_bucket) in [
+            (ListedPage::Scan(0), 0..32, false),
+            (ListedPage::Scan(1_300), 10..42, false),
+            (ListedPage::Scan(SLOTS - 200), 126..128, false),
+            (ListedPage::Statistics, 0..128, true),
+        ] {
+            let count = asked.clone().count();
+            let called = drive(&mut equal_groups(128), async move |link| {
+                let granted = lock(&link, page).await.expect("all groups answer");
+                assert_eq!((granted.grants.len(), granted.is_bucket), (count, is_bucket));
+            });
+            assert_eq!(called, Vec::from_iter(asked), "{page:?}");
+        }
     }
 }
