@@ -64,6 +64,10 @@ impl From<torc_txn::Error> for Error {
                 "ERR string exceeds maximum allowed size: it has {bytes} bytes, and this bucket takes {bytes_max}; \
                  split the value, or raise the bucket's value_bytes_max"
             )),
+            Cause::AboveShare { bytes, bytes_max } => Self::new(format!(
+                "ERR the value takes {bytes} bytes with its key, and its group's share of the bucket's bytes_max is \
+                 {bytes_max}; split the value, or raise bytes_max"
+            )),
             Cause::WritesTooLarge { bytes_max } => Self::new(format!(
                 "ERR a command, transaction or script may write {bytes_max} bytes, so nothing was written; do the \
                  work in smaller parts"

@@ -15,6 +15,8 @@ pub enum Error {
     KeyTooLong { bytes: usize },
     /// A string or an element is too long for the bucket.
     ValueTooLong { bytes: usize, bytes_max: u32 },
+    /// In a split bucket with a size: a key or an element has more bytes than its group may hold.
+    AboveShare { bytes: usize, bytes_max: u64 },
     /// The job writes too much.
     WritesTooLarge { bytes_max: usize },
     /// The replies exceed the leader's limits, or those of their encoding.

@@ -264,10 +264,12 @@ async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims 
     candidates.sort_by_cached_key(|(head, key)| {
         let used = state.uses.of(state.root.hash(key));
         let last = used.revision.max(head.renewal.unwrap_or(head.revision));
+        // A key that alone exceeds the size must go whatever else does, so it goes first.
+        let fits = (key.len() + head.body.len()) as u64 <= state.bytes_max();
         match eviction {
-            Eviction::AllKeysLru | Eviction::VolatileLru => (0, last),
-            Eviction::AllKeysLfu | Eviction::VolatileLfu => (used.count, last),
-            _ => (0, 0),
+            Eviction::AllKeysLru | Eviction::VolatileLru => (fits, 0, last),
+            Eviction::AllKeysLfu | Eviction::VolatileLfu => (fits, used.count, last),
+            _ => (fits, 0, 0),
         }
     });
     candidates.truncate((candidates.len() / SAMPLES_PER_KEY as usize).max(1));

@@ -4,11 +4,12 @@
 //! The root holds the sum. Each job adds what it writes, less what it has found under the same names. When a bucket
 //! gets a limit, the expiry sweep counts what is there. A new leader begins an unfinished count anew.
 
+use crate::error::{Error, Result};
 use crate::groups::Scope;
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Name};
 use crate::page::Range;
-use crate::slots::SLOTS;
+use crate::slots::{SLOTS, slot_of};
 use crate::tx::{State, Tx};
 
 /// The first count of a bucket, which has come up to this name.
@@ -28,6 +29,26 @@ impl Tx {
         let bytes = state.root.bytes.filter(|_| state.has_size())?;
         let all = bytes.saturating_add_signed(state.growth(|_| true));
         Some(all.saturating_sub(state.foreign_bytes()?))
+    }
+
+    /// In a split bucket with a size: refuses a record of this key that has more bytes than the key's group may hold.
+    /// It would be evicted at once, although the bucket as a whole may have room for it.
+    #[inline]
+    pub fn check_share(&self, key: &[u8], record_bytes: usize) -> Result<()> {
+        let state = self.state();
+        if !state.has_size() {
+            return Ok(());
+        }
+        let share = match &state.scope {
+            Scope::Whole => None,
+            Scope::Group(group) => group.slots().contains(slot_of(key)).then(|| state.bytes_max()),
+            Scope::Transaction(granted) => granted.share_at(slot_of(key)),
+        };
+        let bytes = state.root.head_name(key).len() + record_bytes;
+        match share {
+            Some(bytes_max) if bytes as u64 > bytes_max => Err(Error::AboveShare { bytes, bytes_max }),
+            _ => Ok(()),
+        }
     }
 
     /// A whole bucket that [may be split](crate::Moment::may_split) is about so large.

@@ -47,6 +47,7 @@ impl Parts<'_> {
     /// Makes a text for an entry. A long one is written as a part.
     pub(crate) fn keep(&self, bytes: &Bytes) -> Result<Text> {
         self.tx.check_value(bytes.len())?;
+        self.tx.check_share(self.key, bytes.len())?;
         Ok(self.keep_any(bytes))
     }
 

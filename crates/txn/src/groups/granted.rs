@@ -52,13 +52,20 @@ pub(crate) struct Appendix {
     /// For the [classes](Root::class) of the job's keys: the revision of the last deletion.
     pub deletions: BTreeMap<u16, u64>,
     /// In a bucket with a size: the group's, once it is counted.
-    pub size_bytes: Option<u64>,
+    pub size: Option<GroupSize>,
     /// The group is above its share of that size, and can evict nothing.
     pub is_out_of_room: bool,
     /// The group logs each write twice.
     pub has_feed: bool,
     /// See [`Root::calendar_shift_ms`].
     pub calendar_shift_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct GroupSize {
+    pub bytes: u64,
+    /// The group's share of the bucket's size.
+    pub bytes_max: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -148,8 +155,13 @@ impl Granted {
 
     /// The size of the bucket, if all its groups have told theirs.
     pub(crate) fn size_bytes(&self) -> Option<u64> {
-        let mut sizes = self.each(|grant| grant.appendix.size_bytes);
+        let mut sizes = self.each(|grant| grant.appendix.size.map(|size| size.bytes));
         (sizes.try_fold(0_u64, |sum, bytes| sum.checked_add(bytes?))).filter(|_| self.is_bucket)
+    }
+
+    /// The share of the bucket's size that the group with this slot has, if it has told it.
+    pub(crate) fn share_at(&self, slot: u16) -> Option<u64> {
+        Some(self.grant_of(slot)?.appendix.size?.bytes_max)
     }
 
     /// How far a group's time is behind the job's.

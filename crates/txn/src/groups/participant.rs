@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::eviction::make_room;
 use crate::feed::Refusal;
 use crate::groups::effects::Effects;
-use crate::groups::granted::{Appendix, Grant};
+use crate::groups::granted::{Appendix, Grant, GroupSize};
 use crate::groups::ledger::{Decision, Entry};
 use crate::groups::locks::{Lock, Mode, TxnId, Wanted};
 use crate::groups::map::GroupNumber;
@@ -64,6 +64,7 @@ pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
     };
     let (size_bytes, is_out_of_room) = (tx.size_bytes(), tx.is_out_of_room());
     let state = tx.state();
+    let bytes_max = state.bytes_max();
     let (deleted, deletions) = deletions_of(&state, &reads.keys);
     Reply::Granted(Box::new(Grant {
         ticket,
@@ -83,7 +84,7 @@ pub(super) async fn lock(tx: &Tx, wanted: Wanted, reads: Reads) -> Reply {
         heads,
         appendix: Appendix {
             deletions,
-            size_bytes,
+            size: size_bytes.map(|bytes| GroupSize { bytes, bytes_max }),
             is_out_of_room,
             has_feed: state.moment.has_split_recovery && state.root.feed.is_on(),
             calendar_shift_ms: state.root.calendar_shift_ms,

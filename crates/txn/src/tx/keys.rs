@@ -81,7 +81,12 @@ impl Tx {
         if key.len() > KEY_BYTES_MAX {
             return Err(Error::KeyTooLong { bytes: key.len() });
         }
-        self.write_head(key, old, head, head.encode(self.revision(), None));
+        let record = head.encode(self.revision(), None);
+        // A key may always shrink.
+        if old.is_none_or(|old| old.body.len() < head.body.len()) {
+            self.check_share(key, record.len())?;
+        }
+        self.write_head(key, old, head, record);
         Ok(())
     }
 

@@ -127,9 +127,10 @@ fn without_eviction_a_full_group_refuses_transactions_until_its_deleted_elements
 
 #[test]
 fn clients_hear_of_the_keys_that_a_transaction_has_evicted() {
-    let mut bucket = cache(Bucket::of_two_groups(), Eviction::AllKeysLru);
-    bucket.change(|moment| (moment.events, moment.databases) = (parse_events(b"Ee").expect("letters"), 1));
+    let mut bucket = Bucket::of_two_groups();
     bucket.ask(&format!("SET a {}", "x".repeat(BYTES_MAX as usize)));
+    let mut bucket = cache(bucket, Eviction::AllKeysLru);
+    bucket.change(|moment| (moment.events, moment.databases) = (parse_events(b"Ee").expect("letters"), 1));
     assert_eq!(bucket.ask("MSET b 1 d 1"), "OK");
     let published = bucket.groups[1].sweep_once().published;
     assert_eq!(published, [("__keyevent@0__:evicted".into(), "a".into())]);
@@ -146,6 +147,78 @@ fn a_cache_is_not_split_where_a_half_would_lose_the_room_for_its_keys() {
         (0..100).for_each(|number| drop(ask(&mut bucket.groups[0], &format!("DEL {{c}}{number}"))));
         let routine = Routine::measure(bucket.map.clone(), bucket.groups[0].moment, 0);
         let reports = bucket.drive(routine, |_| {});
-        assert_eq!(matches!(reports[..], [Report::Median(_)]), is_split, "{reports:?}");
+        assert!(
+            matches!(
+                (&reports[..], is_split),
+                ([Report::Median(_)], true) | ([Report::Uneven], false)
+            ),
+            "{reports:?}"
+        );
+    }
+}
+
+#[test]
+fn a_value_above_its_groups_share_is_refused_and_nothing_is_evicted() {
+    let mut bucket = cache(Bucket::of_two_groups(), Eviction::AllKeysLru);
+    let large = "x".repeat(BYTES_MAX as usize / 2);
+    bucket.ask("MSET a kept b kept");
+    for command in [
+        "SET d",
+        "APPEND a",
+        "RPUSH d",
+        "HSET d field",
+        "XADD d * field",
+        "MSET {d}1 small d",
+    ] {
+        let command = format!("{command} {large}");
+        for reply in [ask(&mut bucket.groups[1], &command), bucket.ask(&command)] {
+            assert!(reply.contains("share of the bucket's bytes_max is 20000;"), "{reply}");
+        }
+    }
+    assert!(bucket.ask(&format!("MSET b lost d {large}")).starts_with("ERR "));
+    bucket.groups[1].sweep();
+    assert_eq!(bucket.ask("MGET a b d {d}1"), "[kept kept nil nil]");
+
+    assert_eq!(bucket.ask(&format!("MSET b 1 d {}", &large[100..])), "OK");
+    bucket.groups[1].sweep();
+    assert_eq!(bucket.ask("EXISTS a d"), "2");
+}
+
+#[test]
+fn a_value_that_a_split_has_left_above_its_groups_share_is_evicted_before_older_keys() {
+    let mut bucket = cache(Bucket::of_one_group(), Eviction::AllKeysLru);
+    fill(&mut bucket.groups[0], "{d}", 0..10);
+    assert_eq!(bucket.ask(&format!("SET a {}", "x".repeat(30_000))), "OK");
+    bucket.split(|_| {});
+    bucket.groups[1].sweep();
+    assert_eq!((&*bucket.ask("EXISTS a"), &*bucket.ask("DBSIZE")), ("0", "10"));
+}
+
+#[test]
+fn while_a_lock_holds_up_deleted_elements_nothing_is_evicted_in_vain() {
+    // Strings stay while the group is a little above its share. A list's elements would wait behind the deleted ones.
+    for (command, values, share_percent) in [("SET", 1, 95), ("RPUSH", 50, 50)] {
+        let mut bucket = Bucket::of_two_groups();
+        bucket.ask(&format!("RPUSH a {}", vec![value(); 300].join(" ")));
+        for key in ["{d}1", "{d}2"] {
+            bucket.ask(&format!("{command} {key} {}", vec![value(); values].join(" ")));
+        }
+        assert_eq!(bucket.ask("DEL a"), "1");
+        let size = Size {
+            bytes_max: 2 * stored(&bucket)[1] * share_percent / 100,
+            eviction: Eviction::AllKeysLru,
+        };
+        let mut calls = 0;
+        bucket.run(transaction("GET a; SET b 1"), |groups| {
+            calls += 1;
+            // After the second group's lock.
+            if calls == 2 {
+                groups[1].moment.size = size;
+                groups[1].sweep_once();
+            }
+        });
+        bucket.groups[1].sweep();
+        assert_eq!(bucket.ask("EXISTS {d}1 {d}2"), "2", "{command}");
+        assert!(stored(&bucket)[1] <= size.bytes_max / 2, "{command}");
     }
 }
