@@ -1,10 +1,12 @@
 //! DynamoDB as a language of jobs. A job is one request.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use torc_txn::feed::Write;
 use torc_txn::groups::Plan;
-use torc_txn::{Job, Language, LanguageId, Tx};
+use torc_txn::{Job, Language, LanguageId, Name, Tx};
 
 use crate::job::{Envelope, Task};
 use crate::pool::Pool;
@@ -35,6 +37,10 @@ impl Language for DynamoDb {
 
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
         crate::sweep::on_writes(&Pool::new(tx.clone()), writes, are_adopted)
+    }
+
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        crate::sweep::chores::on_rescue(shared, id);
     }
 
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {

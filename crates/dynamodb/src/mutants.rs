@@ -31,6 +31,14 @@ pub enum Mutant {
     FirstShareEndsChore,
     /// A shard goes on after its group was split.
     ShardStaysOpen,
+    /// After a rescue every group goes on with a chore from another group's cursor.
+    RescueKeepsCursors,
+    /// A repair writes no entries of global indexes.
+    RepairAddsNoEntries,
+    /// A repair leaves the entries whose items the rescue has lost.
+    RepairKeepsOldEntries,
+    /// A repair leaves the records of tables that are gone.
+    RepairKeepsOrphans,
 }
 
 impl Mutant {
@@ -51,6 +59,12 @@ impl Mutant {
         Self::ActiveBeforeDelivery,
         Self::FirstShareEndsChore,
         Self::ShardStaysOpen,
+    ];
+    pub const OF_RESCUES: &[Self] = &[
+        Self::RescueKeepsCursors,
+        Self::RepairAddsNoEntries,
+        Self::RepairKeepsOldEntries,
+        Self::RepairKeepsOrphans,
     ];
 }
 

@@ -41,8 +41,8 @@ pub enum Situation {
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
     RescueForgetsGroup,
-    /// After a rescue some groups of the pool have a change of a table, and others lack it. That is excused.
-    RescueTearsSchema,
+    /// The survivor of one of the pool's groups lacks a change of a table.
+    RescueLosesSchema,
     /// The child of a split is replaced, because one of its nodes is away.
     SplitReassigned,
     StaleReadMissesWrite,
@@ -131,7 +131,7 @@ impl Situation {
                 Self::RescueLoses(Loss::Nothing),
                 Self::RescueLoses(Loss::LatestWrites),
                 Self::RescueLoses(Loss::Records),
-                Self::RescueTearsSchema,
+                Self::RescueLosesSchema,
             ],
             split_tables::SEEDS_FROM.. => vec![Self::SplitMeets(Event::DroppedTable)],
             split::FLUSH_SEEDS_FROM.. => vec![

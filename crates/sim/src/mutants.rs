@@ -45,6 +45,7 @@ impl Bug {
                 tables::Mutant::ALL
                     .iter()
                     .chain(tables::Mutant::OF_SPLIT_POOL)
+                    .chain(tables::Mutant::OF_RESCUES)
                     .copied()
                     .map(Self::Table),
             )
@@ -100,7 +101,10 @@ impl Bug {
                 | commands::Mutant::RestoreKeepsSalt
                 | commands::Mutant::RestoreCountsFlushed,
             ) => run(consistent::split::FLUSH_SEEDS_FROM + seed, 0).violation,
-            Self::Command(commands::Mutant::RereadSkipsShared) => {
+            Self::Table(mutant) if tables::Mutant::OF_RESCUES.contains(&mutant) => {
+                run(consistent::split_tables::RESCUE_SEEDS_FROM + seed, 0).violation
+            }
+            Self::Command(commands::Mutant::SharedUnreconciled) => {
                 run(consistent::split_tables::RESCUE_SEEDS_FROM + seed, 0).violation
             }
             Self::Consistent(mutant) => {

@@ -254,7 +254,10 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     }
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
     is_more |= !eviction::make_room(&tx).await;
-    is_more |= languages.sweep(&tx).await;
+    // A language works by the shared records, such as which items expire.
+    if !tx.state().awaits_reconciling() {
+        is_more |= languages.sweep(&tx).await;
+    }
     tx.settle();
     is_more |= feed::trim(&tx).await;
     groups::ask_for_checkpoint(&tx);

@@ -1,9 +1,12 @@
 //! The interface between the database and the client protocols. A node is given its languages, and each job names one
 //! of them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::rc::Rc;
+
+use bytes::Bytes;
 
 use crate::answers::CallId;
 use crate::database::{self, Coroutine};
@@ -12,6 +15,7 @@ use crate::feed::{FEED_LANGUAGE, FeedLanguage, Write};
 use crate::groups::{GROUP_LANGUAGE, GroupLanguage, Plan};
 use crate::job::Job;
 use crate::kv::ListedPage;
+use crate::names::Name;
 use crate::tx::Tx;
 
 /// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
@@ -64,6 +68,10 @@ pub trait Language: 'static {
     fn on_writes(&self, _tx: &Rc<Tx>, _writes: &[Write], _are_adopted: bool) -> bool {
         false
     }
+
+    /// After a rescue of a split bucket: gets each page of the records that all groups are about to have, and may
+    /// change them or add some. Any group may have missed the background work that those called for. `id` is random.
+    fn on_rescue(&self, _shared: &mut BTreeMap<Name, Bytes>, _id: u64) {}
 
     /// Runs a job whose call has not run before, and gives its replies to [`Tx::reply`].
     ///
@@ -134,6 +142,10 @@ impl Languages {
         wakes.filter(|wakes| *wakes).count() > 0
     }
 
+    pub(crate) fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        self.0.iter().for_each(|known| known.1.on_rescue(shared, id));
+    }
+
     pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
         self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
     }
@@ -158,6 +170,7 @@ pub(crate) trait DynLanguage {
     fn plans(&self) -> bool;
     fn plan(self: Rc<Self>, tx: Rc<Tx>, job: Job) -> Pin<Box<dyn Future<Output = Plan>>>;
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool;
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64);
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
     fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
@@ -194,6 +207,10 @@ impl<L: Language> DynLanguage for L {
 
     fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
         Language::on_writes(self, tx, writes, are_adopted)
+    }
+
+    fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+        Language::on_rescue(self, shared, id);
     }
 
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {

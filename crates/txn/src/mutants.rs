@@ -125,8 +125,16 @@ pub enum Mutant {
     RestoreKeepsSalt,
     /// A restored group keeps the records that a flush has deleted.
     RestoreCountsFlushed,
-    /// A rescued group gets its slots again without the records that all groups have.
-    RereadSkipsShared,
+    /// The groups serve again after a rescue, each with the shared records that it has.
+    SharedUnreconciled,
+    /// After a rescue all groups get the shared records of the first, although others have newer ones.
+    FirstGroupIsSource,
+    /// After a rescue all groups lose the shared records that one incomplete survivor lacks.
+    OneSourceOnly,
+    /// A transaction that was prepared before a rescue lets the group serve again.
+    OldTransactionAligns,
+    /// A group that replaces a forgotten one serves without being reconciled.
+    ResumedServesAtOnce,
     /// A command with keys in several groups runs side by side with its neighbours in a pipeline.
     BarrierPassed,
 }
@@ -187,7 +195,7 @@ impl Mutant {
         Self::FlushUntracked,
         Self::RestoreKeepsSalt,
         Self::RestoreCountsFlushed,
-        Self::RereadSkipsShared,
+        Self::SharedUnreconciled,
         Self::BarrierPassed,
     ];
 }

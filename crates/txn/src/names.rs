@@ -27,6 +27,9 @@ pub(crate) const TOPIC_CHANGES: &[u8] = b"\0\0D";
 pub(crate) const SPLITS: &[u8] = b"\0\0E";
 /// The spaces of a language's own records that every group has. All its others lie in the slots of their places.
 pub const SHARED_SPACES: &[u8] = b"MNOSTWZ";
+/// In a split bucket: the revision of the last change of the records that all groups have. Its name is the highest, so
+/// a copy that is cut short lacks it.
+pub const STAMP: Name = Bytes::from_static(b"\xfe\xffZ\0\0\0\0\0");
 /// The lasting space whose names are a time and a key.
 pub const TIMED_KEYS: u8 = b'e';
 /// In a split bucket, the 14 bits of a place above these are the slot.
@@ -303,6 +306,7 @@ mod tests {
             lasting(b's', b"0123456789"),
             topic_change(None, 1, 2),
             start_of(b"\0\x01T"),
+            STAMP,
         ] {
             assert_eq!(home_of(&name), Home::Everywhere, "{name:?}");
         }

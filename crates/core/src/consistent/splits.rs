@@ -15,7 +15,7 @@ use crate::consistent::journal::Journal;
 use crate::consistent::member::GroupMember;
 use crate::consistent::routines::Chore;
 use crate::consistent::{Groups, part_of};
-use crate::model::bucket::POOL_ID;
+use crate::model::bucket::{POOL_ID, language_of};
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
@@ -158,8 +158,9 @@ impl Groups {
         for errand in errands {
             let errand = without_lost_groups(errand, site.routing.ring().cluster());
             let chore = Chore::Errand(id, errand.clone());
+            let languages = self.settings.languages.only(language_of(bucket));
             self.begin_chore(chore, bucket, site, |map, moment| {
-                Routine::errand(map, moment, id.0, errand)
+                Routine::errand(map, moment, languages, id.0, errand)
             });
         }
     }

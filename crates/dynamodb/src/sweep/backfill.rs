@@ -9,7 +9,7 @@ use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Number, Slot};
 use crate::pool::Pool;
-use crate::schema::{Scope, Table};
+use crate::schema::Scope;
 use crate::sweep::chores::Outcome;
 use crate::sweep::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, queues, table_of};
 use crate::ttl;
@@ -33,10 +33,10 @@ pub(super) async fn index(pool: &Pool, number: Number, from: &[u8], skips_damage
         counts => counts.unwrap_or_default(),
     };
     let is_split = pool.tx.is_split();
-    if is_split && queues::of_backfill(pool, number).is_none_or(|queued| queued > QUEUED_MAX) {
+    if is_split && must_wait(pool, number) {
         return Outcome::Waits;
     }
-    let (items, outcome) = items(pool, &table, from, skips_damage).await;
+    let (items, outcome) = items(pool, table.number, from, skips_damage).await;
     let skipped = usize::from(active(Mutant::BackfillSkipsItem) && !from.is_empty());
     for (item_name, item) in items.iter().skip(skipped) {
         let Some((name, entry)) = entry(pool, &table, &table.indexes[at], item, item_name).await else {
@@ -62,7 +62,7 @@ pub(super) async fn expiries(pool: &Pool, number: Number, from: &[u8], skips_dam
         Ok(_) => return Outcome::Done,
         Err(_) => return Outcome::Damaged(None),
     };
-    let (items, outcome) = items(pool, &table, from, skips_damage).await;
+    let (items, outcome) = items(pool, table.number, from, skips_damage).await;
     for (name, item) in &items {
         ttl::forget(pool, &table.former_ttls, name, item);
         ttl::remember(pool, &table, name, item);
@@ -70,9 +70,19 @@ pub(super) async fn expiries(pool: &Pool, number: Number, from: &[u8], skips_dam
     outcome
 }
 
-/// The next items of the table, and how the chore stands once they are done.
-async fn items(pool: &Pool, table: &Table, from: &[u8], skips_damage: bool) -> (Vec<(Name, Item)>, Outcome) {
-    let (start, end) = names::bounds(&table.space(None));
+/// True until enough of the entries that were queued for this index have been delivered.
+pub(super) fn must_wait(pool: &Pool, index: Number) -> bool {
+    queues::of_backfill(pool, index).is_none_or(|queued| queued > QUEUED_MAX)
+}
+
+/// The next items of a table or entries of a global index, and how the chore stands once they are done.
+pub(super) async fn items(
+    pool: &Pool,
+    number: Number,
+    from: &[u8],
+    skips_damage: bool,
+) -> (Vec<(Name, Item)>, Outcome) {
+    let (start, end) = names::bounds(&names::space(number, names::ITEMS));
     let page = page(pool, start.max(Name::copy_from_slice(from)), end, TURN_ITEMS).await;
     let (mut items, mut bytes) = (Vec::new(), 0);
     for (name, record) in page.records {

@@ -1,6 +1,6 @@
-//! Chores: long work on the records of one table or global index. Each has a record with its cursor, which changes
-//! together with the work, so any leader goes on where the last one stopped. They take turns, a page each. In a split
-//! pool every group has the record, with a cursor of its own.
+//! Chores: long work on the records of one table or global index, or of the pool. Each has a record with its cursor,
+//! which changes together with the work, so any leader goes on where the last one stopped. They take turns, a page
+//! each. In a split pool every group has the record, with a cursor of its own.
 //!
 //! ```text
 //! pool | 'W' | place 0 | number (2) | kind (1)      JSON
@@ -10,6 +10,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::{Moment, Name};
@@ -21,7 +22,7 @@ use crate::names::{self, Number, Place};
 use crate::pool::Pool;
 use crate::schema::{Scope, Table};
 use crate::sweep::shares::Report;
-use crate::sweep::{REPAIR_MS, RETRY_MS, Request, backfill, clear, page, peek, queues, table_of};
+use crate::sweep::{REPAIR_MS, RETRY_MS, Request, backfill, clear, page, peek, queues, repair, table_of};
 use crate::tables::numbers;
 
 /// The longest pause between two reports of a group, in milliseconds.
@@ -38,6 +39,8 @@ enum Kind {
     Index = b'I',
     /// Gives a table's items the expiry records that its schema calls for, and no others.
     Expiries = b'X',
+    /// Of the pool, after a rescue: brings all records in line with the schemas, and the indexes with their tables.
+    Repair = b'R',
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -91,7 +94,15 @@ struct Delay {
     report_ms: u64,
 }
 
+impl Progress {
+    fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("it has no maps").into()
+    }
+}
+
 impl Chore {
+    const REPAIR: Self = Self(names::POOL, Kind::Repair);
+
     pub(super) fn name(self) -> Name {
         self.name_in(names::CHORES)
     }
@@ -102,6 +113,9 @@ impl Chore {
     }
 
     fn of(name: &[u8]) -> Option<Self> {
+        if name == Self::REPAIR.name() {
+            return Some(Self::REPAIR);
+        }
         let &[high, low, letter] = names::rest(name) else {
             return None;
         };
@@ -145,8 +159,7 @@ impl Chore {
     }
 
     fn store(self, pool: &Pool, progress: &Progress) {
-        let record = serde_json::to_vec(progress).expect("it has no maps");
-        pool.tx.put(self.name(), record.into());
+        pool.tx.put(self.name(), progress.encode());
     }
 }
 
@@ -165,6 +178,30 @@ impl Agenda {
 pub(super) fn on_record(pool: &Pool, name: &[u8]) {
     let agenda = pool.tx.memo::<RefCell<Agenda>>();
     (agenda.borrow_mut().chores).extend(Chore::of(name).map(|chore| (chore, Delay::default())));
+}
+
+/// See [`Language::on_rescue`](torc_txn::Language::on_rescue). Every chore begins again, under an id that no report has
+/// had: its cursor is one group's, and a group that has reported may have lost its work.
+pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
+    shared.insert(Chore::REPAIR.name(), Bytes::new());
+    let (start, end) = names::bounds(&names::space(names::POOL, names::CHORES));
+    for (_, record) in shared.range_mut(start..end) {
+        if active(Mutant::RescueKeepsCursors) && !record.is_empty() {
+            continue;
+        }
+        let old = serde_json::from_slice::<Progress>(record).unwrap_or_default();
+        let new = Progress {
+            ttl_attributes: old.ttl_attributes,
+            id: Some(id),
+            ..Progress::default()
+        };
+        *record = new.encode();
+    }
+}
+
+/// True from when a number is given up until it is free.
+pub(crate) async fn is_clearing(pool: &Pool, number: Number) -> bool {
+    pool.tx.get(&Chore(number, Kind::Clear).name()).await.is_some()
 }
 
 /// For a dropped table or index, in place of its other chores.
@@ -300,6 +337,7 @@ async fn work(pool: &Pool, chore: Chore, skips_damage: bool) -> Outcome {
         Chore(number, Kind::Clear) => clear::page_of(pool, number, &progress).await,
         Chore(number, Kind::Index) => backfill::index(pool, number, &progress.from, skips_damage).await,
         Chore(number, Kind::Expiries) => backfill::expiries(pool, number, &progress.from, skips_damage).await,
+        Chore(_, Kind::Repair) => repair::page_of(pool, &progress.from, skips_damage).await,
     };
     match &outcome {
         Outcome::Done if is_split => {

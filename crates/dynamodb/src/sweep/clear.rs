@@ -2,6 +2,7 @@
 
 use torc_txn::Name;
 use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::STAMP;
 
 use crate::names::{self, Number};
 use crate::pool::Pool;
@@ -13,7 +14,7 @@ use crate::value::StoredItem;
 pub(super) async fn page_of(pool: &Pool, number: Number, progress: &Progress) -> Outcome {
     let (start, end) = names::bounds(&number.0.to_be_bytes());
     let start = start.max(Name::copy_from_slice(&progress.from));
-    let page = page(pool, start, end, PAGE_RECORDS_MAX).await;
+    let page = page(pool, start, end.min(STAMP), PAGE_RECORDS_MAX).await;
     let (items, mut bytes) = (names::space(number, names::ITEMS), 0);
     for (name, record) in page.records {
         if bytes >= TURN_BYTES {

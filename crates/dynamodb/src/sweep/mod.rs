@@ -11,6 +11,7 @@ mod clear;
 mod counts;
 pub(crate) mod expiries;
 pub(crate) mod queues;
+mod repair;
 mod shares;
 
 use std::cell::Cell;

@@ -1,6 +1,7 @@
 //! Keeps global indexes up to date in a split pool. A write that can't reach an entry's slot queues the entry's name in
 //! the item's slot. A *delivery* locks both, and makes the entry what the item then calls for. So deliveries need no
-//! order, can be repeated, and a split moves the queue with the items.
+//! order, can be repeated, and a split moves the queue with the items. A [repair](super::repair) also queues in the
+//! entry's slot, and the two slots then change places in the name.
 //!
 //! ```text
 //! index | 'Q', or 'P' for a backfill | the item's slot, as a place | the entry's slot (2) | id (16)      both names
@@ -77,11 +78,20 @@ pub(crate) async fn set_or_queue(
     if pool.tx.can_reach(slot.0) {
         return set(pool, table, index, name, entry).await;
     }
+    enqueue(pool, item, &name, queue, (Slot::of(item), slot));
+}
+
+/// For a group that has an entry, and can't see whether its item still calls for it.
+pub(super) fn queue_at_entry(pool: &Pool, item: &Name, entry: &Name) {
+    enqueue(pool, item, entry, BACKFILL_QUEUE, (Slot::of(entry), Slot::of(item)));
+}
+
+fn enqueue(pool: &Pool, item: &Name, entry: &Name, queue: u8, (own, other): (Slot, Slot)) {
+    let index = Number::of(entry).expect("it is an entry's");
     // A restore gives the table and the index other numbers.
-    let record = postcard::to_allocvec(&(&item[3..], &name[3..])).expect("its lengths are known");
-    let rest = [&slot.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
-    pool.tx
-        .put(names::at(index, queue, Slot::of(item).place(), &rest), record.into());
+    let record = postcard::to_allocvec(&(&item[3..], &entry[3..])).expect("its lengths are known");
+    let rest = [&other.0.to_be_bytes()[..], &fingerprint(&[&record])].concat();
+    pool.tx.put(names::at(index, queue, own.place(), &rest), record.into());
 }
 
 async fn set(pool: &Pool, table: &Table, index: Number, name: Name, new: Option<StoredItem>) {
@@ -268,7 +278,7 @@ pub(super) async fn turn(pool: &Pool) -> bool {
         {
             None => queues.borrow_mut().note(&name, false),
             Some(queued) if has_failed && peek(pool, &queued.item).await.is_some_and(|item| item.is_empty()) => {}
-            Some(queued) if pool.tx.may_clean(&name) && pool.tx.may_clean(&queued.entry) => {
+            Some(queued) if pool.tx.may_clean(&queued.item) && pool.tx.may_clean(&queued.entry) => {
                 bytes += pool.tx.operation(queued.deliver(pool)).await.unwrap_or(0);
             }
             Some(queued) => {

@@ -276,7 +276,13 @@ async fn all_staged(pool: &Pool) -> Result<Vec<(Name, Staged)>> {
     let end = names::bounds(&names::space(names::POOL, names::RESTORE)).1;
     let (mut walk, mut all) = (Walk::new(names::after(&name_of(None)), end, 100), Vec::new());
     while let Some((name, record)) = walk.next(&pool.tx).await {
-        all.push((name, serde_json::from_slice(&record).map_err(|_| damaged())?));
+        let staged: Staged = serde_json::from_slice(&record).map_err(|_| damaged())?;
+        // Only the first group has these records, and its rescue may have lost that they were installed or discarded.
+        if pool.tx.is_split() && !numbers::is_staged(pool, staged.number).await {
+            pool.tx.delete(name);
+        } else {
+            all.push((name, staged));
+        }
     }
     Ok(all)
 }

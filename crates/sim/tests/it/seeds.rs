@@ -394,6 +394,15 @@ fn the_first_seeds_about_rescues_of_split_tables_are_clean() {
     (split_tables::RESCUE_SEEDS_FROM..split_tables::RESCUE_SEEDS_FROM + 5).for_each(is_clean);
 }
 
+/// After a rescue the groups differed in their shared records, a chore went on from another group's cursor, an
+/// index had too many entries or too few, and a dropped table's records stayed.
+#[test]
+fn a_rescue_leaves_schemas_chores_and_indexes_in_line() {
+    for seed in [486, 212, 230, 740, 834] {
+        is_clean(split_tables::RESCUE_SEEDS_FROM + seed);
+    }
+}
+
 /// A paused survivor built an index without the items that the rescue had lost, and the checker asked for those.
 #[test]
 fn a_query_that_outlasts_a_rescue_may_miss_lost_items() {

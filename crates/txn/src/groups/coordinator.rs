@@ -280,6 +280,16 @@ impl Coordinator {
         (granted.grants.iter()).for_each(|(group, _)| self.link.tell(*group, &Request::End { txn, is_committed }));
     }
 
+    /// True if a group has yet to be reconciled. It has released the locks then, and has paused.
+    pub(super) async fn yields_to_reconciling(&self, granted: &Granted) -> bool {
+        let yields = granted.is_unaligned() && self.link.shared().moment.has_split_recovery;
+        if yields {
+            self.release(granted);
+            self.link.sleep(PATIENCE_MS).await;
+        }
+        yields
+    }
+
     /// `effects` has one for each grant.
     pub(super) async fn commit(&mut self, granted: &Granted, effects: Vec<Effects>) -> Verdict {
         let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
@@ -355,7 +365,10 @@ impl Transaction {
         let Some(mut granted) = self.lock(&slots, mode).await else {
             return false;
         };
-        if granted.grants.iter().any(|(_, grant)| grant.is_unaligned) && !granted.meets(Need::Alignment) {
+        if self.coordinator.yields_to_reconciling(&granted).await {
+            return false;
+        }
+        if granted.is_unaligned() && !granted.meets(Need::Alignment) {
             self.needs.add(Need::Alignment);
             self.coordinator.release(&granted);
             return false;

@@ -21,7 +21,7 @@ pub(super) struct Effects {
     pub revision: u64,
     /// A group that has had fewer flushes deletes its keys first.
     pub flushes: u64,
-    /// All groups have had a say in `flushes`.
+    /// All groups have had a say in `flushes`, and agree on the shared records afterwards.
     pub is_of_bucket: bool,
     /// A new value for the root, in the group's time.
     pub expiry_held_until_ms: Option<u64>,
@@ -88,9 +88,12 @@ impl Effects {
         }
         tx.keep_feed(self.feed_kept_ms, self.revision).await?;
         let state = &mut *tx.state();
-        if self.is_of_bucket && state.is_unaligned() {
+        // A transaction that was prepared before the rescue has a lower revision, and knows nothing of it.
+        let follows_rescue = self.revision >= state.moment.revision_min || active(Mutant::OldTransactionAligns);
+        if self.is_of_bucket && follows_rescue && state.is_unaligned() {
             state.group().stored.aligned_min = state.moment.revision_min;
             state.save_group();
+            state.draft.wakes_all = true;
         }
         Ok(())
     }

@@ -104,6 +104,8 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Resume { offer, is_copied: true },
         Request::Release(upper.first),
         Request::AwaitTurn(held, vec!["\x02key".into()]),
+        Request::IsAligned,
+        Request::Shared(held, names::STAMP),
     ];
     all
 }

@@ -35,7 +35,7 @@ pub(crate) struct Grant {
     pub wall_ms: u64,
     pub is_full: bool,
     pub is_behind: bool,
-    /// The group takes no transaction but one that locks all slots.
+    /// The group takes no transaction but the one that aligns it after a rescue.
     pub is_unaligned: bool,
     /// Of the whole group. Only readers of all its slots learn which keys expire.
     pub statistics: Statistics,
@@ -143,6 +143,10 @@ impl Granted {
 
     pub(super) fn is_full(&self) -> bool {
         self.each(|grant| grant.is_full).any(|is_full| is_full)
+    }
+
+    pub(super) fn is_unaligned(&self) -> bool {
+        self.grants.iter().any(|(_, grant)| grant.is_unaligned)
     }
 
     pub(super) fn is_out_of_room(&self) -> bool {

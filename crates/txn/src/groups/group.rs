@@ -23,6 +23,8 @@ use crate::tx::{State, Tx};
 const VERSION: u8 = 1;
 /// A record of this version goes on with a [`Recovery`].
 const VERSION_WITH_RECOVERY: u8 = 2;
+/// In [`Stored::aligned_min`]: the group is unaligned, whether it was rescued itself or not.
+pub(super) const UNALIGNED: u64 = u64::MAX;
 
 #[derive(Default)]
 pub(crate) struct Group {
@@ -65,7 +67,7 @@ pub(crate) struct Stored {
     pub has_leftovers: bool,
     /// How many of the root's keys are such, and after how many flushes that was so.
     pub left_keys: (u64, u64),
-    /// The lowest revision of its last rescue, once a transaction over all slots has followed that.
+    /// The lowest revision of its last rescue, once the groups have been reconciled after that.
     pub aligned_min: u64,
     #[serde(skip)]
     pub recovery: Recovery,
@@ -171,9 +173,15 @@ impl State {
         self.root.salt = split.salt;
         // A rescued group may have the only records of slots that have left. It keeps them until their groups serve.
         let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
+        let is_rescued_leader = self.moment.revision_min > 0 && !self.moment.keeps_expired;
         let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
             return;
         };
+        // It has lost a split, and may have been reconciled before the map showed the child.
+        let is_late_child = is_rescued_leader && group.slots().end > split.slots.end;
+        if is_late_child && !keeps_slots && self.moment.has_split_recovery {
+            group.stored.aligned_min = UNALIGNED;
+        }
         if group.slots().is_empty() && split.slots.first == 0 {
             group.stored.slots = SlotRange::ALL;
         }
@@ -199,6 +207,8 @@ impl State {
             own => Errand::Narrow(self.mapped_slots().end, own.end),
         });
         let mapped = self.mapped_slots();
+        let is_ready = !mapped.is_empty() && !self.root.restored.is_loading();
+        let mending = mending.or((is_ready && self.awaits_reconciling()).then_some(Errand::Reconcile));
         let Some(group) = self.scope.group_mut() else {
             return Vec::new();
         };
@@ -218,11 +228,22 @@ impl State {
         self.scope.group().is_some_and(|group| group.slots().is_empty())
     }
 
-    /// True if a rescue may have lost a flush. The group must learn of that before it takes writes, which it would
-    /// delete.
+    /// True if a rescue may have lost a flush, or a change of the shared records. The group must learn of that before
+    /// it takes writes, which a flush would delete.
     #[inline]
     pub(super) fn is_unaligned(&self) -> bool {
-        (self.scope.group()).is_some_and(|group| group.stored.aligned_min < self.moment.revision_min)
+        let aligned_min = self.scope.group().map(|group| group.stored.aligned_min);
+        aligned_min.is_some_and(|aligned_min| aligned_min < self.moment.revision_min || aligned_min == UNALIGNED)
+    }
+
+    /// While a member runs release 0.3.0, a client's transaction over all slots aligns the group instead.
+    #[inline]
+    pub(crate) fn awaits_reconciling(&self) -> bool {
+        self.is_unaligned() && self.moment.has_split_recovery
+    }
+
+    pub(super) fn is_serving(&self) -> bool {
+        !self.awaits_slots() && !self.is_unaligned()
     }
 
     /// The signal for a job that has met a lock.

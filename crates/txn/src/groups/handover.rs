@@ -180,6 +180,10 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
             .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, Reply::Handed);
     }
+    // A pool has written its schemas without stamps while it was whole.
+    if state.moment.may_split && own == SlotRange::ALL && !state.is_unaligned() {
+        state.stamp();
+    }
     state.root.revision += 1;
     let (attempt, slots) = (state.root.revision, SlotRange { first, ..own });
     state.group().copy = Some(Copy {

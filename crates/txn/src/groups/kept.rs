@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::database::Database;
 use crate::error::Result;
 use crate::feed::RESTORE_STEP;
-use crate::groups::group::{Group, Leftovers, slotted_from};
+use crate::groups::group::{Group, Leftovers, UNALIGNED, slotted_from};
 use crate::groups::handover::{Inheritance, Piece, inherit, is_copied, skip_to};
 use crate::groups::history::Fork;
 use crate::groups::requests::Reply;
@@ -35,7 +35,7 @@ pub(super) struct Offer {
     pub inheritance: Inheritance,
     /// The split that gave these slots away, if the group knows it.
     pub fork: Option<Fork>,
-    /// False if it has only the records that all groups have.
+    /// False if it keeps none of these slots.
     pub has_copy: bool,
 }
 
@@ -156,18 +156,16 @@ pub(super) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
     })))
 }
 
-/// A page of the kept records of these slots, and of those that all groups have.
+/// A page of the kept records of these slots. The shared ones come when the groups are reconciled.
 pub(super) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     let (range, after) = slotted_from(skip_to(from, slots));
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
     let (flushes, generation, group) = (state.root.flushes, state.root.generation(), state.group());
     // A copy that was released is partly deleted.
-    let is_released = |name: &Name| matches!(names::home_of(name), Home::Slot(slot) if !group.keeps(slot));
+    let is_kept = |name: &Name| matches!(names::home_of(name), Home::Slot(slot) if group.keeps(slot));
     let records = page.records.into_iter();
-    let records = records.filter(|(name, _)| is_copied(name, slots, generation) && !is_released(name));
-    let records =
-        records.filter(|(name, _)| !active(Mutant::RereadSkipsShared) || names::home_of(name) != Home::Everywhere);
+    let records = records.filter(|(name, _)| is_copied(name, slots, generation) && is_kept(name));
     let writes = Vec::from_iter(records.map(|(name, record)| (name, Some(record))));
     let piece = Piece {
         flushes,
@@ -178,7 +176,8 @@ pub(super) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     Reply::Reread(piece, page.next.or(after))
 }
 
-/// The new group serves with what it has got of the offer or, unless `is_copied`, with what the rescue has left it.
+/// The new group goes on with what it has got of the offer or, unless `is_copied`, with what the rescue has left it.
+/// Those records are older than the shared ones, so it is unaligned.
 pub(super) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Reply> {
     let Offer {
         mut inheritance, fork, ..
@@ -207,6 +206,12 @@ pub(super) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
     inherit(tx, &inheritance, fork).await?;
     let state = &mut *tx.state();
     (state.root.revision, state.deletions.any) = (revision, revision);
+    if !active(Mutant::ResumedServesAtOnce) {
+        state.group().stored.aligned_min = UNALIGNED;
+        state.save_group();
+    }
+    // It may have only some of the shared records.
+    state.draft.write(names::STAMP, None);
     if before.keys > 0 {
         // Its keys are of the generation that it has counted so far, which may have been flushed since.
         let flushes = state.root.flushes;
@@ -230,6 +235,7 @@ mod tests {
     use crate::groups::requests::Request;
     use crate::groups::{Errand, Map, Report, Routine};
     use crate::head::{Expiry, Head, Kind};
+    use crate::language::Languages;
     use crate::memory::Memory;
     use crate::slots::{SLOTS, slot_of};
     use crate::step::{Ending, Split};
@@ -314,7 +320,13 @@ mod tests {
         fn run_errand(&mut self, group: usize, errand: Errand) {
             let map = Rc::new(Map::new([(0, 0), (UPPER.first, 1)], false));
             self.run(
-                Routine::errand(map.clone(), self.0[group].moment, group as u64, errand),
+                Routine::errand(
+                    map.clone(),
+                    self.0[group].moment,
+                    Languages::default(),
+                    group as u64,
+                    errand,
+                ),
                 &map,
             );
             self.0[0].sweep();

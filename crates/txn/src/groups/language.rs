@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::error::{Error, Result};
 use crate::groups::requests::{Reply, Request, encode};
-use crate::groups::{backups, checkpoints, handover, kept, participant, turns};
+use crate::groups::{backups, checkpoints, handover, kept, participant, shared, turns};
 use crate::job::Job;
 use crate::language::{Language, LanguageId};
 use crate::scripts::Script;
@@ -80,6 +80,9 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Activate(handover) => handover::activate(tx, handover).await?,
         Request::Serves if tx.state().awaits_slots() => Reply::Busy,
         Request::Serves => Reply::Done,
+        Request::IsAligned if tx.state().is_serving() => Reply::Done,
+        Request::IsAligned => Reply::Busy,
+        Request::Shared(held, from) => shared::page(tx, held, &from).await,
         Request::TakeMappedSlots => handover::take_mapped_slots(&mut tx.state()),
         Request::Replicated(slots) => kept::replicated(&mut tx.state(), slots),
         Request::Release(first) => kept::release(&mut tx.state(), first),

@@ -99,6 +99,9 @@ async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
 async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<Granted> {
     let (all, reads) = (SlotRange::ALL.into(), Reads::default());
     let granted = coordinator.lock(&all, Mode::Exclusive, &reads).await?;
+    if coordinator.yields_to_reconciling(&granted).await {
+        return None;
+    }
     let mut effects = granted.effects(&granted.root(0), Vec::new(), Vec::new());
     effects.iter_mut().for_each(|effects| effects.feed_kept_ms = kept_ms);
     let is_committed = coordinator.commit(&granted, effects).await == Verdict::Committed;

@@ -29,10 +29,12 @@ mod participant;
 #[cfg(test)]
 mod planted;
 mod reach;
+mod reconciling;
 mod recovery;
 mod requests;
 mod routine;
 mod scope;
+mod shared;
 mod splitting;
 mod turns;
 

@@ -181,7 +181,7 @@ impl State {
         }
     }
 
-    fn may_read(&mut self, held: Held) -> bool {
+    pub(super) fn may_read(&mut self, held: Held) -> bool {
         self.draft.is_provisional = true;
         self.lock_of(held).is_some()
     }

@@ -1,14 +1,16 @@
 //! What a group's leader finishes: the transactions in its ledger whose coordinators have gone silent, the copies
-//! that it keeps for new groups, and the splits that a rescue has lost.
+//! that it keeps for new groups, and what a rescue has lost.
 
 use std::rc::Rc;
 
 use crate::groups::kept::Offer;
 use crate::groups::locks::TxnId;
 use crate::groups::map::{GroupNumber, Map};
+use crate::groups::reconciling::reconcile;
 use crate::groups::requests::{Reply, Request};
 use crate::groups::routine::{Link, Routine};
 use crate::groups::splitting::{Child, clear, split};
+use crate::language::Languages;
 use crate::mutants::{Mutant, active};
 use crate::names::Name;
 use crate::slots::SlotRange;
@@ -31,11 +33,13 @@ pub enum Errand {
     Release(u16, u16),
     /// The group is prepared, and a rescue of the cluster group has lost its home.
     Abort(TxnId),
+    /// The group may lack changes that all others have, and serves no client.
+    Reconcile,
 }
 
 impl Routine {
     /// Makes one attempt. If that fails, `group` has the errand again soon.
-    pub fn errand(map: Rc<Map>, moment: Moment, group: GroupNumber, errand: Errand) -> Self {
+    pub fn errand(map: Rc<Map>, moment: Moment, languages: Languages, group: GroupNumber, errand: Errand) -> Self {
         Self::new(map, moment, async move |link| match errand {
             Errand::Ask { txn, home } => {
                 let is_committed = match link.call(home, &Request::Outcome(txn)).await {
@@ -55,6 +59,7 @@ impl Routine {
                 }
             }
             Errand::Release(first, end) => release(&link, group, SlotRange { first, end }).await,
+            Errand::Reconcile => reconcile(&link, &languages, group).await,
             Errand::Abort(txn) => {
                 let is_committed = false;
                 link.call(group, &Request::End { txn, is_committed }).await;
@@ -112,7 +117,7 @@ pub(super) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option
     };
     match resume(link, child, offer.clone(), false).await? {
         Child::Serves => Some(()),
-        // It has nothing, and needs at least the records that all groups have.
+        // It has nothing, and begins empty.
         Child::LacksSlots => take_offer(link, parent, child, offer).await,
     }
 }

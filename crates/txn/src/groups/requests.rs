@@ -112,7 +112,7 @@ pub(super) enum Request {
     Offer(SlotRange),
     /// `Reread`: a page of what was offered.
     Reread { slots: SlotRange, from: Name },
-    /// For the group that has got the offer: it serves from now on, or `Lost` if it lacks the records.
+    /// For the group that has got the offer: it has the slots from now on, or `Lost` if it lacks the records.
     Resume { offer: Box<Offer>, is_copied: bool },
 
     /// `HasScripts`, or `Busy`.
@@ -124,6 +124,11 @@ pub(super) enum Request {
 
     /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
     AwaitTurn(Held, Vec<Bytes>),
+
+    /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
+    IsAligned,
+    /// `Shared`: a page of the records that all groups have, from this name on. Or `Lost`.
+    Shared(Held, Name),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -157,6 +162,8 @@ pub(super) enum Reply {
     /// One for each SHA-1, and the end of the group's slots.
     HasScripts(Vec<bool>, u16),
     Script(Option<Script>),
+    /// With the group's [stamp](names::STAMP).
+    Shared(u64, Page),
 }
 
 impl Reply {
@@ -231,6 +238,7 @@ impl Request {
             Self::AwaitTurn(_, signals) => !signals.is_empty() && signals.iter().all(|signal| !signal.is_empty()),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
+            Self::Shared(_, from) => is_bound(from),
             Self::Begin(first) | Self::Release(first) => *first < SLOTS,
             Self::Replicated(slots) | Self::Offer(slots) => slots.is_sound(),
             Self::Reread { slots, from } => slots.is_sound() && is_bound(from),
@@ -247,7 +255,7 @@ impl Request {
             Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
             Self::KeepScript(script) => script.is_sound(),
             Self::GetScript(_) => true,
-            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn => true,
+            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn | Self::IsAligned => true,
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::groups::granted::Granted;
 use crate::groups::group::Group;
 use crate::groups::locks::Mode;
 use crate::groups::requests::{decode, encode};
+use crate::groups::shared::is_shared;
 use crate::job::Job;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Home, Name};
@@ -54,7 +55,7 @@ pub struct Redirect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// [`SLOTS`] while the group has none.
+    /// [`SLOTS`] while the group serves none.
     Locked(u16),
     Needs(Need),
 }
@@ -130,7 +131,7 @@ impl State {
 
     /// A new group runs no client's job before it has its slots, nor a rescued one before it has heard the others.
     pub(crate) fn check_serving(&mut self) -> Result<()> {
-        let obstacle = self.awaits_slots().then_some(Obstacle::Locked(SLOTS));
+        let obstacle = (self.awaits_slots() || self.awaits_reconciling()).then_some(Obstacle::Locked(SLOTS));
         let obstacle = obstacle.or(self.is_unaligned().then_some(Obstacle::Needs(Need::Alignment)));
         self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
     }
@@ -150,7 +151,13 @@ impl State {
     pub(crate) fn check_write(&mut self, name: &[u8]) {
         match names::home_of(name) {
             Home::Slot(slot) => drop(self.note_obstacle(self.scope.obstacle_at(slot, Mode::Exclusive))),
-            Home::Everywhere => drop(self.check_bucket(Need::Bucket)),
+            Home::Everywhere => {
+                let is_allowed = self.check_bucket(Need::Bucket).is_ok();
+                // What the sweep writes there is the group's own progress.
+                if is_allowed && !self.draft.is_unchecked && is_shared(name) {
+                    self.stamp();
+                }
+            }
             Home::Group => {}
         }
     }

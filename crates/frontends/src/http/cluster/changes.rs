@@ -6,7 +6,7 @@ use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, SlotGroup, Survey};
 use torc_core::consistent::Rescue;
-use torc_core::model::bucket::{Bucket, POOL};
+use torc_core::model::bucket::Bucket;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::http::api::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
@@ -209,20 +209,6 @@ fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Opti
 const CONSEQUENCES: &str =
     "counters may go back, and locks that are held may be given again. New tokens are greater than all old ones.";
 
-/// Every group of a split bucket has the schemas or the libraries, and a rescue does not make them agree again.
-fn shared_records_warning(bucket: &str) -> String {
-    if bucket == POOL {
-        return "If a table or an index was created, changed or deleted among the lost writes, the groups may disagree \
-                about it for good. Then create no table or index here, and restore a backup into a new cluster. If \
-                only items were lost, delete each global index and create it again."
-            .into();
-    }
-    format!(
-        "If a function library of bucket '{bucket}' was changed among the lost writes, FCALL may fail or run old code \
-         for some keys. Then run FUNCTION FLUSH, and load all libraries again."
-    )
-}
-
 /// What the rescue of a split bucket's group loses.
 fn loss_in(group: &SlotGroup, rescue: Option<&Rescue>) -> &'static str {
     let is_empty = rescue.is_some_and(|rescue| rescue.last == 0);
@@ -275,7 +261,6 @@ impl RescueView {
                 "Bucket '{bucket}' may miss acknowledged writes in the slots that are listed: transactions may be \
                  torn, {CONSEQUENCES}"
             ));
-            self.warnings.push(shared_records_warning(bucket));
         }
         let (slots, loss) = (group.slots, loss_in(group, rescue));
         self.warnings.push(format!(

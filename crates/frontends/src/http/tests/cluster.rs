@@ -6,7 +6,7 @@ use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, Survey};
 use torc_core::gossip::member::Usage;
-use torc_core::model::bucket::{Bucket, POOL};
+use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;
 
 use crate::http::tests::documents::held;
@@ -285,7 +285,7 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
 }
 
 #[test]
-fn a_rescue_of_a_split_bucket_says_once_what_its_groups_may_disagree_about() {
+fn a_rescue_of_a_split_bucket_says_once_that_transactions_may_be_torn() {
     let members = ["n1", "n2", "n3"].map(|name| Member {
         features: torc_core::base::features::ALL,
         ..Member::named(name)
@@ -295,13 +295,11 @@ fn a_rescue_of_a_split_bucket_says_once_what_its_groups_may_disagree_about() {
     put(&mut cluster, "whole", &json!({ "mode": "consistent" })).expect("it is sound");
     let ring = Ring::of(cluster.clone().into());
     let [split, whole] = ["wide", "whole"].map(|name| GroupId::of(ring.catalog().named(name).expect("it is there").id));
-    let remedies = |bucket: &str, group: GroupId| {
+    let mentions = |bucket: &str, group: GroupId| {
         let mut view = RescueView::of(&cluster, &[]);
         view.add(bucket, group, None, &cluster);
         view.add(bucket, group, None, &cluster);
-        ["FUNCTION FLUSH", "into a new cluster"].map(|remedy| view.warnings.concat().matches(remedy).count())
+        view.warnings.concat().matches("may be torn").count()
     };
-    assert_eq!(remedies("wide", split), [1, 0]);
-    assert_eq!(remedies(POOL, split), [0, 1]);
-    assert_eq!(remedies("whole", whole), [0, 0]);
+    assert_eq!([mentions("wide", split), mentions("whole", whole)], [1, 0]);
 }

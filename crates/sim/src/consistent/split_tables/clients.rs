@@ -32,8 +32,6 @@ pub(crate) struct Clients {
     pub(super) asked: Option<(RequestId, Option<Option<Replies>>)>,
     /// The revision from which on the feed is on. Nobody writes before that.
     pub(super) first_mark: Option<u64>,
-    /// After a rescue the checker builds the index anew.
-    pub(super) has_dropped_index: bool,
     /// When each request that has succeeded was answered.
     done_us: BTreeMap<u64, u64>,
     /// By number, each with whether it has succeeded; `None` if that is not known.
@@ -55,7 +53,6 @@ impl Clients {
             calls: Vec::new(),
             asked: None,
             first_mark: None,
-            has_dropped_index: false,
             done_us: BTreeMap::new(),
             requests: Vec::new(),
             current: BTreeMap::new(),

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
-use torc_txn::names::{Home, home_of};
+use torc_txn::names::{Home, STAMP, home_of};
 use torc_txn::{Job, Replies};
 
 pub(super) use self::clients::Clients;
@@ -182,6 +182,7 @@ impl Run<Clients> {
         let numbers = Vec::from_iter(first.filter(|name| name.starts_with(b"\0\x01O")).map(|name| &name[8..]));
         for name in groups.iter().map(|(_, records)| records).flat_map(Records::keys) {
             let is_stray = match name[..3] {
+                _ if *name == STAMP => false,
                 [0, 0, _] => false,
                 [0, 1, space] => b"WY".contains(&space),
                 _ => b"PQ".contains(&name[2]) || !numbers.contains(&&name[..2]),
