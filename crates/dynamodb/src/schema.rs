@@ -117,6 +117,11 @@ impl Table {
         })
     }
 
+    /// True for its own number, and for those of its global indexes.
+    pub(crate) fn uses(&self, number: Number) -> bool {
+        self.number == number || self.global_indexes().any(|(own, _)| own == number)
+    }
+
     /// Its own, and those of each index.
     pub(crate) fn key_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
         (self.keys.all()).chain(self.indexes.iter().flat_map(|index| index.keys.all()))

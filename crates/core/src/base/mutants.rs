@@ -281,6 +281,8 @@ pub enum Mutant {
     OrderIgnored,
     /// The new group of a split is founded without a replica that is down.
     ChildLacksVoter,
+    /// A split is reassigned although its child is founded, and may have the only records of its slots.
+    FoundedChildReplaced,
     /// A member serves pages of records that it lacks.
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
@@ -502,6 +504,7 @@ impl Mutant {
         Self::PartsUnawaited,
         Self::OrderIgnored,
         Self::ChildLacksVoter,
+        Self::FoundedChildReplaced,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,

@@ -13,6 +13,7 @@ use torc_txn::slots::{SLOTS, SlotRange};
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
 use crate::base::limits::GROUPS_MAX;
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{Partitions, placement_hash};
 use crate::cluster::{Answer, Cluster, Command, Part, PlacementId, Refusal};
 use crate::model::bucket::Bucket;
@@ -174,7 +175,8 @@ impl Cluster {
     fn awaits_any(&self, child: GroupId, nodes: &[NodeId]) -> bool {
         let part = self.place_of_group(child).and_then(|place| self.part(place));
         let has_one = part.is_some_and(|part| part.replicas.iter().any(|replica| nodes.contains(replica)));
-        has_one && self.descriptor(child).is_none() && self.takes_over_keys(child)
+        let is_founded = self.descriptor(child).is_some() && !active(Mutant::FoundedChildReplaced);
+        has_one && !is_founded && self.takes_over_keys(child)
     }
 
     /// The command that frees a split which waits for one of the `missing` nodes, if some partition has none of the

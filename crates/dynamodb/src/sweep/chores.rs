@@ -141,7 +141,9 @@ impl Chore {
     pub(super) async fn end(self, pool: &Pool) -> Result<()> {
         let Self(number, kind) = self;
         if kind == Kind::Clear {
-            numbers::free(pool, number);
+            if !is_live(pool, number).await {
+                numbers::free(pool, number);
+            }
         } else if let Some(old) = table_of(pool, number).await? {
             let mut table = Table::clone(&old);
             for index in &mut table.indexes {
@@ -197,6 +199,11 @@ pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
         };
         *record = new.encode();
     }
+}
+
+/// Reconciling may take a schema from one group, and the chore that clears its table from another. The schema wins.
+async fn is_live(pool: &Pool, number: Number) -> bool {
+    matches!(table_of(pool, number).await, Ok(Some(table)) if table.uses(number))
 }
 
 /// True from when a number is given up until it is free.
@@ -334,6 +341,7 @@ async fn work(pool: &Pool, chore: Chore, skips_damage: bool) -> Outcome {
     };
     let outcome = match chore {
         _ if progress.is_through => return report(pool, chore, progress.id),
+        Chore(number, Kind::Clear) if is_live(pool, number).await => Outcome::Done,
         Chore(number, Kind::Clear) => clear::page_of(pool, number, &progress).await,
         Chore(number, Kind::Index) => backfill::index(pool, number, &progress.from, skips_damage).await,
         Chore(number, Kind::Expiries) => backfill::expiries(pool, number, &progress.from, skips_damage).await,

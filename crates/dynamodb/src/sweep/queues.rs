@@ -293,8 +293,11 @@ pub(super) async fn turn(pool: &Pool) -> bool {
     pool.tx.set_behind(queues.borrow().names.len() > QUEUED_MAX);
     if apart.is_empty() {
         queues.borrow_mut().busy_until_ms = 0;
-    } else {
-        Request::Deliver(Delivery(apart)).run_apart(pool);
+    }
+    // Damage in another group's item can't be seen from here, and must not hold up the entries of this group's writes.
+    let (own, foreign) = (apart.into_iter()).partition(|queued| Slot::of(&queued.name) == Slot::of(&queued.item));
+    for delivery in [own, foreign].into_iter().filter(|all: &Vec<_>| !all.is_empty()) {
+        Request::Deliver(Delivery(delivery)).run_apart(pool);
     }
     is_searching
 }

@@ -2,9 +2,9 @@
 //! may be older than those, and than the records of other groups. So each goes through all of its own. It deletes what
 //! has no owner, gives items their expiry records and global entries, and has its entries checked against their items.
 
-use torc_txn::Name;
 use torc_txn::feed::Topic;
 use torc_txn::names::STAMP;
+use torc_txn::{Name, Walk};
 
 use crate::items::write::entry;
 use crate::mutants::{Mutant, active};
@@ -46,6 +46,9 @@ async fn of_pool(pool: &Pool, name: &Name) -> Outcome {
 
 async fn of_number(pool: &Pool, number: Number, from: &Name, skips_damage: bool) -> Outcome {
     if peek(pool, &names::owner(number)).await.is_none() && !active(Mutant::RepairKeepsOrphans) {
+        if may_be_used(pool, number).await {
+            return Outcome::Done;
+        }
         let progress = Progress {
             from: from.to_vec(),
             ..Progress::default()
@@ -61,6 +64,19 @@ async fn of_number(pool: &Pool, number: Number, from: &Name, skips_damage: bool)
         // The number is being cleared, or staged by a restore.
         Ok(_) | Err(_) => Outcome::Done,
     }
+}
+
+/// A table serves without its owner record, which damage may have taken. A damaged schema may use any number.
+async fn may_be_used(pool: &Pool, number: Number) -> bool {
+    let (start, end) = names::bounds(&names::space(POOL, names::SCHEMAS));
+    let mut schemas = Walk::new(start, end, 100);
+    while let Some((name, record)) = schemas.next(&pool.tx).await {
+        let table = pool.decode_schema(&String::from_utf8_lossy(names::rest(&name)), &record);
+        if table.ok().is_none_or(|table| table.uses(number)) {
+            return true;
+        }
+    }
+    false
 }
 
 async fn items(pool: &Pool, table: &Table, from: &[u8], skips_damage: bool) -> Outcome {

@@ -13,7 +13,6 @@ use crate::messages::tables as messages;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Number};
 use crate::pool::Pool;
-use crate::schema::Table;
 use crate::sweep::chores;
 
 const FIRST: u16 = Number::OF_TABLES.start;
@@ -93,13 +92,12 @@ pub(super) async fn give_up(pool: &Pool, number: Number, ttl_attributes: Vec<Str
 }
 
 /// True if the number is taken, but neither by a table that requests find, nor given up.
-pub(super) async fn is_staged(pool: &Pool, number: Number) -> bool {
+pub(super) async fn is_staged(pool: &Pool, number: Number) -> Result<bool> {
     let Some(owner) = pool.tx.get(&names::owner(number)).await else {
-        return false;
+        return Ok(false);
     };
-    let table = pool.find(&String::from_utf8_lossy(&owner)).await.ok().flatten();
-    let uses_it = |table: &Table| table.number == number || table.global_indexes().any(|(own, _)| own == number);
-    !table.as_deref().is_some_and(uses_it) && !chores::is_clearing(pool, number).await
+    let table = pool.find(&String::from_utf8_lossy(&owner)).await?;
+    Ok(!table.is_some_and(|table| table.uses(number)) && !chores::is_clearing(pool, number).await)
 }
 
 /// The number has no records any more.

@@ -278,7 +278,7 @@ async fn all_staged(pool: &Pool) -> Result<Vec<(Name, Staged)>> {
     while let Some((name, record)) = walk.next(&pool.tx).await {
         let staged: Staged = serde_json::from_slice(&record).map_err(|_| damaged())?;
         // Only the first group has these records, and its rescue may have lost that they were installed or discarded.
-        if pool.tx.is_split() && !numbers::is_staged(pool, staged.number).await {
+        if pool.tx.is_split() && !numbers::is_staged(pool, staged.number).await? {
             pool.tx.delete(name);
         } else {
             all.push((name, staged));

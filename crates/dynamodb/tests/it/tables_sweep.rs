@@ -317,3 +317,43 @@ fn records_of_this_release_keep_their_meaning() {
     let tags = db.ok("ListTagsOfResource", json!({"ResourceArn": shown["TableArn"]}));
     assert_eq!(tags["Tags"], json!([{"Key": "a", "Value": "b"}]));
 }
+
+#[test]
+fn after_a_rescue_all_records_are_brought_in_line_with_schemas_and_items() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 300, NOW + 3_600);
+    db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
+    add_index(&mut db);
+    wait(&mut db, 1_000);
+    let [items, entries] = [b"\0\x02I", b"\0\x03I"].map(|space| names_under(&db, space));
+    assert_eq!([items.len(), entries.len()], [300; 2]);
+
+    let (expiries, orphan) = (names_under(&db, EXPIRIES), Bytes::from_static(b"\0\x09I\0\0\0\0\0key"));
+    let records = &mut db.pool.0.records;
+    for lost in expiries.iter().chain(&entries[..150]).chain(&items[..100]) {
+        records.remove(lost);
+    }
+    records.insert(orphan, "item".into());
+    torc_txn::Language::on_rescue(&torc_dynamodb::DynamoDb, records, 7);
+    db.pool.0.change_leader();
+    (0..20).for_each(|_| wait(&mut db, 1_000));
+    let left = [EXPIRIES, b"\0\x03I", b"\0\x09", b"\0\x01W"].map(|space| names_under(&db, space).len());
+    assert_eq!(left, [200, 200, 0, 0]);
+    wait(&mut db, 3_600_000);
+    assert_eq!(count(&mut db, "Orders"), 0);
+}
+
+#[test]
+fn the_repair_after_a_rescue_spares_a_table_that_has_lost_its_owner_record() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 30, NOW + 3_600);
+    let records = &mut db.pool.0.records;
+    let before = records.len();
+    records.retain(|_, record| record != "Orders");
+    assert_eq!(records.len(), before - 1);
+    torc_txn::Language::on_rescue(&torc_dynamodb::DynamoDb, records, 7);
+    db.pool.0.change_leader();
+    (0..5).for_each(|_| wait(&mut db, 1_000));
+    assert_eq!(names_under(&db, b"\0\x01W").len(), 0, "the repair is over");
+    assert_eq!(count(&mut db, "Orders"), 30);
+}

@@ -100,7 +100,9 @@ pub(crate) fn write_error(out: &mut BytesMut, error: &str) {
         "NOAUTH" => "CLIENT_ERROR unauthenticated: ",
         "NOPERM" => "CLIENT_ERROR ",
         "OOM" | "DISKFULL" => "SERVER_ERROR out of memory storing object: ",
-        _ if error.contains("bytes_max") => "SERVER_ERROR object too large for cache: ",
+        _ if error.contains("value_bytes_max") || error.contains("bucket's bytes_max") => {
+            "SERVER_ERROR object too large for cache: "
+        }
         _ => "SERVER_ERROR ",
     };
     out.extend_from_slice(format!("{front}{}\r\n", error.replace(['\r', '\n'], " ")).as_bytes());

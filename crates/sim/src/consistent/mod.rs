@@ -253,8 +253,8 @@ impl<W: Workload> Run<W> {
     /// True if the loss of a disk could cost some group its majority.
     fn is_harmed(&self) -> bool {
         let mut children = self.world.ring.cluster().splits().map(|(_, child, _)| child);
-        self.groups().any(|members| members.harmed_at.is_some())
-            || children.any(|child| !self.siblings.contains_key(&child))
+        let is_harmed = |members: &Members| members.harmed_at.is_some() && !self.was_replaced(members);
+        self.groups().any(is_harmed) || children.any(|child| !self.siblings.contains_key(&child))
     }
 
     fn tend(&mut self) {

@@ -256,7 +256,7 @@ impl Tx {
         if self.state().scope.granted().is_some() {
             self.delete(names::topic_change(None, 0, topic.0));
         } else if let Some(old) = self.topic(topic).await? {
-            let closed_ms = Some(self.moment().time_ms);
+            let closed_ms = old.closed_ms.or(Some(self.moment().time_ms));
             self.put(topic.name(), TopicState { closed_ms, ..old }.encode());
         }
         Ok(())

@@ -15,13 +15,16 @@ use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
 use crate::tx::{State, Tx};
 
+/// The signal by which the last transaction of [reconciling](crate::groups::reconciling) is known. Nobody waits for it.
+pub(super) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Effects {
     /// The transaction's last one.
     pub revision: u64,
     /// A group that has had fewer flushes deletes its keys first.
     pub flushes: u64,
-    /// All groups have had a say in `flushes`, and agree on the shared records afterwards.
+    /// All groups have had a say in `flushes`.
     pub is_of_bucket: bool,
     /// A new value for the root, in the group's time.
     pub expiry_held_until_ms: Option<u64>,
@@ -59,6 +62,7 @@ impl Effects {
     /// `first_slot` is the lowest that the transaction has locked here. No `await` may follow it.
     pub(super) async fn apply(self, tx: &Tx, first_slot: u16) -> Result<()> {
         checkpoints::on_transaction(tx, self.revision);
+        let may_align = !tx.moment().has_split_recovery || self.signals.contains(&RECONCILED);
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
@@ -89,8 +93,8 @@ impl Effects {
         tx.keep_feed(self.feed_kept_ms, self.revision).await?;
         let state = &mut *tx.state();
         // A transaction that was prepared before the rescue has a lower revision, and knows nothing of it.
-        let follows_rescue = self.revision >= state.moment.revision_min || active(Mutant::OldTransactionAligns);
-        if self.is_of_bucket && follows_rescue && state.is_unaligned() {
+        let follows_rescue = self.revision >= state.revision_min() || active(Mutant::OldTransactionAligns);
+        if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
             state.group().stored.aligned_min = state.moment.revision_min;
             state.save_group();
             state.draft.wakes_all = true;

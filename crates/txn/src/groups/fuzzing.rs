@@ -105,7 +105,7 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Release(upper.first),
         Request::AwaitTurn(held, vec!["\x02key".into()]),
         Request::IsAligned,
-        Request::Shared(held, names::STAMP),
+        Request::Shared { held, from: names::STAMP, bytes: 100 },
     ];
     all
 }

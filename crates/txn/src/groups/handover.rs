@@ -179,6 +179,9 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
         return handover
             .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, Reply::Handed);
+    } else if state.awaits_reconciling() && !state.has_lost_split() {
+        // The child would serve at once, without the flushes and the shared records that this group may have lost.
+        return Reply::Busy;
     }
     // A pool has written its schemas without stamps while it was whole.
     if state.moment.may_split && own == SlotRange::ALL && !state.is_unaligned() {

@@ -82,7 +82,7 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Serves => Reply::Done,
         Request::IsAligned if tx.state().is_serving() => Reply::Done,
         Request::IsAligned => Reply::Busy,
-        Request::Shared(held, from) => shared::page(tx, held, &from).await,
+        Request::Shared { held, from, bytes } => shared::page(tx, held, &from, bytes).await,
         Request::TakeMappedSlots => handover::take_mapped_slots(&mut tx.state()),
         Request::Replicated(slots) => kept::replicated(&mut tx.state(), slots),
         Request::Release(first) => kept::release(&mut tx.state(), first),
@@ -93,6 +93,8 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
         Request::HasScripts(shas) => participant::has_scripts(tx, &shas).await,
+        // It may have lost a flush of the scripts.
+        Request::GetScript(_) if tx.state().awaits_reconciling() => Reply::Script(None),
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
         Request::KeepScript(script) => participant::keep_script(tx, &script).await,
         Request::Turn => checkpoints::take_turn(tx),

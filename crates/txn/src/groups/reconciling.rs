@@ -2,7 +2,7 @@
 //! rescued group is *unaligned* until then: it serves no client, so no shared record changes meanwhile.
 //!
 //! Each page of the records is a transaction over all slots, and the last one aligns the groups. The groups with the
-//! highest stamp are the sources. A record that any of those has is kept, since a survivor may lack some.
+//! highest stamp are the sources.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ use bytes::Bytes;
 
 use crate::feed::Write;
 use crate::groups::coordinator::{Coordinator, Verdict};
-use crate::groups::effects::Effects;
+use crate::groups::effects::{Effects, RECONCILED};
 use crate::groups::granted::Granted;
-use crate::groups::locks::Mode;
+use crate::groups::locks::{LAPSE_MS, Mode};
 use crate::groups::map::GroupNumber;
 use crate::groups::requests::{Reads, Reply, Request};
-use crate::groups::routine::Link;
-use crate::groups::shared::is_shared;
+use crate::groups::routine::{Link, TIMEOUT_MS};
+use crate::groups::shared::{PAGE_BYTES_MAX, is_shared};
 use crate::language::Languages;
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
@@ -24,6 +24,8 @@ use crate::slots::SlotRange;
 
 /// After so many failures in a row the errand ends, and the group has it again.
 const FAILURES_MAX: usize = 20;
+/// The pages of all groups together have about so many bytes at most.
+const PAGES_BYTES_MAX: usize = 16 << 20;
 
 type Records = BTreeMap<Name, Bytes>;
 
@@ -59,7 +61,7 @@ pub(super) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
         if eras != last_eras {
             (from, last_eras) = (Name::new(), eras);
         }
-        let Some((held, next)) = read_page(link, &granted, &from).await else {
+        let Some((held, next)) = read_page(&mut coordinator, &granted, &from).await else {
             coordinator.release(&granted);
             continue;
         };
@@ -76,9 +78,22 @@ pub(super) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
 }
 
 /// One for each grant, and the name at which the next page begins. `None` if a group has not answered.
-async fn read_page(link: &Link, granted: &Granted, from: &Name) -> Option<(Vec<Holding>, Option<Name>)> {
-    let asked = (0..granted.grants.len()).map(|place| granted.held(place));
-    let replies = link.call_all(asked.map(|(group, held)| (group, Request::Shared(held, from.clone()))));
+async fn read_page(
+    coordinator: &mut Coordinator,
+    granted: &Granted,
+    from: &Name,
+) -> Option<(Vec<Holding>, Option<Name>)> {
+    let (link, count) = (coordinator.link.clone(), granted.grants.len());
+    let bytes = (PAGES_BYTES_MAX / count).min(PAGE_BYTES_MAX);
+    let ask = |place| {
+        let ((group, held), from) = (granted.held(place), from.clone());
+        link.send(group, &Request::Shared { held, from, bytes }, 0, TIMEOUT_MS)
+    };
+    let numbers = Vec::from_iter((0..count).map(ask));
+    while !link.end_within(&numbers, LAPSE_MS / 4).await {
+        coordinator.renew(granted);
+    }
+    let replies = link.answers(numbers);
     let (mut all, mut ends) = (Vec::new(), Vec::new());
     for (reply, (_, grant)) in replies.await.into_iter().zip(&granted.grants) {
         let Some(Reply::Shared(stamp, page)) = reply else {
@@ -109,11 +124,13 @@ fn newest_stamp(all: &[Holding]) -> u64 {
     stamps.take(counted).max().unwrap_or(0)
 }
 
-/// Where the sources differ, one that was not rescued is believed.
+/// A source that was not rescued is complete. Only if there is none, all sources together make up the records.
 fn newest(all: &[Holding]) -> Records {
     let stamp = newest_stamp(all);
     let mut sources = Vec::from_iter(all.iter().filter(|held| held.stamp == stamp));
-    sources.sort_by_key(|held| held.is_unaligned);
+    if sources.iter().any(|held| !held.is_unaligned) {
+        sources.retain(|held| !held.is_unaligned);
+    }
     sources.truncate(if active(Mutant::OneSourceOnly) { 1 } else { all.len() });
     let mut records = Records::new();
     for (name, record) in sources.iter().flat_map(|held| &held.records) {
@@ -129,6 +146,7 @@ fn effects(granted: &Granted, all: &[Holding], wanted: &Records, is_last: bool) 
     let mut shares = granted.effects(&root, Vec::new(), Vec::new());
     for (share, held) in shares.iter_mut().zip(all) {
         share.is_of_bucket = is_last;
+        share.signals.extend(is_last.then_some(RECONCILED));
         if !active(Mutant::SharedUnreconciled) {
             share.writes = difference(&held.records, wanted);
         }
@@ -230,12 +248,38 @@ mod tests {
         assert_all_serve_with(&mut groups, &whole);
     }
 
+    /// Release 0.3.0 wrote no stamps.
     #[test]
-    fn a_transaction_from_before_the_rescue_does_not_let_a_group_serve() {
+    fn a_record_that_a_whole_group_has_deleted_does_not_come_back_from_a_survivor_without_a_stamp() {
+        let mut groups = equal_groups(2);
+        groups
+            .iter_mut()
+            .for_each(|group| group.moment.has_split_recovery = true);
+        groups[0].records.extend([library("deleted", "text")]);
+        rescue(&mut groups[0]);
+        for group in &mut groups {
+            ask(group, Request::TakeMappedSlots);
+        }
+        run_errand(&mut groups, 0);
+        assert_all_serve_with(&mut groups, &Records::new());
+    }
+
+    #[test]
+    fn a_group_that_awaits_reconciling_begins_no_split() {
+        let mut groups = rescued([stamped(8, &[]), stamped(9, &[])]);
+        assert_eq!(ask(&mut groups[0], Request::Begin(100)), Reply::Busy);
+        run_errand(&mut groups, 0);
+        assert!(matches!(ask(&mut groups[0], Request::Begin(100)), Reply::Begun { .. }));
+    }
+
+    /// Commits a transaction over all slots, with a rescue between its phases, and says if the group then serves.
+    fn serves_after(revision: u64, signals: Vec<Bytes>) -> bool {
         let mut group = equal_groups(1).remove(0);
         group.moment.has_split_recovery = true;
         let (held, home) = (lock(&mut group, SlotRange::ALL), 2);
         let effects = Effects {
+            revision,
+            signals,
             is_of_bucket: true,
             ..Effects::default()
         };
@@ -243,7 +287,18 @@ mod tests {
         rescue(&mut group);
         let (txn, is_committed) = (held.txn, true);
         assert_eq!(ask(&mut group, Request::End { txn, is_committed }), Reply::Done);
-        assert_eq!(group.database.take_errands(), [Errand::Reconcile]);
+        ask(&mut group, Request::IsAligned) == Reply::Done
+    }
+
+    #[test]
+    fn a_transaction_from_before_the_rescue_does_not_let_a_group_serve() {
+        assert!(!serves_after(1, vec![RECONCILED]));
+        assert!(serves_after(RESCUE_STEP + 1, vec![RECONCILED]));
+    }
+
+    #[test]
+    fn another_transaction_over_all_slots_does_not_let_a_group_serve() {
+        assert!(!serves_after(RESCUE_STEP + 1, Vec::new()));
     }
 
     #[test]

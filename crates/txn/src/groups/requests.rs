@@ -14,6 +14,7 @@ use crate::groups::kept::Offer;
 use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{TxnId, Wanted};
 use crate::groups::map::GroupNumber;
+use crate::groups::shared;
 use crate::job::{Job, JobWriter};
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Home, Name};
@@ -127,8 +128,8 @@ pub(super) enum Request {
 
     /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
     IsAligned,
-    /// `Shared`: a page of the records that all groups have, from this name on. Or `Lost`.
-    Shared(Held, Name),
+    /// `Shared`: about so many bytes of the records that all groups have, from this name on. Or `Lost`.
+    Shared { held: Held, from: Name, bytes: usize },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -238,7 +239,7 @@ impl Request {
             Self::AwaitTurn(_, signals) => !signals.is_empty() && signals.iter().all(|signal| !signal.is_empty()),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
-            Self::Shared(_, from) => is_bound(from),
+            Self::Shared { from, bytes, .. } => is_bound(from) && (1..=shared::PAGE_BYTES_MAX).contains(bytes),
             Self::Begin(first) | Self::Release(first) => *first < SLOTS,
             Self::Replicated(slots) | Self::Offer(slots) => slots.is_sound(),
             Self::Reread { slots, from } => slots.is_sound() && is_bound(from),

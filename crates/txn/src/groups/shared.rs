@@ -9,8 +9,8 @@ use crate::page::{Page, Range};
 use crate::scripts;
 use crate::tx::{State, Tx};
 
-/// A coordinator holds about so many bytes of each group.
-const PAGE_BYTES: usize = 128 << 10;
+/// A page ends with the record that takes it beyond so many bytes, or beyond fewer that were asked for.
+pub(super) const PAGE_BYTES_MAX: usize = 128 << 10;
 const SCAN_RECORDS_MAX: u32 = 100;
 /// Each table has a shared record among its items. A page looks at so many spaces at most.
 const SPACES_MAX: usize = 256;
@@ -32,7 +32,7 @@ impl State {
 }
 
 /// The group's stamp, or 0 without one, and a page of its shared records.
-pub(super) async fn page(tx: &Tx, held: Held, from: &[u8]) -> Reply {
+pub(super) async fn page(tx: &Tx, held: Held, from: &[u8], bytes_max: usize) -> Reply {
     if !tx.state().may_read(held) {
         return Reply::Lost;
     }
@@ -41,7 +41,7 @@ pub(super) async fn page(tx: &Tx, held: Held, from: &[u8]) -> Reply {
     let (start, end) = (names::start_of(b"\0\0L"), names::start_of(&[0xff]));
     let (mut records, mut bytes, mut next) = (Vec::new(), 0, Some(names::start_of(from).max(start)));
     for _ in 0..SPACES_MAX {
-        let Some(from) = next.take_if(|_| bytes < PAGE_BYTES) else {
+        let Some(from) = next.take_if(|_| bytes < bytes_max) else {
             break;
         };
         let first = tx.scan(Range::forwards(from, end.clone(), 1)).await;
@@ -56,7 +56,7 @@ pub(super) async fn page(tx: &Tx, held: Held, from: &[u8]) -> Reply {
         let page = tx.scan(Range::forwards(name, space_end, SCAN_RECORDS_MAX)).await;
         next = page.next.or(next);
         for (name, record) in page.records {
-            if bytes >= PAGE_BYTES {
+            if bytes >= bytes_max {
                 next = Some(name);
                 break;
             }

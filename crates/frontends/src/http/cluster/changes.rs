@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use torc_core::base::features;
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, SlotGroup, Survey};
@@ -261,6 +262,12 @@ impl RescueView {
                 "Bucket '{bucket}' may miss acknowledged writes in the slots that are listed: transactions may be \
                  torn, {CONSEQUENCES}"
             ));
+            if !cluster.has_feature(features::SPLIT_RECOVERY) {
+                self.warnings.push(format!(
+                    "A node runs a release before 0.4.0, so the groups of bucket '{bucket}' may be left with different \
+                     libraries or table schemas, for good. Upgrade or remove that node before the rescue."
+                ));
+            }
         }
         let (slots, loss) = (group.slots, loss_in(group, rescue));
         self.warnings.push(format!(

@@ -285,9 +285,18 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
 }
 
 #[test]
-fn a_rescue_of_a_split_bucket_says_once_that_transactions_may_be_torn() {
+fn a_rescue_of_a_split_bucket_says_once_what_may_be_torn() {
+    use torc_core::base::features::{ALL, SPLIT_RECOVERY};
+    let older = ALL & !SPLIT_RECOVERY;
+    assert_eq!(mentions_in_a_rescue(ALL, "may be torn"), [1, 0]);
+    assert_eq!(mentions_in_a_rescue(ALL, "different libraries"), [0, 0]);
+    assert_eq!(mentions_in_a_rescue(older, "different libraries"), [1, 0]);
+}
+
+/// For a split bucket, and for a whole one.
+fn mentions_in_a_rescue(features: u64, words: &str) -> [usize; 2] {
     let members = ["n1", "n2", "n3"].map(|name| Member {
-        features: torc_core::base::features::ALL,
+        features,
         ..Member::named(name)
     });
     let mut cluster = Cluster::found(7, 16, members.into(), Bucket::initial());
@@ -299,7 +308,7 @@ fn a_rescue_of_a_split_bucket_says_once_that_transactions_may_be_torn() {
         let mut view = RescueView::of(&cluster, &[]);
         view.add(bucket, group, None, &cluster);
         view.add(bucket, group, None, &cluster);
-        view.warnings.concat().matches("may be torn").count()
+        view.warnings.concat().matches(words).count()
     };
-    assert_eq!([mentions("wide", split), mentions("whole", whole)], [1, 0]);
+    [mentions("wide", split), mentions("whole", whole)]
 }
