@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use torc_txn::feed::{Copied, Copier, Loader, Mark, Refusal, writes_in};
+use torc_txn::names::STAMP;
 
 use super::Clients;
 use crate::checkers::Violation;
@@ -33,7 +34,7 @@ impl Run<Clients> {
                 }
             }
         }
-        let is_of_table = |name: &[u8]| name[..2] > [0, 1][..];
+        let is_of_table = |name: &[u8]| name[..2] > [0, 1][..] && name != STAMP;
         let mut restored =
             BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("they are sound"));
         restored.retain(|name, record| is_of_table(name) && record.is_some());
