@@ -34,6 +34,8 @@ use crate::value::StoredItem;
 const DELIVERY_ENTRIES: usize = 256;
 /// With more than so many in a group's queues, it refuses writes that would add to them.
 const QUEUED_MAX: usize = 100_000;
+/// The longest wait for a delivery before the next is asked for, in milliseconds.
+const PAUSE_MS_MAX: u64 = 2_000;
 
 /// Brings entries in line with their items.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,6 +60,8 @@ struct Queues {
     from: Option<(Slot, Name)>,
     /// A delivery is under way, unless it has taken until then.
     busy_until_ms: u64,
+    /// How long the last delivery was given.
+    pause_ms: u64,
     /// The indexes whose queues may have more, and where the search goes on.
     unsearched: BTreeMap<Number, Name>,
     /// Where a new leader's search for indexes goes on; empty at first.
@@ -204,6 +208,16 @@ impl Queues {
         }
     }
 
+    /// True if the last delivery has not ended. It may still wait for locks, for which this one will compete, so each
+    /// is given twice as long.
+    fn begin_delivery(&mut self, now_ms: u64) -> bool {
+        let has_failed = self.busy_until_ms > 0;
+        let pause_ms = if has_failed { 2 * self.pause_ms } else { RETRY_MS };
+        self.pause_ms = pause_ms.min(PAUSE_MS_MAX);
+        self.busy_until_ms = now_ms + self.pause_ms;
+        has_failed
+    }
+
     fn next_names(&mut self) -> Vec<Name> {
         let from = self.from.take().unwrap_or((Slot(0), Name::new()));
         let in_turn = self.names.range(&from..).chain(self.names.range(..&from));
@@ -256,7 +270,7 @@ pub(super) async fn turn(pool: &Pool) -> bool {
         return is_searching;
     }
     // A damaged record may be why the last delivery has failed. Looking for that takes longer.
-    let has_failed = std::mem::replace(&mut queues.borrow_mut().busy_until_ms, now_ms + RETRY_MS) > 0;
+    let has_failed = queues.borrow_mut().begin_delivery(now_ms);
     let (next, mut tables) = (queues.borrow_mut().next_names(), BTreeMap::new());
     let (mut apart, mut bytes) = (Vec::new(), 0);
     for name in next {

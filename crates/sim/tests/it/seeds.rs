@@ -442,3 +442,17 @@ fn a_full_disk_confirms_no_renewal_of_the_feed() {
     is_clean(split::SEEDS_FROM + 1_587);
     is_clean(split::SEEDS_FROM + 3_566);
 }
+
+/// An `UpdateTable` gave up its locks after each wait behind a queue of deliveries, and younger transactions took them.
+#[test]
+fn a_change_of_a_table_gets_through_among_deliveries() {
+    for seed in [442, 650, 1_330] {
+        is_clean(split_tables::SEEDS_FROM + seed);
+    }
+}
+
+/// A whole pool got its stamp at its first split, and the checker took that for a record of a table.
+#[test]
+fn a_backup_of_tables_needs_no_stamp() {
+    is_clean(split_tables::SEEDS_FROM + 3_406);
+}

@@ -39,6 +39,10 @@ use crate::scripts::{Misses, Script};
 use crate::slots::{SLOTS, SlotRange, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
 
+/// An attempt over all slots asks busy groups again so often before it gives up its locks. Younger transactions would
+/// take those, and it would wait for them once more.
+const REPEATS_MAX: u32 = 3;
+
 impl Routine {
     /// Runs one operation. It may wait for an element for `wait_ms`, and is stopped when it has run for `job_ms_max`.
     /// `since_ms` is when its client began, by the clock of [`Self::go_on`]: older jobs go first in the queues for
@@ -172,7 +176,8 @@ impl Coordinator {
         };
         // A slow link must not fail for ever.
         let timeout_ms = (PATIENCE_MS << self.refusals.min(2)).min(LAPSE_MS / 2);
-        let mut refusal = None;
+        // All groups have just answered, so it is no dead group that keeps one busy.
+        let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
         while let Some(asked) = parts.chunks(at_once).next() {
             let home = granted.grants.first().map_or(asked[0].0, |(group, _)| *group);
             // Whoever holds up nobody may wait anywhere.
@@ -203,6 +208,10 @@ impl Coordinator {
                         granted.grants.push((*group, *grant));
                     }
                     Some(Reply::Busy) if !is_patient => has_gap = true,
+                    Some(Reply::Busy) if repeats > 0 => {
+                        (repeats, has_gap) = (repeats - 1, true);
+                        self.wait_longer();
+                    }
                     Some(Reply::Moved(end)) => {
                         link.report(Report::Narrowed(*group, end));
                         moved.push((*group, slots.bounds().end - 1));
@@ -252,7 +261,7 @@ impl Coordinator {
         self.refusals += 1;
         match refusal {
             Some((_, Some(Reply::Busy))) => {
-                self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
+                self.wait_longer();
                 link.sleep(1 + link.random() % 20).await;
             }
             // It waits for a group that is down while it holds nothing.
@@ -264,6 +273,10 @@ impl Coordinator {
             _ => link.sleep(1 + link.random() % 20).await,
         }
         None
+    }
+
+    fn wait_longer(&mut self) {
+        self.patience_ms = (2 * self.patience_ms).min(PATIENCE_MS_MAX);
     }
 
     /// Keeps the locks from lapsing.

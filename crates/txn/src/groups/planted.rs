@@ -286,6 +286,30 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
     assert_eq!(waits_ms[..4], [250, 500, 1_000, 1_000]);
 }
 
+#[test]
+fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group() {
+    let mut groups = [(0, 5), (5, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
+    lock(&mut groups[1], Mode::Exclusive);
+    (groups[1].moment.may_wait, groups[0].moment.has_split_recovery) = (false, true);
+    let (map, mut needs) = (Rc::new(Map::new([(0, 0), (5, 1)], false)), Needs::default());
+    needs.add(crate::groups::Need::Bucket);
+    let (moment, languages) = (groups[0].moment, Languages::default().with(OfBucket));
+    let mut routine = Routine::transaction(map.clone(), moment, languages, (job(false), needs), None, (0, 1_000));
+    let mut asked = Vec::new();
+    for now_ms in 0..30 {
+        for report in routine.go_on(now_ms, 0, &map) {
+            let Report::Call(call) = report else { continue };
+            asked.push((call.group, call.wait_ms));
+            let ending = groups[call.group as usize].call(&call.job).ending;
+            if let (Ending::Answered(replies), Some(number)) = (ending, call.number) {
+                routine.on_answer(number, Some(&replies));
+            }
+        }
+    }
+    // Before these, it has asked both groups whether they answer, and for their locks.
+    assert_eq!(asked[4..9], [(1, 250), (1, 500), (1, 1_000), (1, 1_000), (0, 0)]);
+}
+
 /// If it began again at each split, a transaction over all slots would starve while a pool grows.
 #[test]
 fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
