@@ -156,11 +156,16 @@ impl Groups {
 
     fn run_errands(&mut self, id: GroupId, bucket: BucketId, errands: Vec<Errand>, site: &mut Site) {
         for errand in errands {
-            let errand = without_lost_groups(errand, site.routing.ring().cluster());
+            let cluster = site.routing.ring().cluster();
+            let errand = without_lost_groups(errand, cluster);
+            let is_founded =
+                |child: &GroupId| cluster.bucket_of(*child) == Some(bucket) && cluster.descriptor(*child).is_some();
+            let children = cluster.splits().map(|(_, child, _)| child).filter(is_founded);
+            let children = Vec::from_iter(children.map(|child| child.0));
             let chore = Chore::Errand(id, errand.clone());
             let languages = self.settings.languages.only(language_of(bucket));
             self.begin_chore(chore, bucket, site, |map, moment| {
-                Routine::errand(map, moment, languages, id.0, errand)
+                Routine::errand(map, moment, languages, (id.0, children), errand)
             });
         }
     }

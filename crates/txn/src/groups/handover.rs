@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 use crate::feed::{PAGE_BYTES, Refusal, Topic, Write};
-use crate::groups::group::slotted_from;
+use crate::groups::group::{UNALIGNED, slotted_from};
 use crate::groups::history::Fork;
 use crate::groups::kept::Kept;
 use crate::groups::locks::Mode;
@@ -178,10 +178,7 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
         let handover = state.group().stored.handover.clone();
         return handover
             .filter(|last| last.inheritance.slots.first == first)
-            .map_or(Reply::Lost, Reply::Handed);
-    } else if state.awaits_reconciling() && !state.has_lost_split() {
-        // The child would serve at once, without the flushes and the shared records that this group may have lost.
-        return Reply::Busy;
+            .map_or(Reply::Lost, |handover| handed(state, handover));
     }
     // A pool has written its schemas without stamps while it was whole.
     if state.moment.may_split && own == SlotRange::ALL && !state.is_unaligned() {
@@ -298,7 +295,17 @@ pub(super) async fn hand(tx: &Tx, held: Held, attempt: u64, pieces: u64, keys: u
     state.save_group();
     state.draft.wakes_all = !active(Mutant::WaiterStays);
     state.draft.is_provisional |= active(Mutant::HandedBeforeCommit);
-    Ok(Reply::Handed(handover))
+    Ok(handed(state, handover))
+}
+
+/// A child lacks the flushes and the shared records that its parent has lost. Nobody can lock all slots until the child
+/// has its own, so the parent is not reconciled meanwhile.
+fn handed(state: &State, handover: Handover) -> Reply {
+    if state.awaits_reconciling() {
+        Reply::HandedUnaligned(handover)
+    } else {
+        Reply::Handed(handover)
+    }
 }
 
 pub(super) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
@@ -356,7 +363,7 @@ pub(super) async fn take(tx: &Tx, attempt: u64, piece: Piece) -> Reply {
     Reply::Keys(tx.state().root.keys)
 }
 
-pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
+pub(super) async fn activate(tx: &Tx, handover: Handover, is_aligned: bool) -> Result<Reply> {
     if !tx.state().awaits_slots() {
         return Ok(Reply::Done);
     }
@@ -366,6 +373,11 @@ pub(super) async fn activate(tx: &Tx, handover: Handover) -> Result<Reply> {
         return Ok(Reply::Lost);
     }
     inherit(tx, &inheritance, Some(fork)).await?;
+    if !is_aligned {
+        let state = &mut *tx.state();
+        state.group().stored.aligned_min = UNALIGNED;
+        state.save_group();
+    }
     Ok(Reply::Done)
 }
 

@@ -324,7 +324,7 @@ mod tests {
                     map.clone(),
                     self.0[group].moment,
                     Languages::default(),
-                    group as u64,
+                    (group as u64, Vec::new()),
                     errand,
                 ),
                 &map,

@@ -36,8 +36,13 @@ struct Holding {
     records: Records,
 }
 
-/// The errand of an unaligned group. Only the lowest of those goes ahead.
-pub(super) async fn reconcile(link: &Link, languages: &Languages, group: GroupNumber) {
+/// The errand of an unaligned group. Only the lowest of those goes ahead. The map has yet to show the `children`.
+pub(super) async fn reconcile(link: &Link, languages: &Languages, group: GroupNumber, children: &[GroupNumber]) {
+    // A child may serve although its parent has forgotten that, and must not serve the same slots again.
+    let replies = link.call_all(children.iter().map(|child| (*child, Request::Serves)));
+    if replies.await.iter().any(|reply| *reply != Some(Reply::Busy)) {
+        return;
+    }
     let groups = Vec::from_iter(link.map().ranges().map(|(other, _)| other));
     for lower in groups.into_iter().rev().skip_while(|other| *other != group).skip(1) {
         if link.call(lower, &Request::IsAligned).await != Some(Reply::Done) {
@@ -173,6 +178,7 @@ mod tests {
     use super::*;
     use crate::groups::Errand;
     use crate::groups::helpers::{ask, drive, equal_groups, lock};
+    use crate::groups::splitting::{Child, split};
     use crate::memory::Memory;
     use crate::mutants::ACTIVE;
     use crate::slots::SLOTS;
@@ -206,7 +212,7 @@ mod tests {
 
     fn run_errand(groups: &mut [Memory], group: GroupNumber) {
         drive(groups, async move |link| {
-            reconcile(&link, &Languages::default(), group).await;
+            reconcile(&link, &Languages::default(), group, &[]).await;
         });
     }
 
@@ -265,11 +271,35 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_awaits_reconciling_begins_no_split() {
+    fn a_child_serves_at_once_only_if_its_parent_does() {
+        for (is_rescued, reply) in [(false, Reply::Done), (true, Reply::Busy)] {
+            let mut groups = equal_groups(2);
+            groups[0].moment.split.as_mut().expect("it is split").slots = SlotRange::ALL;
+            for group in &mut groups {
+                (group.records, group.moment.has_split_recovery) = (Records::new(), true);
+                group.change_leader();
+            }
+            ask(&mut groups[0], Request::Serves);
+            if is_rescued {
+                rescue(&mut groups[0]);
+            }
+            drive(&mut groups, async |link| {
+                assert!(split(&link, 0, 1, SLOTS / 2).await == Some(Child::Serves));
+            });
+            assert_eq!(ask(&mut groups[1], Request::IsAligned), reply);
+        }
+    }
+
+    #[test]
+    fn nothing_is_reconciled_while_a_child_serves_that_the_map_does_not_show() {
         let mut groups = rescued([stamped(8, &[]), stamped(9, &[])]);
-        assert_eq!(ask(&mut groups[0], Request::Begin(100)), Reply::Busy);
-        run_errand(&mut groups, 0);
-        assert!(matches!(ask(&mut groups[0], Request::Begin(100)), Reply::Begun { .. }));
+        let called = drive(&mut groups, async |link| {
+            reconcile(&link, &Languages::default(), 0, &[1]).await;
+        });
+        assert_eq!(
+            (called, ask(&mut groups[0], Request::IsAligned)),
+            (vec![1], Reply::Busy)
+        );
     }
 
     /// Commits a transaction over all slots, with a rescue between its phases, and says if the group then serves.

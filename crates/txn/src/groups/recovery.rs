@@ -38,8 +38,15 @@ pub enum Errand {
 }
 
 impl Routine {
-    /// Makes one attempt. If that fails, `group` has the errand again soon.
-    pub fn errand(map: Rc<Map>, moment: Moment, languages: Languages, group: GroupNumber, errand: Errand) -> Self {
+    /// Makes one attempt. If that fails, `group` has the errand again soon. `children` are the founded groups of the
+    /// splits that are under way.
+    pub fn errand(
+        map: Rc<Map>,
+        moment: Moment,
+        languages: Languages,
+        (group, children): (GroupNumber, Vec<GroupNumber>),
+        errand: Errand,
+    ) -> Self {
         Self::new(map, moment, async move |link| match errand {
             Errand::Ask { txn, home } => {
                 let is_committed = match link.call(home, &Request::Outcome(txn)).await {
@@ -59,7 +66,7 @@ impl Routine {
                 }
             }
             Errand::Release(first, end) => release(&link, group, SlotRange { first, end }).await,
-            Errand::Reconcile => reconcile(&link, &languages, group).await,
+            Errand::Reconcile => reconcile(&link, &languages, group, &children).await,
             Errand::Abort(txn) => {
                 let is_committed = false;
                 link.call(group, &Request::End { txn, is_committed }).await;

@@ -130,6 +130,8 @@ pub(super) enum Request {
     IsAligned,
     /// `Shared`: about so many bytes of the records that all groups have, from this name on. Or `Lost`.
     Shared { held: Held, from: Name, bytes: usize },
+    /// Like `Activate`, but the group serves only once it has been reconciled.
+    ActivateUnaligned(Handover),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -165,6 +167,8 @@ pub(super) enum Reply {
     Script(Option<Script>),
     /// With the group's [stamp](names::STAMP).
     Shared(u64, Page),
+    /// In place of `Handed`, from a group that has yet to be reconciled.
+    HandedUnaligned(Handover),
 }
 
 impl Reply {
@@ -246,7 +250,7 @@ impl Request {
             Self::Resume { offer, .. } => offer.inheritance.is_sound(),
             Self::Hand { keys, .. } => *keys < NUMBER_MAX,
             Self::Take { piece, .. } => piece.flushes < NUMBER_MAX && are_shipped(&piece.writes),
-            Self::Activate(handover) => handover.inheritance.is_sound(),
+            Self::Activate(handover) | Self::ActivateUnaligned(handover) => handover.inheritance.is_sound(),
             Self::Tail { revision_min, .. } => *revision_min < NUMBER_MAX,
             Self::Align(alignment) => alignment.is_sound(),
             Self::Rewind(revision) => *revision < NUMBER_MAX,

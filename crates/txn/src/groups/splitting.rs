@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use crate::groups::coordinator::Coordinator;
 use crate::groups::granted::Granted;
-use crate::groups::handover::Handover;
 use crate::groups::locks::Mode;
 use crate::groups::map::{GroupNumber, Map};
 use crate::groups::recovery::claim;
@@ -120,9 +119,8 @@ impl Child {
 
 /// One attempt; `None` if it has failed.
 pub(super) async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, first: u16) -> Option<Child> {
-    let handover = match link.call(parent, &Request::Begin(first)).await? {
+    let activation = match link.call(parent, &Request::Begin(first)).await? {
         Reply::Lost => return Some(Child::LacksSlots),
-        Reply::Handed(handover) => handover,
         Reply::Begun { attempt, slots } if slots.is_sound() => {
             // The child serves, and a rescue has made the parent forget that.
             if clear(link, child, attempt).await? == Child::Serves {
@@ -138,10 +136,19 @@ pub(super) async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, 
             };
             copy.run(slots).await?
         }
-        _ => return None,
+        reply => activation_after(reply)?,
     };
     link.report(Report::Narrowed(parent, first));
-    Child::of(&link.call(child, &Request::Activate(handover)).await?)
+    Child::of(&link.call(child, &activation).await?)
+}
+
+/// What to ask of the child, if the parent has given up the slots.
+fn activation_after(reply: Reply) -> Option<Request> {
+    match reply {
+        Reply::Handed(handover) => Some(Request::Activate(handover)),
+        Reply::HandedUnaligned(handover) => Some(Request::ActivateUnaligned(handover)),
+        _ => None,
+    }
 }
 
 /// Readies the child for the pieces of this attempt, unless it serves.
@@ -168,7 +175,8 @@ struct Copy<'a> {
 }
 
 impl Copy<'_> {
-    async fn run(mut self, slots: SlotRange) -> Option<Handover> {
+    /// Answers the request that activates the child.
+    async fn run(mut self, slots: SlotRange) -> Option<Request> {
         while self.next_piece().await?.is_none() {}
         let mut coordinator = Coordinator::within(self.link.clone(), self.parent);
         for _ in 0..LOCK_ATTEMPTS_MAX {
@@ -186,33 +194,30 @@ impl Copy<'_> {
             else {
                 continue;
             };
-            let handover = self.finish(&mut coordinator, &granted).await;
-            if handover.is_none() {
+            let activation = self.finish(&mut coordinator, &granted).await;
+            if activation.is_none() {
                 coordinator.release(&granted);
             }
-            return handover;
+            return activation;
         }
         None
     }
 
-    async fn finish(&mut self, coordinator: &mut Coordinator, granted: &Granted) -> Option<Handover> {
+    async fn finish(&mut self, coordinator: &mut Coordinator, granted: &Granted) -> Option<Request> {
         while self.next_piece().await?? > 0 {
             coordinator.renew(granted);
         }
         self.hand(granted.held(0).1).await
     }
 
-    async fn hand(&self, held: Held) -> Option<Handover> {
+    async fn hand(&self, held: Held) -> Option<Request> {
         let request = Request::Hand {
             held,
             attempt: self.attempt,
             pieces: self.pieces,
             keys: self.keys,
         };
-        let Reply::Handed(handover) = self.link.call(self.parent, &request).await? else {
-            return None;
-        };
-        Some(handover)
+        activation_after(self.link.call(self.parent, &request).await?)
     }
 
     /// Answers its [backlog](crate::groups::handover::Piece::backlog).

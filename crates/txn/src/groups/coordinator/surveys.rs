@@ -2,7 +2,7 @@
 //! nobody and need no order.
 
 use crate::groups::granted::Granted;
-use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS_MAX, Wanted};
+use crate::groups::locks::{LAPSE_MS, Mode, PATIENCE_MS, PATIENCE_MS_MAX, Wanted};
 use crate::groups::map::GroupNumber;
 use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::routine::Link;
@@ -81,13 +81,16 @@ pub(super) async fn lock(link: &Link, page: ListedPage) -> Option<Granted> {
     })
 }
 
-/// True if every group answers. Whoever needs all slots asks this first, so that it locks none while a group is down.
+/// True if every group answers, and has its slots. Whoever needs all slots asks this first, so that it locks none while
+/// a group is down, or is being filled after a rescue.
 pub(super) async fn all_answer(link: &Link) -> bool {
     let map = link.map();
     let replies = link.call_all(map.ranges().map(|(group, _)| (group, Request::Serves)));
-    let have_answered = replies.await.iter().all(Option::is_some);
+    let replies = replies.await;
+    let have_answered = replies.iter().all(|reply| *reply == Some(Reply::Done));
     if !have_answered {
-        link.sleep(AGAIN_MS).await;
+        let is_filling = replies.contains(&Some(Reply::Busy));
+        link.sleep(if is_filling { PATIENCE_MS } else { AGAIN_MS }).await;
     }
     have_answered
 }
