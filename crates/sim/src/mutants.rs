@@ -91,12 +91,10 @@ impl Bug {
                 run(consistent::split::PIPELINE_SEEDS_FROM + seed, 0).violation
             }
             // Only in those runs do the members have these features.
-            Self::Consistent(
-                Mutant::DigestOfNameAlone
-                | Mutant::RepeatRerouted
-                | Mutant::ChildLacksVoter
-                | Mutant::FoundedChildReplaced,
-            ) => run(consistent::split::SEEDS_FROM + seed, 0).violation,
+            Self::Consistent(Mutant::DigestOfNameAlone | Mutant::RepeatRerouted | Mutant::ChildLacksVoter) => {
+                run(consistent::split::SEEDS_FROM + seed, 0).violation
+            }
+            Self::Consistent(mutant @ Mutant::FoundedChildReplaced) => judge(mutant, seed),
             Self::Command(
                 commands::Mutant::FlushSkipsGroup
                 | commands::Mutant::CopyOutlastsFlush

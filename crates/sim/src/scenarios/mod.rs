@@ -10,6 +10,7 @@ mod redis_port;
 mod set;
 mod slow_disks;
 mod slow_links;
+mod splits;
 mod stale_reads;
 
 use std::panic::catch_unwind;
@@ -87,6 +88,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         slow_links::a_leader_falls_silent_on_busy_links,
     ),
     (Mutant::SlowPageGivenUp, slow_links::each_page_of_a_snapshot_takes_long),
+    (Mutant::FoundedChildReplaced, splits::a_reassignment_comes_too_late),
     (Mutant::StaleForEver, stale_reads::a_follower_is_cut_off),
     (
         Mutant::OneFullDiskDropsFeed,

@@ -82,10 +82,15 @@ impl Set {
 
     /// The same with any bucket.
     pub(crate) fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
+        Self::with_partitions(seed, nodes, only, 1)
+    }
+
+    /// The same with several partitions, of which [`Set::part`] is the first.
+    pub(crate) fn with_partitions(seed: u64, nodes: usize, only: Bucket, partitions: u32) -> Self {
         let bucket = only.id;
         let mut setup = Setup {
             nodes,
-            partitions: 1,
+            partitions,
             buckets: vec![only],
             compares_late: true,
             hostile_us: EVER_US,

@@ -456,3 +456,9 @@ fn a_change_of_a_table_gets_through_among_deliveries() {
 fn a_backup_of_tables_needs_no_stamp() {
     is_clean(split_tables::SEEDS_FROM + 3_406);
 }
+
+/// A tenth of the messages were lost, and a transaction's reads took so long that it was stopped, with nothing applied.
+#[test]
+fn lost_messages_may_stop_a_transaction() {
+    is_clean(split::FLUSH_SEEDS_FROM + 609);
+}

@@ -261,6 +261,11 @@ fn is_explained(error: &str, world: &World) -> bool {
         // A survivor may lack records. If none does, the last calls find such an error.
         return true;
     }
+    let network = &world.setup.network;
+    if error.starts_with("Stopped") && (network.loss > 0 || network.tail > 0) {
+        // Like a slow peer, lost and late messages make a transaction's reads outlast its time limit.
+        return true;
+    }
     world.setup.faults.iter().any(|fault| match fault {
         FaultKind::FailingReads | FaultKind::FailingSync | FaultKind::BitFlip => error == "Unreadable",
         FaultKind::Pause | FaultKind::SlowPeer => error.starts_with("Stopped"),

@@ -1,0 +1,58 @@
+//! The moment of a split in which only its child serves some slots, and the cluster's map has yet to say so.
+
+use torc_core::base::id::{BucketId, GroupId};
+use torc_core::cluster;
+use torc_core::model::bucket::Bucket;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_redis::{RedisJob, RedisReplies, Reply};
+use torc_txn::Job;
+use torc_txn::slots::SLOTS;
+
+use crate::scenarios::set::Set;
+
+const STRONG: BucketId = BucketId(1);
+/// Its slot is in the upper half.
+const KEY: &[u8] = b"foo";
+
+/// The planner gave up on a replica of the child, but its command arrives only once the child has taken over.
+pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
+    let bucket = Bucket {
+        groups: 1,
+        ..Bucket::consistent(STRONG, "strong")
+    };
+    let mut set = Set::with_partitions(seed, 5, bucket, 16);
+    assert_eq!(increment(&mut set), Some(Reply::Integer(1)));
+    let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
+    set.decide(|_| cluster::Command::Split { group, first });
+    let (_, child, _) = set.cluster().splits().next().expect("a split takes longer than that");
+
+    let first_replica = |set: &Set| {
+        let nodes = set.world.hosts.iter().filter_map(|host| host.node.as_ref());
+        let mut views = nodes.flat_map(|node| node.groups());
+        let serving = views.find(|view| view.id == child && view.bytes.is_some())?;
+        Some(serving.replicas[0])
+    };
+    set.until(|set| first_replica(set).is_some());
+    let avoided = Vec::from_iter(first_replica(&set));
+    set.propose(|_| cluster::Command::ReassignSplit { child, avoided });
+
+    set.pass_ms(5_000);
+    assert_eq!(increment(&mut set), Some(Reply::Integer(2)));
+    assert_eq!(set.cluster().splits().count(), 0, "the split has ended");
+}
+
+fn increment(set: &mut Set) -> Option<Reply> {
+    let call = Call {
+        bucket: STRONG,
+        job: Job::of(&[b"INCR", KEY]),
+        wait_ms: 0,
+        options: Options::default(),
+    };
+    let request = set.world.request(0, Command::Call(call)).expect("the host runs");
+    set.until(|set| set.outcomes.contains_key(&request));
+    match &set.outcomes[&request] {
+        Outcome::Replies(replies, _) => replies.decode()?.pop(),
+        _ => None,
+    }
+}
