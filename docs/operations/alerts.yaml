@@ -92,6 +92,14 @@ groups:
           summary: "one slot keeps a group above group_bytes_max, and no split can divide a slot{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Spread its data over more tags, keys or partition keys; CLUSTER KEYSLOT tells the slot of a key. If the disks have room for it, raise group_bytes_max."
           manual: "docs/guide/split-buckets.md#splits"
+      - alert: TorcGroupUnreconciled
+        expr: max by (job, bucket) (torc_finding{finding="group_unreconciled"} > 0)
+        for: 5m
+        labels: { severity: page, finding: group_unreconciled }
+        annotations:
+          summary: "after a rescue, a group of a split bucket serves no client until all groups agree on their shared records{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "That takes seconds once every group of the bucket has a leader. Start the nodes that `torc status` names, or rescue the remaining groups."
+          manual: "docs/operations/recovery.md#split-buckets"
       - alert: TorcChangeBlocked
         expr: torc_finding{finding="change_blocked"} > 0
         for: 15m

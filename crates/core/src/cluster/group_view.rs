@@ -33,6 +33,8 @@ pub struct GroupView {
     pub bytes: Option<u64>,
     /// The same: why it stays above `group_bytes_max`.
     pub oversize: Option<Oversize>,
+    /// The same: after a rescue, it serves no client until all groups agree on their shared records.
+    pub awaits_reconciling: bool,
     /// The same: how many transactions hold or await locks.
     pub locks: usize,
 }

@@ -59,6 +59,7 @@ impl Groups {
             proposals: service.map_or(0, |service| service.proposals),
             bytes,
             oversize: bytes.and_then(|bytes| self.oversize(id, bytes, site)),
+            awaits_reconciling: database.is_some_and(torc_txn::Database::awaits_reconciling),
             locks: service.map_or(0, |service| service.database.lock_count()),
         }
     }

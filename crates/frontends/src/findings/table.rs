@@ -91,6 +91,11 @@ table! {
         "one slot keeps a group above group_bytes_max, and no split can divide a slot",
         "Spread its data over more tags, keys or partition keys; CLUSTER KEYSLOT tells the slot of a key. If the \
          disks have room for it, raise group_bytes_max.";
+    GROUP_UNRECONCILED = "group_unreconciled", Critical, Cluster, "operations/recovery.md#split-buckets",
+        alert "TorcGroupUnreconciled" after "5m":
+        "after a rescue, a group of a split bucket serves no client until all groups agree on their shared records",
+        "That takes seconds once every group of the bucket has a leader. Start the nodes that `torc status` names, or \
+         rescue the remaining groups.";
     CHANGE_BLOCKED = "change_blocked", Warning, Node, "operations/cluster-changes.md#troubleshooting",
         alert "TorcChangeBlocked" after "15m":
         "partitions can't move",

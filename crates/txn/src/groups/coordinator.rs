@@ -39,8 +39,8 @@ use crate::scripts::{Misses, Script};
 use crate::slots::{SLOTS, SlotRange, Slots};
 use crate::step::{Done, Ending, Given, Moment, Step};
 
-/// An attempt over all slots asks busy groups again so often before it gives up its locks. Younger transactions would
-/// take those, and it would wait for them once more.
+/// How often a transaction over all slots asks a busy group again while it keeps the locks that it has. If it released
+/// them, younger transactions would take them, and it could starve.
 const REPEATS_MAX: u32 = 3;
 
 impl Routine {
@@ -381,6 +381,7 @@ impl Transaction {
         if self.coordinator.yields_to_reconciling(&granted).await {
             return false;
         }
+        // Only beside a member of release 0.3.0, where nothing reconciles: the transaction aligns the groups itself.
         if granted.is_unaligned() && !granted.meets(Need::Alignment) {
             self.needs.add(Need::Alignment);
             self.coordinator.release(&granted);

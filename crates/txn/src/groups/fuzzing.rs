@@ -5,7 +5,8 @@ use bytes::Bytes;
 use crate::feed::Checkpoint;
 use crate::groups::checkpoints::Alignment;
 use crate::groups::effects::Effects;
-use crate::groups::handover::Piece;
+use crate::groups::handover::{Handover, Piece};
+use crate::groups::history::Fork;
 use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{Mode, Wanted};
 use crate::groups::requests::{Held, Reads, Reply, Request};
@@ -67,6 +68,16 @@ fn samples(held: Held) -> Vec<Request> {
     let Some(Reply::Offer(offer)) = reply_to(&Request::Offer(upper).job(), &mut group(SlotRange::ALL)) else {
         unreachable!("a group with slots makes an offer");
     };
+    let handover = Handover {
+        inheritance: offer.inheritance.clone(),
+        fork: Fork {
+            parent: 0,
+            child: upper.first,
+            revision: 7,
+            wall_ms: 9,
+            is_dated: true,
+        },
+    };
     let sha = Bytes::from_static(&[b'a'; SHA_BYTES]);
     #[rustfmt::skip]
     let all = vec![
@@ -86,6 +97,8 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Hand { held, attempt, pieces: 3, keys: 1 },
         Request::Clear { attempt, from: from.clone() },
         Request::Take { attempt, piece },
+        Request::Activate(handover.clone()),
+        Request::ActivateUnaligned(handover),
         Request::Serves,
         Request::TakeMappedSlots,
         Request::Tail { after: 7, revision_min: 9 },

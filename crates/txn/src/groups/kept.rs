@@ -105,6 +105,11 @@ impl Database {
         slots.filter(|slots| !slots.is_empty())
     }
 
+    /// True while a rescue keeps the group from serving its slots.
+    pub fn awaits_reconciling(&self) -> bool {
+        self.tx.state().awaits_reconciling()
+    }
+
     /// How much of [`Database::group_bytes`] is kept for new groups.
     pub fn kept_bytes(&self) -> u64 {
         self.tx.state().kept_bytes()

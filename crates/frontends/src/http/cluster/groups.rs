@@ -167,6 +167,7 @@ mod tests {
             proposals: 0,
             bytes: None,
             oversize: None,
+            awaits_reconciling: false,
             locks: 0,
         };
         let (_, words) = state_of(&group, &[], NodeId(4), &preview.expect("n3 is dead").after);

@@ -1,4 +1,4 @@
-//! Findings about groups that can't split. Only a group's leader knows its size, and so reports that it is too large.
+//! Findings about the groups of split buckets. Only a group's leader knows that it is too large, or not reconciled.
 
 use indicatif::HumanBytes;
 use torc_core::base::id::NodeId;
@@ -28,6 +28,10 @@ pub(super) fn findings(node: &Node) -> Vec<Finding> {
 }
 
 fn obstacle(group: &GroupView, survey: &Survey, ring: &Ring) -> Option<(&'static Kind, String)> {
+    if group.awaits_reconciling {
+        let why = "serves no client until it has been reconciled with the other groups";
+        return Some((&table::GROUP_UNRECONCILED, why.into()));
+    }
     let size = HumanBytes(group.bytes.unwrap_or(0));
     let away = group.replicas.iter().filter(|replica| survey.away.contains(replica));
     let away = Vec::from_iter(away.map(|replica| name(ring, *replica))).join(", ");
@@ -71,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_and_the_limit_of_groups_block_a_split() {
+    fn a_full_disk_the_limit_of_groups_and_a_rescue_are_findings() {
         let cluster = Cluster::found(7, 16, vec![Member::named("n1")], Bucket::initial());
         let (ring, mut survey) = (Ring::of(cluster.into()), Survey::default());
         let mut group = GroupView {
@@ -89,6 +93,7 @@ mod tests {
             proposals: 0,
             bytes: Some(1 << 33),
             oversize: None,
+            awaits_reconciling: false,
             locks: 0,
         };
         let told = |group: &GroupView, survey: &Survey| {
@@ -103,5 +108,7 @@ mod tests {
         group.oversize = Some(Oversize::TooManyGroups);
         let limit = "split_blocked: has 8.00 GiB, and can't split: a cluster may have 4096 groups";
         assert_eq!(told(&group, &survey).as_deref(), Some(limit));
+        group.awaits_reconciling = true;
+        assert!(told(&group, &survey).is_some_and(|told| told.starts_with("group_unreconciled: ")));
     }
 }
