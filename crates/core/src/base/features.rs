@@ -32,6 +32,9 @@ pub const SPLITS: u64 = 1 << 9;
 /// are dated, the feeds of split buckets have checkpoints, and nodes tell one another of lagging links.
 pub const SPLIT_RECOVERY: u64 = 1 << 10;
 
+/// Background work uses the messages and records that let it keep up with clients, and members may name a machine.
+pub const UPKEEP: u64 = 1 << 11;
+
 /// The features of this release.
 pub const ALL: u64 = DATABASES
     | LARGE_JOBS
@@ -43,4 +46,5 @@ pub const ALL: u64 = DATABASES
     | KEYSPACE
     | FEED
     | SPLITS
-    | SPLIT_RECOVERY;
+    | SPLIT_RECOVERY
+    | UPKEEP;
