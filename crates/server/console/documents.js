@@ -7,6 +7,7 @@
  * @property {number} base_port
  * @property {string} dc
  * @property {string} rack
+ * @property {string} [machine]
  * @property {string} liveness
  * @property {string} state
  * @property {boolean} voter

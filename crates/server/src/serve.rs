@@ -65,6 +65,10 @@ pub struct ServeArgs {
     #[arg(long)]
     rack: Option<String>,
 
+    /// The machine that this node shares with others; replicas are spread over machines [default: the node's name]
+    #[arg(long)]
+    machine: Option<String>,
+
     /// This node's share of the data, relative to the others
     #[arg(long)]
     capacity: Option<u32>,
@@ -117,6 +121,7 @@ impl ServeArgs {
             ("advertise", self.advertise.clone()),
             ("dc", self.dc.clone()),
             ("rack", self.rack.clone()),
+            ("machine", self.machine.clone()),
             ("redis", self.redis.map(|mode| mode.name().to_owned())),
         ];
         for (field, text) in texts {

@@ -80,6 +80,8 @@ pub const IMPORT_BYTES_MAX: usize = 24 << 20;
 /// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their replicas.
 /// What is larger runs step by step, and others have their turn between the steps.
 pub const STEP_RECORDS_MAX: u32 = 512;
+/// Most records of a range that a replica summarizes for a listing or a count: a full page, in about a millisecond.
+pub const SUMMARY_RECORDS_MAX: u32 = 1_024;
 /// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
 pub(crate) const FIELDS_BYTES_MAX: usize = 4 << 20;
 /// Most bytes of a replica's reply to a read that has reserved no memory budget: as many as a client's connection may
@@ -145,13 +147,8 @@ pub(crate) const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
 pub(crate) const PULL_RECORDS_MAX: u32 = 250;
 /// Payload bytes of such a page.
 pub const PULL_BYTES_MAX: usize = 1 << 20;
-/// Records and payload bytes of a page that is copied, counted or cleaned up while clients are served. It takes about
-/// as long as a request.
-pub(crate) const SHORT_PAGE: (u32, usize) = (64, 24 << 10);
-/// Pause between such pages when counting or cleaning up, in microseconds.
-pub(crate) const SHORT_GAP_US: u64 = 8_000;
 /// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
-pub(crate) const PULLS_MAX: usize = 4;
+pub(crate) const PULLS_MAX: usize = 8;
 /// The same for a rebuild. The node counts for no read meanwhile, and even an empty partition takes a round trip.
 pub(crate) const PULLS_MAX_REBUILDING: usize = 16;
 /// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
@@ -195,7 +192,7 @@ pub const GROUPS_MAX: u16 = 4_096;
 pub const GROUP_BYTES_MAX: u64 = 4 << 30;
 /// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.
 pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
-/// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.
+/// Longest name or address of a member, data centre, rack or machine, in bytes: the longest host name there can be.
 pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 
 /// How long all replicas must have held a record before tombstone GC may collect it, in milliseconds. An operation that

@@ -11,6 +11,12 @@ pub enum Mutant {
     ReplacedUnderOneName,
     /// A context covers one counter more than it has seen.
     CoversOffByOne,
+    /// The keys of one replica are taken for a quorum's, whatever digests the others send.
+    DigestsUncompared,
+    /// The digest of a range covers only the names of its records.
+    SummaryOfNamesAlone,
+    /// A summary of a range shows writes that are not durable.
+    SummaryUndurable,
     /// One answer is taken for a quorum.
     QuorumOfOne,
     /// Operation ids start at the same number at every boot.
@@ -63,6 +69,12 @@ pub enum Mutant {
     LeafForgetsDeletes,
     /// Anti-entropy does not send what one side lacks altogether.
     AbsentIsNotSent,
+    /// A coordinator does not note the writes that a replica has missed.
+    MissedWritesUnnoted,
+    /// Anti-entropy sends repairs without waiting for earlier ones to become durable.
+    RepairsUnawaited,
+    /// Anti-entropy waits for ever for the records of a page, and merges them however late they are.
+    LateAnswerMerged,
     /// A hint is dropped when it is sent, not when its replica holds it.
     HintDroppedWhenSent,
     /// A hint that a newer write has changed is dropped when the older one is delivered.
@@ -73,6 +85,16 @@ pub enum Mutant {
     GcWithHint,
     /// Tombstones are collected although a replica is unreachable.
     GcWithoutAReplica,
+    /// A record with an old timestamp counts as held for long, although it has just arrived.
+    OldTimestampIsAge,
+    /// Only the primary replica looks how long it has held a tombstone.
+    AgeAtPrimaryAlone,
+    /// The wait of tombstone GC does not start over when a partition has moved.
+    AgeOutlastsMove,
+    /// The head of a hash is collected as soon as its fields are.
+    HeadGoesWithFields,
+    /// Writes don't tell tombstone GC where to scan.
+    DeathUnexpected,
     /// A node collects expired records by its own clock alone.
     ExpiryDecidedLocally,
     /// A node on an older disk keeps what the other replicas have collected.
@@ -155,10 +177,24 @@ pub enum Mutant {
     DamageUnsaid,
     /// A target goes on copying onto a full disk.
     FullStillCopies,
+    /// The budget of background work is never cut.
+    NeverYields,
+    /// The budget of background work never grows.
+    BudgetStaysLow,
+    /// Transfers have no floor.
+    NoFloor,
+    /// A target ignores the rate that its source can bear.
+    SourceNotSpared,
     /// A new bucket gets the id of a dropped one.
     BucketIdReused,
     /// A node with a member's name and another address is taken for that member.
     NameTaken,
+    /// Placement takes each node for a machine of its own.
+    ReplicasShareMachine,
+    /// The cluster group's voters are chosen without regard to their machines.
+    VotersShareMachine,
+    /// A member that is given a machine causes no plan.
+    MachineUnplanned,
     /// The autoscaler removes nodes as quickly as it adds them.
     NoRest,
     /// A replica takes other replicas' writes however much waits for its disk.
@@ -349,10 +385,13 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 108] = [
+    pub const ALL: [Self; 126] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
+        Self::DigestsUncompared,
+        Self::SummaryOfNamesAlone,
+        Self::SummaryUndurable,
         Self::QuorumOfOne,
         Self::OperationIdsRestart,
         Self::LocalQuorumElsewhere,
@@ -379,11 +418,19 @@ impl Mutant {
         Self::AtOnceUndurable,
         Self::LeafForgetsDeletes,
         Self::AbsentIsNotSent,
+        Self::MissedWritesUnnoted,
+        Self::RepairsUnawaited,
+        Self::LateAnswerMerged,
         Self::HintDroppedWhenSent,
         Self::NewerHintDropped,
         Self::GcEarly,
         Self::GcWithHint,
         Self::GcWithoutAReplica,
+        Self::OldTimestampIsAge,
+        Self::AgeAtPrimaryAlone,
+        Self::AgeOutlastsMove,
+        Self::HeadGoesWithFields,
+        Self::DeathUnexpected,
         Self::ExpiryDecidedLocally,
         Self::NoQuarantine,
         Self::FallbackCountsUndurable,
@@ -425,8 +472,15 @@ impl Mutant {
         Self::RescueTrustsRing,
         Self::DamageUnsaid,
         Self::FullStillCopies,
+        Self::NeverYields,
+        Self::BudgetStaysLow,
+        Self::NoFloor,
+        Self::SourceNotSpared,
         Self::BucketIdReused,
         Self::NameTaken,
+        Self::ReplicasShareMachine,
+        Self::VotersShareMachine,
+        Self::MachineUnplanned,
         Self::NoRest,
         Self::MergesUnbounded,
         Self::StampsUnbounded,

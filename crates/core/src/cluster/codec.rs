@@ -29,6 +29,10 @@ const RESTORED: u64 = 1 << 33;
 const SPLIT: u64 = 1 << 34;
 /// Added to the id of a bucket with [`PipelineOrder::Key`].
 const ORDERED_BY_KEY: u64 = 1 << 35;
+/// The flags of a member, in the byte that every release has for `is_gone`.
+const GONE: u8 = 1;
+/// The name of the member's machine follows.
+const WITH_MACHINE: u8 = 1 << 1;
 
 impl Command {
     #[must_use]
@@ -161,13 +165,48 @@ impl Packed for Bucket {
     }
 }
 
+/// One without a machine is written as every release writes it.
+impl Packed for Member {
+    fn pack(&self, out: &mut Vec<u8>) {
+        for text in [&self.name, &self.address, &self.dc, &self.rack] {
+            text.pack(out);
+        }
+        let flags = GONE * u8::from(self.is_gone) + WITH_MACHINE * u8::from(self.machine.is_some());
+        (self.capacity, self.features).pack(out);
+        out.push(flags);
+        if let Some(machine) = &self.machine {
+            machine.pack(out);
+        }
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let (name, address) = Packed::unpack(from)?;
+        let (dc, rack) = Packed::unpack(from)?;
+        let (capacity, features) = Packed::unpack(from)?;
+        let flags = from.u8()?;
+        if flags & !(GONE | WITH_MACHINE) != 0 {
+            return Err(Malformed);
+        }
+        let machine = (flags & WITH_MACHINE != 0).then(|| Packed::unpack(from)).transpose()?;
+        Ok(Self {
+            name,
+            address,
+            dc,
+            rack,
+            machine,
+            capacity,
+            features,
+            is_gone: flags & GONE != 0,
+        })
+    }
+}
+
 structs! {
     NodeId { 0 }
     BucketId { 0 }
     GroupId { 0 }
     PartitionId { 0 }
     PlacementId { 0 }
-    Member { name address dc rack capacity features is_gone }
     Copies { replicas fallbacks }
     PartId { placement partition }
     Change { source target stage }
@@ -303,6 +342,25 @@ mod tests {
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))
         );
+    }
+
+    #[test]
+    fn a_member_has_these_bytes_for_ever_with_and_without_a_machine() {
+        for (machine, is_gone, end) in [
+            (None, false, &b"\x00"[..]),
+            (None, true, b"\x01"),
+            (Some("m"), false, b"\x02\x01m"),
+            (Some("m"), true, b"\x03\x01m"),
+        ] {
+            let member = Member {
+                machine: machine.map(Arc::from),
+                is_gone,
+                ..Member::named("n")
+            };
+            let bytes = [&b"\x01\x01n\x01n\x03dc1\x05rack1\x01\x00"[..], end].concat();
+            assert_eq!(to_bytes(1, &member), bytes);
+            assert_eq!(from_bytes(1, &bytes), Some(member));
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::raft::MemberId;
 pub enum Command {
     /// A node becomes a member under this id, which must be the next one.
     Join(NodeId, Member),
-    /// A member has another address, capacity or release than before. Its name and location stay.
+    /// A member has another address, machine, capacity or release than before. Its name, data centre and rack stay.
     Describe {
         /// The epoch on which this was decided.
         expected: u64,

@@ -34,10 +34,11 @@ impl Cluster {
             decided: 1,
             ..Self::new(partitions as u16)
         };
+        let features = members.iter().map(|member| member.features);
+        cluster.features = features.reduce(|all, one| all & one).unwrap_or(0);
         for member in members {
-            cluster.add_member(member);
+            cluster.add_member(cluster.readable(member));
         }
-        cluster.raise_features();
         cluster.mark_settled();
         for bucket in buckets {
             let placement = cluster.first_placement(Wanted::Copies(bucket.n), &place);

@@ -33,6 +33,8 @@ pub struct Member {
     pub dc: Arc<str>,
     /// Its rack's name.
     pub rack: Arc<str>,
+    /// The machine that it shares with other members; see [`Member::machine`].
+    pub machine: Option<Arc<str>>,
     /// Its share of the load, relative to the others. With 0 it is to hold nothing, so a leaving node hands over all
     /// that it has.
     pub capacity: u32,
@@ -51,6 +53,7 @@ impl Member {
             address: name.into(),
             dc: "dc1".into(),
             rack: "rack1".into(),
+            machine: None,
             capacity: 1,
             features: 0,
             is_gone: false,
@@ -64,7 +67,7 @@ impl Member {
     }
 
     fn is_sound(&self) -> bool {
-        let texts = [&self.name, &self.address, &self.dc, &self.rack];
+        let texts = [&self.name, &self.address, &self.dc, &self.rack, self.machine()];
         let is_text = |text: &&Arc<str>| (1..=MEMBER_TEXT_BYTES_MAX).contains(&text.len());
         texts.iter().all(is_text) && !self.is_gone
     }
@@ -127,7 +130,7 @@ impl Cluster {
             Some(id) if self.members[&id].address == member.address || active(Mutant::NameTaken) => Arrival::Known(id),
             Some(_) => Arrival::Refused(Refusal::NameTaken),
             None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => Arrival::Refused(Refusal::Unsound),
-            None => Arrival::New(Command::Join(NodeId(self.last_node + 1), member.clone())),
+            None => Arrival::New(Command::Join(NodeId(self.last_node + 1), self.readable(member.clone()))),
         }
     }
 
@@ -170,6 +173,9 @@ impl Cluster {
         let is_same = !known.is_gone && known.name == member.name && known.dc == member.dc && known.rack == member.rack;
         if !is_same {
             return Err(Refusal::Unsound);
+        }
+        if known.machine() != member.machine() && !active(Mutant::MachineUnplanned) {
+            self.want_plan();
         }
         self.set_capacity(id, member.capacity)?;
         self.members.insert(id, member);

@@ -14,6 +14,7 @@ mod descriptors;
 mod founding;
 pub mod group_view;
 pub mod handshake;
+mod machines;
 mod members;
 mod pairs;
 mod part;

@@ -23,7 +23,7 @@ impl Cluster {
     }
 
     /// Pairs replicas that go with replicas that come. A lost node is replaced first. Each target replaces the nearest
-    /// source, so that the replicas stay spread over racks while they change one by one.
+    /// source, so that the replicas stay spread over racks and machines while they change one by one.
     pub(super) fn pairs(&self, place: PartId, before: &Replicas, after: &Replicas) -> Vec<Move> {
         let only_in = |these: &Replicas, those: &Replicas| -> Vec<NodeId> {
             let only = these.iter().filter(|node| !those.contains(node));
@@ -33,7 +33,7 @@ impl Cluster {
         let mut moves = Vec::new();
         while !going.is_empty() && !coming.is_empty() {
             let all = (0..going.len()).flat_map(|source| (0..coming.len()).map(move |target| (source, target)));
-            let rank = |&(source, target): &(usize, usize)| self.rank(going[source], coming[target]);
+            let rank = |&(source, target): &(usize, usize)| self.rank(going[source], coming[target], &going);
             if let Some((source, target)) = all.min_by_key(rank) {
                 moves.push((Some(going.remove(source)), Some(coming.remove(target))));
             }
@@ -45,12 +45,17 @@ impl Cluster {
         moves.into_iter().map(pair).collect()
     }
 
-    /// A lost node goes first; then one in the same rack, or at least data centre.
-    fn rank(&self, source: NodeId, target: NodeId) -> (bool, bool, bool) {
+    /// A lost node goes first; then one on the same machine, or at least in the same rack or data centre.
+    fn rank(&self, source: NodeId, target: NodeId, going: &[NodeId]) -> (bool, bool, bool, bool, bool) {
         let (Some(source), Some(target)) = (self.members.get(&source), self.members.get(&target)) else {
-            return (true, true, true);
+            return (true, true, true, true, true);
         };
         let is_far = source.dc != target.dc;
-        (!source.is_gone, is_far, is_far || source.rack != target.rack)
+        let is_other_rack = is_far || source.rack != target.rack;
+        let is_other_machine = !source.shares_machine_with(target);
+        // Such a target is left to the replica on its own machine, or that machine would hold two for a while.
+        let is_spoken_for = is_other_machine
+            && (going.iter().filter_map(|node| self.member(*node))).any(|other| other.shares_machine_with(target));
+        (!source.is_gone, is_far, is_other_rack, is_other_machine, is_spoken_for)
     }
 }

@@ -28,12 +28,12 @@ pub struct Survey {
     pub is_leaderless: bool,
 }
 
-/// Why requests would fail without a node.
+/// Why requests would fail without some nodes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Needed<'a> {
     /// A bucket whose own r or w, or whose majority, could not be met.
     pub bucket: &'a Bucket,
-    /// Other replicas that are away, full or not ready. If there are none, the bucket's quorums always need the node.
+    /// Other replicas that are away, full or not ready. If there are none, the bucket's quorums always need the nodes.
     pub unfit: Vec<NodeId>,
 }
 
@@ -84,14 +84,14 @@ impl Survey {
         }
     }
 
-    /// Whether every strict request with its bucket's r or w finds enough replicas without this node.
+    /// Whether every strict request with its bucket's r or w finds enough replicas without these nodes.
     ///
     /// # Errors
     /// The first bucket for which that is not so.
-    pub fn may_stop<'a>(&self, node: NodeId, ring: &'a Ring) -> Result<(), Needed<'a>> {
-        let counts = |replica: NodeId| replica != node && self.is_fit(replica);
+    pub fn may_stop<'a>(&self, nodes: &[NodeId], ring: &'a Ring) -> Result<(), Needed<'a>> {
+        let counts = |replica: NodeId| !nodes.contains(&replica) && self.is_fit(replica);
         for bucket in ring.catalog().iter().filter(|bucket| bucket.mode == Mode::Available) {
-            for partition in ring.partitions_of(node, bucket.id) {
+            for partition in nodes.iter().flat_map(|node| ring.partitions_of(*node, bucket.id)) {
                 let replicas = ring.replicas((partition, bucket.id));
                 let asked = [
                     (bucket.r, &replicas[..]),
@@ -102,7 +102,7 @@ impl Survey {
                     let others = replicas
                         .writers()
                         .map(|replica| replica.node)
-                        .filter(|replica| *replica != node);
+                        .filter(|replica| !nodes.contains(replica));
                     let unfit = others.filter(|replica| !self.is_fit(*replica)).collect();
                     return Err(Needed { bucket, unfit });
                 }
@@ -111,16 +111,21 @@ impl Survey {
         Ok(())
     }
 
-    /// Whether every group of a consistent bucket keeps a majority of its voters without this node.
+    /// Whether every group of a consistent bucket keeps a majority of its voters without these nodes.
     ///
     /// # Errors
     /// The first bucket for which that is not so.
-    pub fn groups_may_lose<'a>(&self, node: NodeId, groups: &[GroupView], ring: &'a Ring) -> Result<(), Needed<'a>> {
+    pub fn groups_may_lose<'a>(
+        &self,
+        nodes: &[NodeId],
+        groups: &[GroupView],
+        ring: &'a Ring,
+    ) -> Result<(), Needed<'a>> {
         for group in groups
             .iter()
-            .filter(|group| group.is_founded && group.electorate().contains(&node))
+            .filter(|group| group.is_founded && group.electorate().iter().any(|voter| nodes.contains(voter)))
         {
-            let others = group.electorate().iter().filter(|voter| **voter != node);
+            let others = group.electorate().iter().filter(|voter| !nodes.contains(voter));
             let (fit, unfit): (BTreeSet<NodeId>, _) = others.partition(|voter| self.is_fit(**voter));
             if fit.len() * 2 <= group.electorate().len()
                 && let Some(bucket) = ring.catalog().bucket(group.bucket)

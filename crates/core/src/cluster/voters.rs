@@ -1,7 +1,10 @@
 //! Choice of the cluster group's voters: few, so that a thousand nodes cost the group what five do, and spread as
 //! widely as the members are.
 
+use std::collections::BTreeSet;
+
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Cluster, Member};
 
 /// With so many members there are so many voters. An even number would bear no more losses than the odd one below it.
@@ -30,14 +33,23 @@ impl Cluster {
             left.retain(|(id, member)| member.may_hold() || self.parts().any(|part| part.names(*id)));
         }
         let mut chosen: Vec<(NodeId, &Member)> = Vec::new();
-        let wanted = voters_wanted(left.len());
+        // A second vote on a machine bears no further loss of a machine, and may give that one the majority. With one
+        // or two machines no number helps, and the group should at least survive the loss of a node.
+        let machines = BTreeSet::from_iter(left.iter().map(|(_, member)| member.machine())).len();
+        let wanted = voters_wanted(if machines >= 3 { machines } else { left.len() });
         while chosen.len() < wanted {
             let beside = |member: &Member, is_rack: bool| {
                 let is_near = |other: &Member| other.dc == member.dc && (!is_rack || other.rack == member.rack);
                 chosen.iter().filter(|(_, other)| is_near(other)).count()
             };
             let rank = |(id, member): &(NodeId, &Member)| {
-                let distance = (beside(member, false), beside(member, true));
+                let on_machine = chosen.iter().filter(|(_, other)| other.shares_machine_with(member));
+                let on_machine = if active(Mutant::VotersShareMachine) {
+                    0
+                } else {
+                    on_machine.count()
+                };
+                let distance = (beside(member, false), beside(member, true), on_machine);
                 (
                     is_away(*id),
                     member.is_leaving(),

@@ -108,6 +108,11 @@ table! {
         alert "TorcTooFewNodes" after "1h":
         "buckets ask for more copies than there are nodes",
         "Add nodes, or lower the buckets' n.";
+    REPLICAS_SHARE_MACHINE = "replicas_share_machine", Warning, Cluster, "operations/machines.md#placement",
+        alert "TorcReplicasShareMachine" after "1h":
+        "several replicas of a partition are on one machine, and fail together",
+        "Wait if partitions are moving. Otherwise add machines, so that each data centre and rack has one for each of \
+         its replicas. Nodes of one machine must name the same dc and rack.";
     SINGLE_NODE = "single_node", Notice, Cluster, "operations/cluster-changes.md#grow":
         "the cluster has one node, so each record has one copy",
         "Add two nodes. Until then, only a backup survives the loss of this disk.";
@@ -196,7 +201,11 @@ table! {
     SCRUB_OVERDUE = "scrub_overdue", Warning, Node, "operations/recovery.md#scrub",
         alert "TorcScrubOverdue" after "1h":
         "no scrub has finished at the node for a week",
-        "`torc admin scrub` shows whether it is paused, and its --rate makes it faster.";
+        "`torc admin scrub` shows whether it is paused, or held back by its --rate.";
+    BACKLOG_GROWS = "backlog_grows", Warning, Node, "internals/pacing.md#backlogs",
+        alert "TorcBacklogGrows" after "10m":
+        "the backlog of background work has grown for an hour",
+        "Bring back nodes that are down, and lift a pause or --rate of `torc admin WORK`. Otherwise add nodes.";
     WORK_PAUSED = "work_paused", Warning, Node, "reference/cli.md#background-work",
         alert "TorcBackgroundWorkPaused" after "6h":
         "background work is paused",

@@ -78,8 +78,8 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
     let _: Permit = permit(endpoint, bucket, query, rights)?;
     Ok(match (endpoint, need(endpoint, "", query, rights)) {
         (_, Need::Nothing) => Admitted::Probe,
-        // An import is a request for each record.
-        (Endpoint::ImportRecord, _) => Admitted::Ordinary,
+        // An import is a request for every few records.
+        (Endpoint::ImportRecord | Endpoint::ImportRecords, _) => Admitted::Ordinary,
         (Endpoint::ExportRecords | Endpoint::ExportRecord, _) | (_, Need::Manage(_) | Need::Admin | Need::Security) => {
             Admitted::Audited
         }
@@ -101,7 +101,7 @@ pub fn is_about_one_node(target: &str) -> bool {
 pub fn is_about_data(method: &Method, path: &str) -> bool {
     let endpoint = find(path).and_then(|(resource, ..)| Some(resource.operation(method)?.endpoint));
     endpoint.is_some_and(|endpoint| match endpoint {
-        Endpoint::Batch | Endpoint::DynamoDb | Endpoint::ImportRecord => true,
+        Endpoint::Batch | Endpoint::DynamoDb | Endpoint::ImportRecord | Endpoint::ImportRecords => true,
         Endpoint::ShowBucket => false,
         _ => matches!(need(endpoint, "", "", &Rights::Open), Need::Read(_) | Need::Write(_)),
     })
@@ -136,9 +136,11 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::GetValue | E::ListSortKeys | E::ListKeys | E::Inspect | E::Watch => Need::Read(bucket),
         E::ExportRecords | E::ExportRecord => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
-        E::ImportRecord | E::PutBucket | E::DropBucket => Need::Manage(bucket),
+        E::ImportRecord | E::ImportRecords | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
-        E::Cluster | E::MayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => Need::Monitor,
+        E::Cluster | E::MayStop | E::MachineMayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => {
+            Need::Monitor
+        }
         E::SetDatabases | E::Plan | E::Change | E::Abort | E::PlanRescue | E::Rescue => Need::Admin,
         // A restore of users is checked once its body is read.
         E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {

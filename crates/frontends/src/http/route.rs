@@ -27,7 +27,7 @@ use crate::http::reply::{HttpReply, names};
 use crate::http::security::SecurityRequest;
 use crate::http::table::{Content, Endpoint, Operation, Resource, Tail, find};
 use crate::http::watch::Watch;
-use crate::http::{access, backups, batch, consistent, object, openapi, percent, plan};
+use crate::http::{access, backups, batch, consistent, import, object, openapi, percent, plan};
 
 /// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
@@ -60,6 +60,8 @@ pub enum NodeRequest {
     Cluster,
     /// `may_stop`.
     MayStop,
+    /// `machine_may_stop`.
+    MachineMayStop,
     /// Something that takes planning, or a decision of the cluster group.
     Order(Box<Order>),
     /// Something about users, certificate authorities or securing the cluster.
@@ -156,7 +158,7 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
             bucket_of(bucket, catalog).map_or(UNUSED_BODY_BYTES_MAX, |bucket| bucket.value_bytes_max as usize)
         }
         Some((Endpoint::DynamoDb, _)) => torc_dynamodb::limits::REQUEST_BYTES_MAX,
-        Some((Endpoint::Batch, _)) => BATCH_BYTES_MAX,
+        Some((Endpoint::Batch | Endpoint::ImportRecords, _)) => BATCH_BYTES_MAX,
         Some((Endpoint::ImportRecord, bucket)) => match bucket_of(bucket, catalog).map(|bucket| bucket.mode) {
             // The job holds the key and the command's name too.
             Ok(Mode::Consistent) => torc_redis::JobLimits::SMALL.job_bytes - UNUSED_BODY_BYTES_MAX,
@@ -307,6 +309,7 @@ fn dispatch(
         Endpoint::Inspect => Route::Command(plan::inspect(bucket, key, query, &request)?),
         Endpoint::ExportRecord => Route::Command(plan::export(bucket, key, query, &request)?),
         Endpoint::ImportRecord => Route::Command(plan::import(bucket, key, query, &request)?),
+        Endpoint::ImportRecords => Route::Command(import::plan(bucket, &query, &request)?),
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
             return Err(plan::needs_agreement("a lock", &*request.bucket(bucket)?));
         }
@@ -349,6 +352,7 @@ fn dispatch(
         Endpoint::PlanRestore => backup(BackupRequest::PlanRestore(backups::restore(&request)?)),
         Endpoint::Restore => backup(BackupRequest::Restore(backups::restore(&request)?)),
         Endpoint::MayStop => Route::Node(NodeRequest::MayStop),
+        Endpoint::MachineMayStop => Route::Node(NodeRequest::MachineMayStop),
         Endpoint::Cluster => Route::Node(NodeRequest::Cluster),
         Endpoint::Ring => {
             let bucket = request.bucket(query.bucket())?;

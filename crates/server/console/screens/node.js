@@ -48,7 +48,7 @@ function about(member, { leader }) {
   const stats = statsOf(member)?.data;
   return [
     `${member.host}:${member.base_port}`,
-    `${member.dc} / ${member.rack}`,
+    placeOf(member),
     member.voter && `${leader === member.name ? "leader" : "voter"} of the cluster group`,
     stats && `version ${stats.version}, up ${duration(stats.uptime_seconds)}`,
   ]
@@ -117,4 +117,13 @@ function peers({ queues, hints }) {
       10,
     ),
   );
+}
+
+/**
+ * Its data centre and rack, and its machine if it shares one.
+ * @param {Member} member
+ */
+export function placeOf({ name, dc, rack, machine = name }) {
+  const isShared = machine !== name || cluster().data?.nodes.some((it) => it.machine === name && it.name !== name);
+  return isShared ? `${dc} / ${rack} / ${machine}` : `${dc} / ${rack}`;
 }

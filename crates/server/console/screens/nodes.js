@@ -7,7 +7,7 @@ import { badge, card, commands, field, heading, loaded, meter, muted, nodeLink, 
 import { parameter } from "../place.js";
 import { poll } from "../poll.js";
 import { count, plural, size } from "../text.js";
-import { node } from "./node.js";
+import { node, placeOf } from "./node.js";
 
 /** @import { Child } from "../dom.js" */
 /** @import { Cluster, Member, Stats, Status } from "../documents.js" */
@@ -36,7 +36,7 @@ const MORE_COLUMNS = [
   ],
   ["Hints>", told(({ hints }) => count(hints.pending))],
   ["Repair", told(repair)],
-  ["Place", ({ dc, rack }) => muted(`${dc} / ${rack}`)],
+  ["Place", (member) => muted(placeOf(member))],
   ["Version", (member) => muted(versionOf(member))],
 ];
 
@@ -44,7 +44,7 @@ export function nodes() {
   const name = parameter("name");
   if (name !== "") return node(name);
   const matches = (/** @type {Member} */ member) =>
-    [member.name, member.dc, member.rack, conditionOf(member).word].some((word) => word.includes(filter.trim()));
+    [member.name, placeOf(member), conditionOf(member).word].some((word) => word.includes(filter.trim()));
   return h(
     "div.stack",
     {},

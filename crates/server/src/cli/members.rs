@@ -93,3 +93,17 @@ pub fn listed(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
 pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
     cluster.nodes.iter().filter(|node| node.liveness == NodeLiveness::Alive)
 }
+
+/// The members of a machine.
+///
+/// # Errors
+/// It has none.
+pub fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a NodeRow>, Failure> {
+    // Nodes of release 0.3.0 tell of no machines, which leaves every name empty.
+    let nodes = Vec::from_iter(listed(cluster).filter(|node| node.machine == machine && !machine.is_empty()));
+    if nodes.is_empty() {
+        let message = format!("no member is on a machine named '{machine}'; `torc cluster status` lists them");
+        return Err(Failure::local("not_found", message));
+    }
+    Ok(nodes)
+}

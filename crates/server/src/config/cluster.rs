@@ -32,6 +32,15 @@ impl Config {
         }
     }
 
+    /// The name of this node's machine.
+    pub fn machine(&self) -> &str {
+        if self.machine.is_empty() {
+            &self.name
+        } else {
+            &self.machine
+        }
+    }
+
     /// This process's hello while it has no cluster.
     pub fn hello(&self, process: u64) -> Hello {
         Hello {
@@ -41,6 +50,7 @@ impl Config {
                 address: self.advertised().into(),
                 dc: self.dc.as_str().into(),
                 rack: self.rack.as_str().into(),
+                machine: (self.machine() != self.name).then(|| self.machine().into()),
                 capacity: self.capacity,
                 features: features::ALL,
                 is_gone: false,

@@ -67,11 +67,13 @@ pub const FIELDS: &[Field] = &[
          ([more](#founding-and-joining))",
     ),
     field("dc", Kind::Text, "dc1", "This node's data centre"),
+    field("rack", Kind::Text, "rack1", "The rack; replicas are spread over racks"),
     field(
-        "rack",
+        "machine",
         Kind::Text,
-        "rack1",
-        "This node's rack; replicas are spread over racks",
+        "",
+        "The machine that this node shares with others, by default the node's own name; replicas are spread over \
+         machines ([more](../operations/machines.md))",
     ),
     field(
         "capacity",

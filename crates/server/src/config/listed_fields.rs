@@ -16,6 +16,7 @@ pub const LISTED_FIELDS: &[Field] = &[
     field("members.base_port", PORT, "7000", "Its base port"),
     field("members.dc", Kind::Text, "dc1", "Its data centre"),
     field("members.rack", Kind::Text, "rack1", "Its rack"),
+    field("members.machine", Kind::Text, "", "Its machine, if it shares one"),
     field("members.capacity", CAPACITY, "1", "Its share of the data when it joins"),
     field("buckets.name", Kind::Text, "", "1 to 64 of `a-z 0-9 _ -`"),
     field(

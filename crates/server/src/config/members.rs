@@ -19,6 +19,7 @@ pub struct MemberConfig {
     pub base_port: u16,
     pub dc: String,
     pub rack: String,
+    pub machine: String,
     pub capacity: u32,
 }
 
@@ -33,12 +34,13 @@ impl MemberConfig {
         join_host(&self.host, self.base_port + PEER_PORT)
     }
 
-    fn settings(&self) -> [(&'static str, String); 5] {
+    fn settings(&self) -> [(&'static str, String); 6] {
         [
             ("host", self.host.clone()),
             ("base_port", self.base_port.to_string()),
             ("dc", self.dc.clone()),
             ("rack", self.rack.clone()),
+            ("machine", self.machine.clone()),
             ("capacity", self.capacity.to_string()),
         ]
     }
@@ -67,11 +69,21 @@ impl Config {
             base_port: self.base_port,
             dc: self.dc.clone(),
             rack: self.rack.clone(),
+            machine: self.machine.clone(),
             capacity: self.capacity,
         }
     }
 
-    fn adopt_entry(&mut self, entry: MemberConfig, origins: &BTreeMap<String, Origin>, problems: &mut Vec<Problem>) {
+    fn adopt_entry(
+        &mut self,
+        mut entry: MemberConfig,
+        origins: &BTreeMap<String, Origin>,
+        problems: &mut Vec<Problem>,
+    ) {
+        // A scheduler may choose the machine, long after the list was written.
+        if entry.machine.is_empty() {
+            entry.machine.clone_from(&self.machine);
+        }
         for ((field, own), (_, listed)) in self.as_member().settings().into_iter().zip(entry.settings()) {
             if let Some(origin) = origins.get(field).filter(|_| own != listed) {
                 problems.push(Problem::new(
@@ -85,6 +97,7 @@ impl Config {
         self.base_port = entry.base_port;
         self.dc = entry.dc;
         self.rack = entry.rack;
+        self.machine = entry.machine;
         self.capacity = entry.capacity;
     }
 

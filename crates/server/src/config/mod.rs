@@ -83,6 +83,8 @@ pub struct Config {
     pub join: Vec<String>,
     pub dc: String,
     pub rack: String,
+    /// Empty: the node's own name.
+    pub machine: String,
     pub capacity: u32,
     /// 0 leaves it to [`Self::shards`].
     pub shards: u16,
@@ -194,6 +196,7 @@ impl Default for Config {
             join: Vec::new(),
             dc: "dc1".into(),
             rack: "rack1".into(),
+            machine: String::new(),
             capacity: 1,
             shards: 0,
             memory_max: ByteSize(1 << 30),
@@ -234,7 +237,7 @@ impl Default for Config {
 
 /// Half of the processors are left to the store's threads and the kernel. More than eight shards would wait for the
 /// first one, which runs the core.
-fn shards_for(processors: usize) -> u16 {
+pub fn shards_for(processors: usize) -> u16 {
     (processors / 2).clamp(1, 8) as u16
 }
 

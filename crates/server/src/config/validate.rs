@@ -3,7 +3,7 @@
 use std::net::{IpAddr, ToSocketAddrs};
 
 use torc_core::base::limits::MEMBER_TEXT_BYTES_MAX;
-use torc_core::cluster::handshake::{BASE_PORT_MAX, is_node_name};
+use torc_core::cluster::handshake::{BASE_PORT_MAX, is_machine_name, is_node_name};
 
 use super::cluster::is_unspecified;
 use super::problem::Problem;
@@ -56,6 +56,13 @@ impl Config {
                     format!("use one line of at most {MEMBER_TEXT_BYTES_MAX} bytes"),
                 ));
             }
+        }
+        if !self.machine.is_empty() && !is_machine_name(&self.machine) {
+            problems.push(Problem::new(
+                format!("`machine` is {:?}", self.machine),
+                "all nodes of a machine must spell it alike",
+                format!("use up to {MEMBER_TEXT_BYTES_MAX} letters, digits, dots, hyphens or underscores"),
+            ));
         }
         let name = &self.name;
         if !is_node_name(name) {

@@ -98,6 +98,7 @@ fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
         "BASE_PORT",
         "DC",
         "RACK",
+        "MACHINE",
         "CAPACITY",
         "LOG",
         "ADMIN_SOCKET",

@@ -63,6 +63,7 @@ impl World {
                 address: "127.0.0.1:7011".into(),
                 dc: format!("dc{}", node % 2).into(),
                 rack: format!("rack{}", node / 2 % 10).into(),
+                machine: None,
                 capacity: 1 + node % 3,
                 features: 0,
                 is_gone: false,

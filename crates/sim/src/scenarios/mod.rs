@@ -5,13 +5,19 @@ mod clock_steps;
 mod copies;
 mod fences;
 mod full_disks;
+mod listings;
+mod machines;
 mod members;
+mod pacing;
 mod redis_port;
+mod repairs;
 mod set;
 mod slow_disks;
 mod slow_links;
 mod splits;
 mod stale_reads;
+mod tombstones;
+mod trims;
 
 use std::panic::catch_unwind;
 
@@ -37,6 +43,30 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         fences::a_former_replica_starts_on_a_restored_disk,
     ),
     (Mutant::GcBesideFormer, copies::a_key_is_deleted_beside_an_aborted_copy),
+    (Mutant::GcEarly, tombstones::a_tombstone_reaches_a_replica_late),
+    (
+        Mutant::OldTimestampIsAge,
+        tombstones::a_tombstone_reaches_a_replica_late,
+    ),
+    (
+        Mutant::AgeAtPrimaryAlone,
+        tombstones::a_tombstone_reaches_a_replica_late,
+    ),
+    (
+        Mutant::ExpiryDecidedLocally,
+        tombstones::a_tombstone_reaches_a_replica_late,
+    ),
+    (
+        Mutant::GcWithoutAReplica,
+        tombstones::a_replica_misses_a_delete_for_long,
+    ),
+    (Mutant::GcWithHint, tombstones::a_hint_outlasts_the_wait),
+    (Mutant::AgeOutlastsMove, tombstones::a_former_replica_cleans_up_late),
+    (Mutant::HeadGoesWithFields, tombstones::a_hash_is_deleted),
+    (
+        Mutant::DeathUnexpected,
+        tombstones::a_key_is_deleted_after_the_first_walk,
+    ),
     (Mutant::FormerJoins, copies::the_source_is_wanted_back_at_once),
     (
         Mutant::OwnDotAgain,
@@ -48,6 +78,12 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::FullStillCopies, copies::the_disk_of_the_target_fills),
     (Mutant::BucketIdReused, copies::a_bucket_is_dropped_and_made_again),
     (Mutant::FallbacksGoFirst, copies::n_is_lowered_while_replicas_are_down),
+    (Mutant::DigestsUncompared, listings::the_lister_has_missed_a_put),
+    (Mutant::SummaryOfNamesAlone, listings::the_lister_has_missed_a_delete),
+    (
+        Mutant::SummaryUndurable,
+        listings::a_put_waits_for_the_disk_of_one_replica,
+    ),
     (Mutant::BannedAccepted, members::a_removed_node_returns),
     (
         Mutant::RescueTrustsRing,
@@ -64,7 +100,14 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::HeirsGoTogether, members::all_replicas_and_a_target_are_removed),
     (Mutant::OldReadyCounts, copies::the_target_is_ready_and_loses_its_disk),
     (Mutant::NameTaken, members::two_nodes_join_under_one_name),
+    (Mutant::ReplicasShareMachine, machines::each_machine_crashes),
+    (Mutant::VotersShareMachine, machines::the_machine_of_the_founder_crashes),
+    (Mutant::MachineUnplanned, machines::the_nodes_name_other_machines),
     (Mutant::NoRest, members::the_load_swings_across_the_thresholds),
+    (Mutant::NeverYields, pacing::a_move_shares_a_narrow_disk),
+    (Mutant::BudgetStaysLow, pacing::a_move_meets_busy_threads),
+    (Mutant::NoFloor, pacing::a_move_meets_busy_threads),
+    (Mutant::SourceNotSpared, pacing::a_move_meets_busy_threads),
     (Mutant::MergesUnbounded, slow_disks::one_replica_of_three_is_slow),
     (Mutant::StampsUnbounded, slow_disks::the_only_replica_is_slow),
     (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),
@@ -75,6 +118,10 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::DroppedLogUncounted,
         slow_disks::a_slow_follower_loses_the_log_again_and_again,
     ),
+    (Mutant::MissedWritesUnnoted, repairs::a_replica_returns_without_trees),
+    (Mutant::RepairsUnawaited, repairs::a_replica_returns_with_a_slow_disk),
+    (Mutant::FormerTakesWrites, repairs::a_page_outlasts_a_move),
+    (Mutant::LateAnswerMerged, repairs::a_page_outlasts_tombstone_gc),
     (Mutant::DatabaseIdReused, redis_port::a_database_is_used_and_dropped),
     (Mutant::LostChangeSkipped, redis_port::presence_changes_on_a_bad_network),
     (
@@ -117,6 +164,9 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     ),
 ];
 
+/// It fails with each bug of [`torc_txn::mutants::Mutant::OF_TRIMS`].
+pub(crate) const OF_TRIMS: Scenario = trims::a_trim_outlasts_a_split_and_a_leader;
+
 /// The scenario that fails with this bug, if there is one.
 #[must_use]
 #[cfg(feature = "mutants")]
@@ -142,5 +192,9 @@ pub fn failures(seeds: u64) -> Vec<String> {
             ))
         })
     };
-    SCENARIOS.iter().filter_map(first).collect()
+    let of_trims = (0..seeds).find_map(|seed| {
+        let violation = play(OF_TRIMS, seed).err()?;
+        Some(format!("that of trims, seed {seed}: {}", violation.what))
+    });
+    SCENARIOS.iter().filter_map(first).chain(of_trims).collect()
 }

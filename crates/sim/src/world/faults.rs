@@ -147,7 +147,12 @@ impl Faults {
         match kind {
             FaultKind::Crash => {
                 let death = self.rng.pick(&[Death::Process, Death::Machine, Death::Machine]);
-                world.kill(host, death, down_us);
+                let struck = if death == Death::Machine {
+                    world.hosts_beside(host)
+                } else {
+                    host..host + 1
+                };
+                struck.for_each(|host| world.kill(host, death, down_us));
             }
             FaultKind::PowerLoss => {
                 for host in 0..world.hosts.len() {

@@ -40,16 +40,28 @@ pub(super) fn founding(setup: &Setup) -> Snapshot {
 
 fn member(host: usize, setup: &Setup) -> Member {
     let (number, dcs) = (host + 1, setup.dcs);
+    let named = Member::named(&format!("n{number}"));
+    if setup.nodes_per_machine > 1 {
+        let machine = Some(format!("m{}", host / setup.nodes_per_machine + 1).into());
+        return Member {
+            machine,
+            features: features::ALL,
+            ..named
+        };
+    }
     Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
         // Neighbours are in different racks, also those of one data centre.
         rack: format!("r{}", number / dcs % 3).into(),
         features: if setup.has_tables() || setup.is_split() {
             features::ALL
+        } else if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
+            // Tombstone GC has a path for each kind of member.
+            features::FEED | features::UPKEEP
         } else {
             features::FEED
         },
-        ..Member::named(&format!("n{number}"))
+        ..named
     }
 }
 
@@ -57,6 +69,13 @@ impl World {
     /// Hosts of a standing.
     pub(crate) fn standing(&self, standing: Standing) -> impl Iterator<Item = usize> {
         (0..self.hosts.len()).filter(move |host| self.hosts[*host].standing == standing)
+    }
+
+    /// The hosts on a host's machine, itself included.
+    pub(crate) fn hosts_beside(&self, host: usize) -> std::ops::Range<usize> {
+        let count = self.setup.nodes_per_machine;
+        let first = host / count * count;
+        first..self.hosts.len().min(first + count)
     }
 
     /// True if the cluster has removed a host's node: nothing that it holds counts.

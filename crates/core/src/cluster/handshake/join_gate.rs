@@ -159,15 +159,16 @@ impl JoinGate<'_> {
         is_leaving && !self.cluster.parts().any(|part| part.names(self.id))
     }
 
-    /// What to propose if the cluster knows this node by another address or release.
+    /// What to propose if the cluster knows this node by another address, machine or release.
     #[must_use]
     pub fn description(&self) -> Option<Command> {
         let known = self.cluster.member(self.id).filter(|known| !known.is_gone)?;
-        let member = Member {
+        let member = self.cluster.readable(Member {
             address: self.own.member.address.clone(),
+            machine: self.own.member.machine.clone(),
             features: self.own.member.features,
             ..known.clone()
-        };
+        });
         let (expected, id) = (self.cluster.epoch(), self.id);
         (member != *known).then_some(Command::Describe { expected, id, member })
     }

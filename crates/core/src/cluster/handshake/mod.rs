@@ -15,6 +15,7 @@ use std::net::IpAddr;
 pub use self::bootstrap::{Bootstrap, Next};
 pub use self::join_gate::{JoinDecision, JoinGate, Lesson};
 use crate::base::id::NodeId;
+use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
 use crate::cluster::{Member, Snapshot};
 use crate::model::seal::Seals;
 
@@ -138,8 +139,8 @@ pub enum Rejection {
     Loopback(String, String),
     /// The cluster group would refuse the joining node.
     #[error(
-        "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc or rack is \
-         not valid"
+        "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc, rack or \
+         machine is not valid"
     )]
     Unsound,
     /// The caller has an id that is not its own.
@@ -164,8 +165,14 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
 /// dots.
 #[must_use]
 pub fn is_node_name(name: &str) -> bool {
+    name.len() <= 64 && is_machine_name(name)
+}
+
+/// The same up to the length of a host name. Two spellings that look alike would be two machines.
+#[must_use]
+pub fn is_machine_name(name: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    (1..=64).contains(&name.len()) && name.bytes().all(is_plain)
+    (1..=MEMBER_TEXT_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain)
 }
 
 /// The highest base port. A node may use the five ports above it.
@@ -173,7 +180,7 @@ pub const BASE_PORT_MAX: u16 = 65_530;
 
 fn is_sound(member: &Member) -> bool {
     let has_ports = split_address(&member.address).is_some_and(|(_, port)| port <= BASE_PORT_MAX);
-    let has_place = !member.dc.is_empty() && !member.rack.is_empty();
+    let has_place = !member.dc.is_empty() && !member.rack.is_empty() && is_machine_name(member.machine());
     is_node_name(&member.name) && has_ports && has_place && member.capacity > 0
 }
 

@@ -11,7 +11,7 @@ use crate::cluster::ring::spread::{Balance, Located, Topology};
 pub(super) type Fallbacks = SmallVec<[u16; 3]>;
 
 /// As many as there are replicas, if there are so many other nodes. Each is where the fewest are so far: in another
-/// data centre, else another rack.
+/// data centre, else another rack, else on another machine.
 pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, replicas: &[u16]) -> Fallbacks {
     let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(replicas);
     let place = |node: u16| &topology.nodes[usize::from(node)];
@@ -20,10 +20,11 @@ pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usi
     let lots: Vec<f64> = topology.nodes.iter().map(lot).collect();
     for _ in replicas {
         let rank = |&node: &u16| {
-            let (dc, rack) = (place(node).dc, place(node).rack);
+            let Located { dc, rack, machine, .. } = *place(node);
             let beside_in_dc = chosen.iter().filter(|&&other| place(other).dc == dc).count();
             let beside_in_rack = chosen.iter().filter(|&&other| place(other).rack == rack).count();
-            (beside_in_dc, beside_in_rack)
+            let beside_on_machine = chosen.iter().filter(|&&other| place(other).machine == machine).count();
+            (beside_in_dc, beside_in_rack, beside_on_machine)
         };
         let may_hold = |node: &u16| spread.uses(place(*node).dc) && !chosen.contains(node);
         let free = (0..topology.nodes.len() as u16).filter(may_hold);

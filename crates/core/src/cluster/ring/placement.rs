@@ -1,6 +1,6 @@
 //! Replica placement. For one `n`, every partition gets replicas on distinct nodes, spread over data centres, then
-//! racks, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share rounded up or down
-//! (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
+//! racks, then machines, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share rounded up or
+//! down (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
 //!
 //! Pure and deterministic: whole numbers and the four basic operations of IEEE 754, no transcendental function, so that
 //! a plan is the same on whichever machine it is made.
@@ -91,8 +91,8 @@ impl Placement {
         loads
     }
 
-    /// The fair share of each member, in replicas: proportional to capacity as far as the spread over data centres and
-    /// racks allows. Loads are this, rounded up or down.
+    /// The fair share of each member, in replicas: proportional to capacity as far as the spread over failure domains
+    /// allows. Loads are this, rounded up or down.
     #[must_use]
     pub fn shares(members: &[RingNode], partitions: u32, wanted: &Wanted) -> Vec<f64> {
         let topology = Topology::new(members);

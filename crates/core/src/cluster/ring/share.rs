@@ -1,18 +1,13 @@
 //! Fair shares: how many replicas each node should hold. Proportional to capacity among data centres, then among the
-//! racks of each, then among the nodes of each rack, within what the spread allows at every step: a small rack must
-//! take a replica of every partition if there are no more racks than replicas, whatever its capacity.
+//! racks of each, their machines and their nodes, within what the spread allows at every step: a small rack or machine
+//! must take a replica of every partition if there are no more of them than replicas, whatever its capacity.
 
 use crate::cluster::ring::spread::{Balance, Topology};
 
 /// The share of each node, in replicas; they add up to `partitions × copies`.
 pub(super) fn shares_of(topology: &Topology, spread: &Balance, partitions: u32) -> Vec<f64> {
     let p = f64::from(partitions);
-    let rack_capacity = |rack: usize| -> f64 {
-        topology.nodes_of[rack]
-            .iter()
-            .map(|&node| f64::from(topology.nodes[node].capacity))
-            .sum()
-    };
+    let rack_capacity = |rack: usize| capacity_of(topology, &topology.nodes_of[rack]);
     let dcs: Vec<Claim> = (0..topology.racks_of.len())
         .map(|dc| {
             let weight = topology.racks_of[dc].iter().map(|&rack| rack_capacity(rack)).sum();
@@ -50,22 +45,51 @@ pub(super) fn shares_of(topology: &Topology, spread: &Balance, partitions: u32) 
             })
             .collect();
         for (at, rack_share) in divide(dc_share, &racks).into_iter().enumerate() {
-            let nodes = &topology.nodes_of[topology.racks_of[dc][at]];
-            let capacity = |&node: &usize| f64::from(topology.nodes[node].capacity);
-            let claims: Vec<Claim> = nodes
-                .iter()
-                .map(|node| Claim {
-                    weight: capacity(node),
+            let rack = topology.racks_of[dc][at];
+            for (nodes, total) in machine_shares(topology, spread, rack, rack_share, p) {
+                let claim = |&node: &usize| Claim {
+                    weight: f64::from(topology.nodes[node].capacity),
                     least: 0.0,
                     most: p,
-                })
-                .collect();
-            for (share, &node) in divide(rack_share, &claims).into_iter().zip(nodes) {
-                shares[node] = share;
+                };
+                let claims = Vec::from_iter(nodes.iter().map(claim));
+                for (share, &node) in divide(total, &claims).into_iter().zip(nodes) {
+                    shares[node] = share;
+                }
             }
         }
     }
     shares
+}
+
+/// The nodes of each machine of a rack, with the share that they have together of `p` partitions.
+fn machine_shares<'a>(
+    topology: &'a Topology,
+    spread: &Balance,
+    rack: usize,
+    rack_share: f64,
+    p: f64,
+) -> Vec<(&'a [usize], f64)> {
+    let (machines, layer) = (&topology.machines_of[rack], &spread.machines[rack]);
+    // Where no machine is shared, a second division would only round differently, and so move replicas for nothing.
+    if machines.len() == topology.nodes_of[rack].len() {
+        return vec![(&topology.nodes_of[rack][..], rack_share)];
+    }
+    let nodes = machines.iter().map(|&machine| &topology.nodes_on[machine][..]);
+    let claim = |(at, nodes): (usize, &[usize])| {
+        let least = p * layer.base[at] as f64;
+        Claim {
+            weight: capacity_of(topology, nodes),
+            least,
+            most: if layer.has_room[at] { least + p } else { least },
+        }
+    };
+    let claims = Vec::from_iter(nodes.clone().enumerate().map(claim));
+    nodes.zip(divide(rack_share, &claims)).collect()
+}
+
+fn capacity_of(topology: &Topology, nodes: &[usize]) -> f64 {
+    nodes.iter().map(|&node| f64::from(topology.nodes[node].capacity)).sum()
 }
 
 /// What one of several may take of a total.

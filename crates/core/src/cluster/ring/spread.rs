@@ -1,16 +1,17 @@
-//! Failure-domain constraints: replicas are spread evenly over data centres, then racks, as far as these have nodes.
-//! The remainder goes one each to those with a node to spare. A set is admitted if this flow can route it.
+//! Failure-domain constraints: replicas are spread evenly over data centres, then racks, then machines, as far as these
+//! have nodes. The remainder goes one each to those with a node to spare, and of them to those with the emptiest
+//! machine. A set is admitted if this flow can route it, where each extra enters a domain that has none yet.
 //!
 //! ```text
-//! copies ─┬─ base of each rack ───────────────────────────→ rack ─→ nodes
-//!         ├─ extras of each data centre ── one each ─────→ rack ─→ nodes
-//!         └─ extras of the partition ──── one each → data centre ── one → rack ─→ nodes
+//! extras of the partition ─→ data centre ─→ rack ─→ machine ─→ nodes
+//!                              ↑ its extras  ↑ its extras  ↑ its base
 //! ```
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{RingNode, Wanted};
 
 /// A member, with its location as indices.
@@ -18,10 +19,12 @@ pub struct Located {
     pub id: NodeId,
     pub dc: usize,
     pub rack: usize,
+    pub machine: usize,
     pub capacity: u32,
 }
 
-/// The members and where they are. Racks of one name in different data centres are different racks.
+/// The members and where they are. Racks of one name in different data centres are different racks, and the
+/// same holds for machines in different racks.
 pub struct Topology {
     /// By id.
     pub nodes: Vec<Located>,
@@ -31,6 +34,10 @@ pub struct Topology {
     pub racks_of: Vec<Vec<usize>>,
     /// For each rack its nodes.
     pub nodes_of: Vec<Vec<usize>>,
+    /// For each rack its machines.
+    pub machines_of: Vec<Vec<usize>>,
+    /// For each machine its nodes.
+    pub nodes_on: Vec<Vec<usize>>,
 }
 
 impl Topology {
@@ -54,11 +61,12 @@ impl Topology {
             id: member.id,
             dc: 0,
             rack: 0,
+            machine: 0,
             capacity: member.capacity.max(1),
         };
         let mut nodes: Vec<Located> = sorted.iter().map(place).collect();
         let dcs = tree.keys().map(|dc| Arc::clone(dc)).collect();
-        let (mut racks_of, mut nodes_of) = (Vec::new(), Vec::new());
+        let (mut racks_of, mut nodes_of) = (Vec::new(), Vec::<Vec<usize>>::new());
         for (dc, racks) in tree.into_values().enumerate() {
             racks_of.push((nodes_of.len()..nodes_of.len() + racks.len()).collect());
             for members in racks.into_values() {
@@ -69,11 +77,33 @@ impl Topology {
                 nodes_of.push(members);
             }
         }
+        let (mut machines_of, mut nodes_on) = (Vec::new(), Vec::<Vec<usize>>::new());
+        for in_rack in &nodes_of {
+            let mut machines: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+            for &index in in_rack {
+                let RingNode { name, machine, .. } = sorted[index];
+                let machine = if active(Mutant::ReplicasShareMachine) {
+                    name
+                } else {
+                    machine
+                };
+                machines.entry(machine).or_default().push(index);
+            }
+            machines_of.push((nodes_on.len()..nodes_on.len() + machines.len()).collect());
+            nodes_on.extend(machines.into_values());
+        }
+        for (machine, members) in nodes_on.iter().enumerate() {
+            for &index in members {
+                nodes[index].machine = machine;
+            }
+        }
         Self {
             nodes,
             dcs,
             racks_of,
             nodes_of,
+            machines_of,
+            nodes_on,
         }
     }
 
@@ -85,6 +115,28 @@ impl Topology {
 
     pub fn dc_size(&self, dc: usize) -> usize {
         self.racks_of[dc].iter().map(|&rack| self.nodes_of[rack].len()).sum()
+    }
+
+    /// So many replicas over the racks of a data centre.
+    fn over_racks(&self, dc: usize, copies: usize) -> Layer {
+        let racks = &self.racks_of[dc];
+        let layer = Layer::new(
+            copies,
+            &Vec::from_iter(racks.iter().map(|&rack| self.nodes_of[rack].len())),
+        );
+        let crowding = racks.iter().zip(&layer.base);
+        let crowding = Vec::from_iter(crowding.map(|(&rack, &base)| self.over_machines(rack, base).crowding));
+        layer.least_crowded(&crowding)
+    }
+
+    /// So many replicas over the machines of a rack.
+    fn over_machines(&self, rack: usize, copies: usize) -> Layer {
+        let sizes = self.machines_of[rack]
+            .iter()
+            .map(|&machine| self.nodes_on[machine].len());
+        let layer = Layer::new(copies, &Vec::from_iter(sizes));
+        let crowding = layer.base.clone();
+        layer.least_crowded(&crowding)
     }
 }
 
@@ -98,6 +150,8 @@ pub struct Layer {
     pub has_room: Vec<bool>,
     /// How many of those that can do take one more: fewer than there are, unless none can.
     pub extras: usize,
+    /// How many replicas one more than `copies` would find on its machine.
+    crowding: usize,
 }
 
 impl Layer {
@@ -112,6 +166,7 @@ impl Layer {
             base: sizes.iter().map(|&size| size.min(level)).collect(),
             has_room: sizes.iter().map(|&size| size > level).collect(),
             extras: copies - taken_at(level),
+            crowding: 0,
         }
     }
 
@@ -121,7 +176,27 @@ impl Layer {
             has_room: vec![false; base.len()],
             base,
             extras: 0,
+            crowding: 0,
         }
+    }
+
+    /// Gives the extras to the domains in which one more replica finds the fewest others on its machine. `crowding`
+    /// says how many, for each domain. Only between equals does a choice remain, also for one further extra.
+    fn least_crowded(mut self, crowding: &[usize]) -> Self {
+        let mut open = Vec::from_iter((0..self.base.len()).filter(|&at| self.has_room[at]));
+        open.sort_by_key(|&at| crowding[at]);
+        let Some(&next) = open.get(self.extras) else {
+            return self;
+        };
+        self.crowding = crowding[next];
+        for at in open {
+            self.has_room[at] = crowding[at] == self.crowding;
+            if crowding[at] < self.crowding {
+                self.base[at] += 1;
+                self.extras -= 1;
+            }
+        }
+        self
     }
 
     /// How many domains can take one more.
@@ -138,8 +213,12 @@ pub struct Balance {
     pub dcs: Layer,
     /// Of each data centre's base over its racks.
     pub racks: Vec<Layer>,
-    /// For each rack of the cluster, its base and whether it can take one more.
-    by_rack: Vec<(usize, bool)>,
+    /// Of each rack's base over its machines.
+    pub machines: Vec<Layer>,
+    /// For each rack of the cluster, whether it can take one more than its base.
+    rack_has_room: Vec<bool>,
+    /// For each machine of the cluster, its base and whether it can take one more.
+    by_machine: Vec<(usize, bool)>,
 }
 
 impl Balance {
@@ -153,21 +232,26 @@ impl Balance {
                 Layer::exactly(base.collect())
             }
         };
-        let mut by_rack = vec![(0, false); topology.nodes_of.len()];
-        let mut racks = Vec::new();
-        for (dc, in_dc) in topology.racks_of.iter().enumerate() {
-            let sizes: Vec<usize> = in_dc.iter().map(|&rack| topology.nodes_of[rack].len()).collect();
-            let layer = Layer::new(dcs.base[dc], &sizes);
-            for (at, &rack) in in_dc.iter().enumerate() {
-                by_rack[rack] = (layer.base[at], layer.has_room[at]);
-            }
-            racks.push(layer);
-        }
+        let crowding = dcs.base.iter().enumerate();
+        let crowding = Vec::from_iter(crowding.map(|(dc, &base)| topology.over_racks(dc, base).crowding));
+        let dcs = dcs.least_crowded(&crowding);
+        let racks = Vec::from_iter(
+            dcs.base
+                .iter()
+                .enumerate()
+                .map(|(dc, &base)| topology.over_racks(dc, base)),
+        );
+        // Racks are numbered in the order of their data centres, and machines in that of their racks.
+        let rack_bases = racks.iter().flat_map(|layer| &layer.base).enumerate();
+        let machines = Vec::from_iter(rack_bases.map(|(rack, &base)| topology.over_machines(rack, base)));
+        let by_machine = machines.iter().flat_map(|layer| layer.base.iter().zip(&layer.has_room));
         Self {
             copies: dcs.base.iter().sum::<usize>() + dcs.extras,
+            rack_has_room: racks.iter().flat_map(|layer| &layer.has_room).copied().collect(),
+            by_machine: by_machine.map(|(&base, &has_room)| (base, has_room)).collect(),
             dcs,
             racks,
-            by_rack,
+            machines,
         }
     }
 
@@ -179,12 +263,19 @@ impl Balance {
     /// True if the flow can route the replicas counted in `tally` and this node, which is not among them.
     pub fn admits(&self, topology: &Topology, tally: &ReplicaCounts, node: usize) -> bool {
         let place = &topology.nodes[node];
-        let (base, has_room) = self.by_rack[place.rack];
-        let held = usize::from(tally.in_rack[place.rack]);
+        let (base, has_room) = self.by_machine[place.machine];
+        let held = tally.on_machine(place.machine);
         if held < base {
             return true;
         }
         if held > base || !has_room {
+            return false;
+        }
+        let extras = usize::from(tally.extras_in_rack[place.rack]);
+        if extras < self.machines[place.rack].extras {
+            return true;
+        }
+        if extras > self.machines[place.rack].extras || !self.rack_has_room[place.rack] {
             return false;
         }
         let extras = usize::from(tally.extras_in_dc[place.dc]);
@@ -199,8 +290,10 @@ impl Balance {
 /// The replicas of one partition, counted by failure domain.
 #[derive(Clone, Debug)]
 pub struct ReplicaCounts {
-    /// Replicas in each rack.
-    in_rack: smallvec::SmallVec<[u8; 64]>,
+    /// The machine of each replica.
+    machines: smallvec::SmallVec<[u16; 8]>,
+    /// Replicas above their machine's base, by rack.
+    extras_in_rack: smallvec::SmallVec<[u8; 64]>,
     /// Replicas above their rack's base, by data centre.
     extras_in_dc: smallvec::SmallVec<[u8; 16]>,
     /// Data centres that take one of the partition's extras.
@@ -210,32 +303,51 @@ pub struct ReplicaCounts {
 impl ReplicaCounts {
     pub fn new(topology: &Topology) -> Self {
         Self {
-            in_rack: smallvec::smallvec![0; topology.nodes_of.len()],
+            machines: smallvec::SmallVec::new(),
+            extras_in_rack: smallvec::smallvec![0; topology.nodes_of.len()],
             extras_in_dc: smallvec::smallvec![0; topology.racks_of.len()],
             extras: 0,
         }
     }
 
     pub fn add(&mut self, topology: &Topology, spread: &Balance, node: usize) {
-        let place = &topology.nodes[node];
-        if usize::from(self.in_rack[place.rack]) >= spread.by_rack[place.rack].0 {
-            if usize::from(self.extras_in_dc[place.dc]) >= spread.racks[place.dc].extras {
-                self.extras += 1;
-            }
-            self.extras_in_dc[place.dc] += 1;
+        let Located { dc, rack, machine, .. } = topology.nodes[node];
+        self.machines.push(machine as u16);
+        if self.on_machine(machine) <= spread.by_machine[machine].0 {
+            return;
         }
-        self.in_rack[place.rack] += 1;
+        self.extras_in_rack[rack] += 1;
+        if usize::from(self.extras_in_rack[rack]) <= spread.machines[rack].extras {
+            return;
+        }
+        self.extras_in_dc[dc] += 1;
+        if usize::from(self.extras_in_dc[dc]) > spread.racks[dc].extras {
+            self.extras += 1;
+        }
     }
 
     pub fn remove(&mut self, topology: &Topology, spread: &Balance, node: usize) {
-        let place = &topology.nodes[node];
-        self.in_rack[place.rack] -= 1;
-        if usize::from(self.in_rack[place.rack]) >= spread.by_rack[place.rack].0 {
-            self.extras_in_dc[place.dc] -= 1;
-            if usize::from(self.extras_in_dc[place.dc]) >= spread.racks[place.dc].extras {
-                self.extras -= 1;
-            }
+        let Located { dc, rack, machine, .. } = topology.nodes[node];
+        let at = self.machines.iter().position(|&held| usize::from(held) == machine);
+        self.machines.swap_remove(at.expect("only a replica is removed"));
+        if self.on_machine(machine) < spread.by_machine[machine].0 {
+            return;
         }
+        self.extras_in_rack[rack] -= 1;
+        if usize::from(self.extras_in_rack[rack]) < spread.machines[rack].extras {
+            return;
+        }
+        self.extras_in_dc[dc] -= 1;
+        if usize::from(self.extras_in_dc[dc]) >= spread.racks[dc].extras {
+            self.extras -= 1;
+        }
+    }
+
+    fn on_machine(&self, machine: usize) -> usize {
+        self.machines
+            .iter()
+            .filter(|&&held| usize::from(held) == machine)
+            .count()
     }
 }
 

@@ -21,6 +21,8 @@ pub struct RingNode {
     pub dc: Arc<str>,
     /// Its rack's name.
     pub rack: Arc<str>,
+    /// Its machine's name.
+    pub machine: Arc<str>,
     /// Its share of the load, relative to the others.
     pub capacity: u32,
 }
@@ -32,6 +34,7 @@ impl From<(NodeId, &cluster::Member)> for RingNode {
             name: member.name.clone(),
             dc: member.dc.clone(),
             rack: member.rack.clone(),
+            machine: member.machine().clone(),
             capacity: member.capacity,
         }
     }

@@ -2,6 +2,7 @@
 
 mod change_requests;
 pub(crate) mod histories;
+mod machines;
 mod planning;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -487,7 +487,7 @@ fn a_node_may_stop_only_if_the_others_make_every_quorum() {
     let verdict = |world: &World, node| {
         world
             .survey
-            .may_stop(NodeId(node), &ring)
+            .may_stop(&[NodeId(node)], &ring)
             .map_err(|needed| needed.unfit)
     };
     (1..=2).for_each(|node| world.measure(node, 0, 0));

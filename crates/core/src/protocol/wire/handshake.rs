@@ -29,6 +29,7 @@ pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
         address: member.address.to_string(),
         dc: member.dc.to_string(),
         rack: member.rack.to_string(),
+        machine: member.machine.as_deref().map(str::to_owned),
         capacity: member.capacity,
         features: member.features,
         is_tls_only: hello.is_tls_only,
@@ -46,6 +47,7 @@ pub(super) fn unpack_hello(packed: v1::Hello) -> Result<Hello, WireError> {
             address: short(packed.address)?.into(),
             dc: short(packed.dc)?.into(),
             rack: short(packed.rack)?.into(),
+            machine: packed.machine.map(short).transpose()?.map(Into::into),
             capacity: packed.capacity,
             features: packed.features,
             is_gone: false,
@@ -164,6 +166,19 @@ mod tests {
         assert_eq!(
             FrameDecoder::new().next_frame(&mut framed(&reply)),
             Ok(Some(Frame::Reply(Box::new(reply))))
+        );
+    }
+
+    /// Older releases skip the last field, whose tag they don't know.
+    #[test]
+    fn a_hello_with_a_machine_ends_with_these_bytes_for_ever() {
+        let (mut hello, mut frame) = (member(1, 5, Some(2)), BytesMut::new());
+        hello.member.machine = Some("m1".into());
+        encode_hello_frame(&hello, &mut frame).expect("short");
+        assert!(frame.ends_with(b"\x70\x01\x78\x01\x8a\x01\x02m1"), "{frame:x}");
+        assert_eq!(
+            FrameDecoder::before_hello().next_frame(&mut frame),
+            Ok(Some(Frame::Hello(Box::new(hello))))
         );
     }
 

@@ -1,5 +1,5 @@
 //! A minimum-cost flow oracle for the fewest copies that a change needs, independent of the placement's own algorithm.
-//! Replicas flow from the partitions through data centres and racks to the nodes (the picture in `spread.rs`) along the
+//! Replicas flow from the partitions through the failure domains to the nodes (the picture in `spread.rs`) along the
 //! cheapest paths (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.7).
 
 use std::collections::VecDeque;
@@ -91,11 +91,17 @@ pub(super) fn least_moves(before: &[Before], members: &[RingNode], wanted: &Want
             network.pipe(extras, extras_in_dc, usize::from(spread.dcs.has_room[dc]), 0);
             for (at, &rack) in racks.iter().enumerate() {
                 let in_rack = network.point();
-                network.pipe(source, in_rack, spread.racks[dc].base[at], 0);
+                let layer = &spread.machines[rack];
+                network.pipe(source, in_rack, layer.extras, 0);
                 network.pipe(extras_in_dc, in_rack, usize::from(spread.racks[dc].has_room[at]), 0);
-                for &node in &topology.nodes_of[rack] {
-                    let is_new = !before.holders.contains(&topology.nodes[node].id);
-                    network.pipe(in_rack, nodes[node], 1, i64::from(is_new));
+                for (at, &machine) in topology.machines_of[rack].iter().enumerate() {
+                    let on_machine = network.point();
+                    network.pipe(source, on_machine, layer.base[at], 0);
+                    network.pipe(in_rack, on_machine, usize::from(layer.has_room[at]), 0);
+                    for &node in &topology.nodes_on[machine] {
+                        let is_new = !before.holders.contains(&topology.nodes[node].id);
+                        network.pipe(on_machine, nodes[node], 1, i64::from(is_new));
+                    }
                 }
             }
         }

@@ -17,25 +17,31 @@ fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> RingNode {
         name: name.as_str().into(),
         dc: format!("dc{dc}").as_str().into(),
         rack: format!("rack{rack}").as_str().into(),
+        machine: name.as_str().into(),
         capacity,
     }
 }
 
-/// Members over one to four data centres and one to six racks in each; `flat`: one rack in all.
+/// Members over one to four data centres and one to six racks in each; `flat`: one rack in all. In half of the clusters
+/// most nodes share machines.
 fn clusters(flat: bool) -> impl Strategy<Value = Vec<RingNode>> {
     let places = if flat {
         (1..=1_u8, 1..=1_u8)
     } else {
         (1..=4_u8, 1..=6_u8)
     };
-    (places, 1..=60_usize, any::<bool>()).prop_flat_map(|((dcs, racks), count, equal)| {
+    let machines = prop_oneof![Just(0_u8), 1..=5_u8];
+    (places, machines, 1..=60_usize, any::<bool>()).prop_flat_map(|((dcs, racks), machines, count, equal)| {
         let capacity = if equal { 1..=1_u32 } else { 1..=8_u32 };
-        proptest::collection::vec((0..dcs, 0..racks, capacity), count..=count).prop_map(|places| {
-            places
-                .into_iter()
-                .enumerate()
-                .map(|(i, (dc, rack, capacity))| member(i, dc, rack, capacity))
-                .collect()
+        proptest::collection::vec((0..dcs, 0..racks, 0..=machines, capacity), count..=count).prop_map(|places| {
+            let placed = |(i, (dc, rack, machine, capacity))| {
+                let mut member = member(i, dc, rack, capacity);
+                if machine > 0 {
+                    member.machine = format!("machine{machine}").into();
+                }
+                member
+            };
+            places.into_iter().enumerate().map(placed).collect()
         })
     })
 }
@@ -51,12 +57,40 @@ fn could_be_more_even(counts: &[(usize, usize)]) -> bool {
         .any(|&(fuller, _)| counts.iter().any(|&(held, size)| held < size && fuller >= held + 2))
 }
 
+/// True if the replicas are spread evenly over the data centres, and in each over its racks.
+fn is_even(replicas: &[&RingNode], members: &[RingNode]) -> bool {
+    // For each rack, its replicas and its nodes.
+    let mut dcs: BTreeMap<&str, BTreeMap<&str, (usize, usize)>> = BTreeMap::new();
+    for member in members {
+        let (held, size) = dcs.entry(&member.dc).or_default().entry(&member.rack).or_default();
+        *held += replicas.iter().filter(|replica| replica.id == member.id).count();
+        *size += 1;
+    }
+    let racks = Vec::from_iter(dcs.values().map(|racks| Vec::from_iter(racks.values().copied())));
+    let sum = |racks: &Vec<(usize, usize)>| racks.iter().fold((0, 0), |sum, rack| (sum.0 + rack.0, sum.1 + rack.1));
+    !could_be_more_even(&Vec::from_iter(racks.iter().map(sum))) && !racks.iter().any(|racks| could_be_more_even(racks))
+}
+
+/// True if a replica could go to an emptier machine, at no cost to the spread over data centres and racks.
+fn could_share_less(replicas: &[&RingNode], members: &[RingNode]) -> bool {
+    let beside = |node: &RingNode| {
+        let is_beside =
+            |other: &RingNode| other.machine == node.machine && other.rack == node.rack && other.dc == node.dc;
+        replicas.iter().filter(|other| is_beside(other)).count()
+    };
+    let mut crowded = (0..replicas.len()).filter(|&at| beside(replicas[at]) > 1);
+    crowded.any(|at| {
+        let is_free = |node: &&RingNode| !replicas.contains(node) && beside(node) + 2 <= beside(replicas[at]);
+        members.iter().filter(is_free).any(|free| {
+            let mut swapped = replicas.to_vec();
+            swapped[at] = free;
+            is_even(&swapped, members)
+        })
+    })
+}
+
 fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) -> Result<(), TestCaseError> {
     let by_id: BTreeMap<NodeId, &RingNode> = members.iter().map(|member| (member.id, member)).collect();
-    let mut dcs: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for member in members {
-        dcs.entry(&member.dc).or_default().insert(&member.rack);
-    }
     let copies = usize::from(n).min(members.len());
     let id = |&node: &u16| placement.nodes()[usize::from(node)];
     prop_assert_eq!(placement.partitions(), partitions);
@@ -75,21 +109,10 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
             "each replica has a fallback"
         );
         prop_assert!(fallbacks.is_disjoint(&distinct), "no replica is a fallback");
-        let in_dc = |dc: &str, of: &[&RingNode]| of.iter().filter(|member| &*member.dc == dc).count();
-        let everyone: Vec<&RingNode> = members.iter().collect();
-        let counts: Vec<_> = dcs
-            .keys()
-            .map(|dc| (in_dc(dc, &replicas), in_dc(dc, &everyone)))
-            .collect();
-        prop_assert!(!could_be_more_even(&counts), "data centres {:?}", counts);
-        for (dc, racks) in &dcs {
-            let in_rack =
-                |rack: &str, of: &[&RingNode]| of.iter().filter(|m| &*m.dc == *dc && &*m.rack == rack).count();
-            let counts: Vec<_> = racks
-                .iter()
-                .map(|rack| (in_rack(rack, &replicas), in_rack(rack, &everyone)))
-                .collect();
-            prop_assert!(!could_be_more_even(&counts), "racks of {} {:?}", dc, counts);
+        prop_assert!(is_even(&replicas, members), "data centres and racks of {:?}", replicas);
+        // This search is slow, and every partition is placed by the same rule.
+        if partition.0 < 16 {
+            prop_assert!(!could_share_less(&replicas, members), "machines of {:?}", replicas);
         }
     }
     let shares = Placement::shares(members, partitions, &Wanted::Copies(n));

@@ -122,7 +122,7 @@ words! {
     expecting = "'placement' is \"spread\", or copies by data centre such as {\"dc1\":2,\"dc2\":1}"
 )]
 pub enum PlacementView {
-    /// `spread`: over as many data centres and racks as there are.
+    /// `spread`: over as many data centres, racks and machines as there are.
     #[schemars(extend("enum" = ["spread"]))]
     Named(String),
     /// This many in each of these data centres.

@@ -58,6 +58,9 @@ pub struct NodeRow {
     pub base_port: u16,
     pub dc: String,
     pub rack: String,
+    /// Its own name, unless it names a machine.
+    #[serde(default)]
+    pub machine: String,
     pub capacity: u32,
     pub liveness: NodeLiveness,
     pub state: NodeState,

@@ -102,6 +102,13 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
             }
         }
     }
+    let crowded = Vec::from_iter(after.crowded_machines_after_moves());
+    if !crowded.is_empty() {
+        warnings.push(format!(
+            "Several copies of a partition will share a machine ({}), and fail together.",
+            crowded.join(", ")
+        ));
+    }
     let stays = |id| after.member(id).is_some_and(Member::may_hold);
     for (_, member) in cluster
         .members()

@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use torc_core::access;
+use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
@@ -168,10 +169,25 @@ fn bring_back(name: &str) -> String {
 /// `GET /v1/cluster/may_stop`: 409 if waiting does not help, 503 if it may.
 #[must_use]
 pub fn may_stop(node: &Node) -> HttpReply {
-    let (survey, id, ring, groups) = (node.survey(), node.id(), node.ring(), node.groups());
+    may_stop_together(node, &[node.id()], &name_of(node.ring().cluster(), node.id()))
+}
+
+/// `GET /v1/cluster/machine_may_stop`: the same for all nodes on this one's machine at once.
+#[must_use]
+pub fn machine_may_stop(node: &Node) -> HttpReply {
+    let cluster = node.ring().cluster();
+    let machine = cluster.member(node.id()).map_or("", |member| member.machine());
+    may_stop_together(node, &cluster.nodes_beside(node.id()), &format!("machine {machine}"))
+}
+
+/// `name` is what a refusal calls these nodes.
+fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply {
+    let (survey, ring, groups) = (node.survey(), node.ring(), node.groups());
     let needed = |survey: &Survey| {
-        let verdict = survey.may_stop(id, ring);
-        verdict.and_then(|()| survey.groups_may_lose(id, &groups, ring)).err()
+        let verdict = survey.may_stop(stopping, ring);
+        verdict
+            .and_then(|()| survey.groups_may_lose(stopping, &groups, ring))
+            .err()
     };
     let cluster = ring.cluster();
     let lasting = needed(&all_ready(cluster)).filter(|_| will_stay(cluster, &groups));
@@ -183,7 +199,9 @@ pub fn may_stop(node: &Node) -> HttpReply {
     let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&survey)) else {
         return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
     };
-    let why = if unfit.is_empty() && bucket.mode == Mode::Consistent {
+    let why = if unfit.is_empty() && stopping.len() > 1 {
+        "it needs the copies there even while all other nodes run; give it three copies on three machines".into()
+    } else if unfit.is_empty() && bucket.mode == Mode::Consistent {
         "its majority needs this copy even while all other nodes run; give it three copies".into()
     } else if unfit.is_empty() {
         "its r or w needs this copy even while all other nodes run; give it more copies or smaller quorums".into()
@@ -196,7 +214,7 @@ pub fn may_stop(node: &Node) -> HttpReply {
             names_of(cluster, &unfit).join(", ")
         )
     };
-    let (bucket, name) = (&bucket.name, name_of(cluster, node.id()));
+    let bucket = &bucket.name;
     Problem::new(
         code,
         format!("requests to bucket '{bucket}' would fail without {name}: {why}"),

@@ -124,6 +124,7 @@ impl NodeRow {
             base_port,
             dc: member.dc.to_string(),
             rack: member.rack.to_string(),
+            machine: member.machine().to_string(),
             capacity: member.capacity,
             liveness: if member.is_gone {
                 NodeLiveness::Left

@@ -164,6 +164,16 @@ pub(super) const MAY_STOP: Resource = Resource {
     )],
 };
 
+pub(super) const MACHINE_MAY_STOP: Resource = Resource {
+    prefix: "/v1/cluster/machine_may_stop",
+    tail: Tail::Nothing,
+    operations: &[show_of_node(
+        Endpoint::MachineMayStop,
+        "Whether the other machines make every bucket's quorums without this node's.",
+        &[ok("They do.", &[], Content::Json("State"))],
+    )],
+};
+
 pub(super) const PARTITIONS: Resource = Resource {
     prefix: "/v1/partitions",
     tail: Tail::Nothing,

@@ -52,6 +52,7 @@ pub(crate) enum Endpoint {
     ExportRecord,
     /// The same, merged into what is there.
     ImportRecord,
+    ImportRecords,
     /// What a context token says.
     InspectContext,
     /// All buckets.
@@ -78,6 +79,8 @@ pub(crate) enum Endpoint {
     Rescue,
     /// Whether this node may stop.
     MayStop,
+    /// Whether all nodes of its machine may.
+    MachineMayStop,
     /// All users.
     ListUsers,
     /// A new user.
@@ -171,6 +174,7 @@ impl Endpoint {
             Self::ExportRecords => "exportRecords",
             Self::ExportRecord => "exportRecord",
             Self::ImportRecord => "importRecord",
+            Self::ImportRecords => "importRecords",
             Self::InspectContext => "inspectContext",
             Self::ListBuckets => "listBuckets",
             Self::ShowBucket => "showBucket",
@@ -184,6 +188,7 @@ impl Endpoint {
             Self::PlanRescue => "planRescue",
             Self::Rescue => "rescue",
             Self::MayStop => "mayStop",
+            Self::MachineMayStop => "machineMayStop",
             Self::ListUsers => "listUsers",
             Self::CreateUser => "createUser",
             Self::DropUser => "dropUser",

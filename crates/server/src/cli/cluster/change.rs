@@ -16,6 +16,7 @@ use super::security;
 use crate::cli::bucket::pair;
 use crate::cli::consent::Consent;
 use crate::cli::failure::{Failure, Intent};
+use crate::cli::members::on_machine;
 use crate::cli::terminal::{note, one_line};
 use crate::cli::{Session, print_line, typed};
 
@@ -48,6 +49,31 @@ impl ChangeArgs {
             expect_nodes: self.expect_nodes.unwrap_or(0),
             ..ChangeBody::default()
         }
+    }
+}
+
+// The nodes that leave or are removed. A doc comment would replace the help of both commands.
+#[derive(Debug, Args)]
+pub struct Going {
+    /// The nodes; less moves if they go together
+    #[arg(required_unless_present = "machine")]
+    names: Vec<String>,
+    /// All nodes of these machines
+    #[arg(long, value_name = "MACHINE,...", value_delimiter = ',')]
+    machine: Vec<String>,
+}
+
+impl Going {
+    pub(super) fn names(&self, session: &mut Session) -> Result<Vec<String>, Failure> {
+        let mut names = self.names.clone();
+        for machine in &self.machine {
+            for node in on_machine(&session.cluster()?, machine.trim())? {
+                if !names.contains(&node.name) {
+                    names.push(node.name.clone());
+                }
+            }
+        }
+        Ok(names)
     }
 }
 

@@ -14,10 +14,10 @@ use torc_frontends::http::api::ChangeBody;
 use super::Session;
 use super::consent::Consent;
 use super::failure::Failure;
-use change::ChangeArgs;
+use change::{ChangeArgs, Going};
 pub use change::{plan, shared_buckets};
 pub use status::group_sizes;
-use wait::WaitArgs;
+use wait::{Stopping, WaitArgs};
 
 /// `torc cluster`.
 #[derive(Debug, Subcommand)]
@@ -40,9 +40,8 @@ pub enum ClusterCommand {
     Abort(Consent),
     /// Let running nodes hand over their data and go
     Leave {
-        /// The nodes; less moves if they leave together
-        #[arg(required = true)]
-        names: Vec<String>,
+        #[command(flatten)]
+        going: Going,
         /// Return once the change has begun
         #[arg(long)]
         no_wait: bool,
@@ -60,9 +59,8 @@ pub enum ClusterCommand {
     },
     /// Remove lost nodes for good; the others rebuild their replicas
     Remove {
-        /// The nodes
-        #[arg(required = true)]
-        names: Vec<String>,
+        #[command(flatten)]
+        going: Going,
         #[command(flatten)]
         consent: Consent,
     },
@@ -84,10 +82,14 @@ pub enum ClusterCommand {
     },
     /// Wait until nothing moves, all nodes are ready, and every hint is delivered
     Wait(WaitArgs),
-    /// Say whether a node may stop now without a request failing
+    /// Say whether a node or a machine may stop now without a request failing
     MayStop {
         /// The node
-        name: String,
+        #[arg(required_unless_present = "machine")]
+        name: Option<String>,
+        /// All nodes of this machine at once
+        #[arg(long, conflicts_with = "name")]
+        machine: Option<String>,
         /// Wait this long for a yes: seconds, or a time such as 5m
         #[arg(long, value_name = "TIME", default_value = "0", value_parser = super::values::duration)]
         timeout: Duration,
@@ -113,25 +115,26 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
         }
         ClusterCommand::Abort(consent) => change::abort(consent, session),
         ClusterCommand::Leave {
-            names,
+            going,
             no_wait,
             consent,
         } => {
             let watch = wait::Watch::new(session)?;
+            let names = going.names(session)?;
             let leave = names.clone();
             change::begin(ChangeBody { leave, ..none }, consent, session)?;
             if *no_wait {
                 Ok(())
             } else {
-                wait::until_left(names, watch, session)
+                wait::until_left(&names, watch, session)
             }
         }
         ClusterCommand::Replace { old, new, consent } => {
             let replace = [(old.clone(), new.clone())].into();
             change::begin(ChangeBody { replace, ..none }, consent, session)
         }
-        ClusterCommand::Remove { names, consent } => {
-            let remove = names.clone();
+        ClusterCommand::Remove { going, consent } => {
+            let remove = going.names(session)?;
             change::begin(ChangeBody { remove, ..none }, consent, session)
         }
         ClusterCommand::SetCapacity {
@@ -144,7 +147,13 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
         }
         ClusterCommand::SetDatabase { number, bucket } => change::set_database(*number, bucket, session),
         ClusterCommand::Wait(args) => wait::run(args, session),
-        ClusterCommand::MayStop { name, timeout } => wait::may_stop(name, *timeout, session),
+        ClusterCommand::MayStop { name, machine, timeout } => {
+            let stopping = match machine {
+                Some(machine) => Stopping::Machine(machine.trim()),
+                None => Stopping::Node(name.as_deref().unwrap_or_default()),
+            };
+            wait::may_stop(stopping, *timeout, session)
+        }
         ClusterCommand::Rescue(consent) => change::rescue(consent, session),
         ClusterCommand::Secure(consent) => security::secure(consent, session),
     }

@@ -132,7 +132,10 @@ fn leader_by_voter(cluster: &ClusterView, members: &Members) -> Option<String> {
 fn table(cluster: &ClusterView, reports: &Reports<'_>) -> String {
     let mut table = Table::new();
     let header = "name host base_port dc rack capacity liveness state virtual_nodes size group";
-    table.load_style(TableStyle::new()).set_header(header.split(' '));
+    // Scripts count the columns, so this one comes last, and only where it tells something.
+    let has_machines = (cluster.nodes.iter()).any(|node| !node.machine.is_empty() && node.machine != node.name);
+    let header = header.split(' ').chain(has_machines.then_some("machine"));
+    table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
     for node in &cluster.nodes {
         let size = node
             .bytes
@@ -161,7 +164,9 @@ fn table(cluster: &ClusterView, reports: &Reports<'_>) -> String {
             &size,
             &role,
         ];
-        table.add_row(cells.map(|cell| one_line(cell.to_string())));
+        let mut cells = Vec::from(cells.map(|cell| one_line(cell.to_string())));
+        cells.extend(has_machines.then(|| one_line(&node.machine)));
+        table.add_row(cells);
     }
     table.trim_fmt()
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::json;
+use serde_json::{Value, json};
 use torc_frontends::http::api::{
     BucketGroupView, ClusterState, ClusterView, GroupState, HintsForView, NodeLiveness, NodeRow, NodeState, StatusView,
 };
@@ -13,7 +13,7 @@ use torc_frontends::http::api::{
 use super::reports::Reports;
 use super::status::{group_line, not_ready, work};
 use crate::cli::failure::Failure;
-use crate::cli::members::{Members, listed};
+use crate::cli::members::{Members, listed, on_machine};
 use crate::cli::terminal::{note, one_line};
 use crate::cli::{Session, print_line, values};
 use crate::http_client::Endpoint;
@@ -125,10 +125,12 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off
     // the list.
     let mut lost: Vec<NodeRow> = Vec::new();
+    // Whether the end of the node that is asked tells of all. Leavers without data or votes are dismissed together.
+    let mut end_together = names.len() == 1;
     loop {
         let cluster = match watch.look(session) {
             Ok(cluster) => cluster,
-            Err(_) if names.len() == 1 && has_left_itself(session) => break,
+            Err(_) if end_together && has_left_itself(session) => break,
             Err(failure) => return Err(failure.with_advice("the change goes on without this command")),
         };
         let is_member = |node: &&NodeRow| listed(cluster).any(|member| member.id == node.id);
@@ -143,6 +145,8 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
             return Err(Failure::local("removed", message));
         }
         lost = lost_now;
+        let is_needed = |node: &NodeRow| node.voter || node.moves.holds != 0 || node.moves.to_clear != 0;
+        end_together = names.len() == 1 || !listed(cluster).any(|node| ids.contains(&node.id) && is_needed(node));
         let Some(node) = listed(cluster).find(|node| ids.contains(&node.id)) else {
             break;
         };
@@ -178,30 +182,49 @@ fn is_dead_with_records(node: &NodeRow) -> bool {
     is_dead && (node.moves.holds != 0 || node.moves.to_clear != 0)
 }
 
-pub(super) fn may_stop(name: &str, timeout: Duration, session: &mut Session) -> Result<(), Failure> {
+/// What `may-stop` is asked about, by name.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Stopping<'a> {
+    Node(&'a str),
+    Machine(&'a str),
+}
+
+pub(super) fn may_stop(stopping: Stopping<'_>, timeout: Duration, session: &mut Session) -> Result<(), Failure> {
     let (started, mut progress) = (Instant::now(), Progress::new());
     let cluster = Watch(None).look_until(started, timeout, &mut progress, session)?;
-    let Some(node) = listed(&cluster).find(|node| node.name == name) else {
-        let message = format!("no member is named '{name}'; `torc cluster status` lists them");
-        return Err(Failure::local("not_found", message));
+    let (name, path, mut nodes) = match stopping {
+        Stopping::Node(name) => {
+            let Some(node) = listed(&cluster).find(|node| node.name == name) else {
+                let message = match on_machine(&cluster, name) {
+                    Ok(_) => format!("no member is named '{name}'; for the machine, write --machine {name}"),
+                    Err(_) => format!("no member is named '{name}'; `torc cluster status` lists them"),
+                };
+                return Err(Failure::local("not_found", message));
+            };
+            (name.to_owned(), "/v1/cluster/may_stop", vec![node])
+        }
+        Stopping::Machine(name) => {
+            let nodes = on_machine(&cluster, name)?;
+            (format!("machine {name}"), "/v1/cluster/machine_may_stop", nodes)
+        }
     };
-    // Another node may answer at its address.
-    if node.liveness == NodeLiveness::Dead {
+    // Another node may answer at a dead one's address.
+    nodes.retain(|node| node.liveness != NodeLiveness::Dead);
+    if nodes.is_empty() {
         let message = format!("{name} is down; start it before you stop another node");
         return Err(Failure::local("unreachable", message));
     }
     let answer = loop {
-        match Members::of(session).ask(node, "/v1/cluster/may_stop") {
-            Err(why) if why.error["error"] == "unreachable" => {
-                let why = why.message();
-                let message =
-                    format!("{name} is down, or out of reach from here ({why}); start it before you stop another node");
-                return Err(Failure::local("unreachable", message));
+        // Each node knows the voters of its own groups best, so all must agree.
+        match nodes
+            .iter()
+            .try_fold(Value::Null, |_, node| ask_to_stop(node, path, session))
+        {
+            // Waiting cures neither of these.
+            Err(why) if why.error["error"] == "change_refused" || why.error["error"] == "unreachable" => {
+                return Err(why);
             }
-            // Waiting does not cure `change_refused`.
-            Err(why) if why.error["error"] != "change_refused" && started.elapsed() < timeout => {
-                progress.show(0, || why.message().to_owned())
-            }
+            Err(why) if started.elapsed() < timeout => progress.show(0, || why.message().to_owned()),
             answer => break answer?,
         }
         std::thread::sleep(POLL);
@@ -212,6 +235,18 @@ pub(super) fn may_stop(name: &str, timeout: Duration, session: &mut Session) -> 
         &format!("{name} may stop: the other nodes make every bucket's quorums"),
     );
     Ok(())
+}
+
+fn ask_to_stop(node: &NodeRow, path: &str, session: &Session) -> Result<Value, Failure> {
+    match Members::of(session).ask(node, path) {
+        Err(why) if why.error["error"] == "unreachable" => {
+            let (name, why) = (&node.name, why.message());
+            let message =
+                format!("{name} is down, or out of reach from here ({why}); start it before you stop another node");
+            Err(Failure::local("unreachable", message))
+        }
+        answer => answer,
+    }
 }
 
 /// What is still missing, or can't be known.

@@ -12,12 +12,12 @@ use torc_core::base::time::Wall;
 use torc_core::model::storage::DiskSpace;
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
-use torc_frontends::http::api::{BlockReason, CircuitState, PartitionsView, TransferKind};
+use torc_frontends::http::api::{BlockReason, CircuitState, PartitionsView, TransferKind, WorkView};
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, CacheView, ClockView, ClusterView, GroupView,
     HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem, QueuesView,
-    RingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView, inspect_context, may_stop,
-    percent_encode_into, rfc3339,
+    RingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView, inspect_context,
+    machine_may_stop, may_stop, percent_encode_into, rfc3339,
 };
 
 use torc_store::Budget;
@@ -45,6 +45,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
         }
         NodeRequest::MayStop => may_stop(shell.engine.borrow().node()),
+        NodeRequest::MachineMayStop => machine_may_stop(shell.engine.borrow().node()),
         // Boxed, or every request of every client would carry this large future.
         NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
             .await
@@ -95,6 +96,18 @@ fn pace(shell: &Shell, work: Work) -> HttpReply {
     let engine = shell.engine.borrow();
     let node = engine.node();
     HttpReply::document(&PaceView::of(node.background().pace(work), node.is_run_going(work)))
+}
+
+fn background(engine: &Engine, work: Work) -> WorkView {
+    let background = engine.node().background();
+    let backlog = background.backlog(work, engine.now().time);
+    WorkView {
+        work: work.name().into(),
+        bytes_per_second: background.pace(work).rate(),
+        backlog: backlog.records,
+        trend_per_second: backlog.records_per_second,
+        eta_seconds: backlog.seconds_left,
+    }
 }
 
 fn scrub(engine: &Engine) -> ScrubView {
@@ -259,6 +272,7 @@ fn status(shell: &Shell, rights: &Rights) -> StatusView {
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
         tombstone_gc: tombstone_gc(shell, &engine),
+        background: Work::ALL.map(|work| background(&engine, work)).into(),
         scaling: crate::shell::admin::scaling::view(shell),
         hot_keys: hot_keys(shell, &engine, rights),
         group: GroupView::of(node),

@@ -43,6 +43,14 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         report.add(table::CHANGE_ABORTED.found(table::CHANGE_ABORTED.meaning));
     }
     check_size(shell, report);
+    let crowded = Vec::from_iter(node.ring().cluster().crowded_machines());
+    if !crowded.is_empty() {
+        let cause = format!(
+            "several replicas of a partition share a machine: {}",
+            crowded.join(", ")
+        );
+        report.add(table::REPLICAS_SHARE_MACHINE.found(cause));
+    }
     if let Some(why) = scaling::view(shell).and_then(|scaling| scaling.failure) {
         report.add(table::SCALING_FAILS.found(format!("the autoscaler's last order has failed: {why}")));
     }

@@ -4,6 +4,7 @@ mod backups;
 mod clients;
 mod disk;
 mod doctor;
+mod machines;
 mod members;
 mod outcomes;
 mod security;
@@ -144,6 +145,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("clients.rs"),
         include_str!("disk.rs"),
         include_str!("doctor.rs"),
+        include_str!("machines.rs"),
         include_str!("members.rs"),
         include_str!("security.rs"),
         include_str!("splits.rs"),

@@ -35,6 +35,8 @@ pub(in crate::protocol::wire) struct Hello {
     pub(in crate::protocol::wire) features: u64,
     #[prost(bool, tag = "16")]
     pub(in crate::protocol::wire) is_tls_only: bool,
+    #[prost(string, optional, tag = "17")]
+    pub(in crate::protocol::wire) machine: Option<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -18,6 +18,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
+use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::Member;
 use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
@@ -133,8 +134,15 @@ impl Membership {
         }
     }
 
-    /// Keeps this node's address and release up to date in the cluster state.
+    /// Keeps this node's address, machine and release up to date in the cluster state.
     async fn describe(self: Rc<Self>) {
+        let is_upgraded = self.shell.common.ring().cluster().has_feature(features::UPKEEP);
+        if let Some(machine) = self.own.member.machine.as_deref().filter(|_| !is_upgraded) {
+            tracing::warn!(
+                machine,
+                "the configured `machine` has no effect until all members are upgraded, so replicas may share it"
+            );
+        }
         let mut rings = self.shell.common.rings();
         loop {
             let description = self.join_gate(&self.shell.common.ring()).description();

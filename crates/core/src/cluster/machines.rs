@@ -1,0 +1,70 @@
+//! Machines: members that fail together, because they run on one computer. `ring/spread.rs` and `voters.rs` keep
+//! replicas and voters apart by them.
+//!
+//! Release 0.3.0 can't read a member that names a machine. So the cluster state holds none before all members have
+//! [`features::UPKEEP`]. Then each node describes itself anew, and the planner moves the replicas apart.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::base::features;
+use crate::base::id::NodeId;
+use crate::cluster::{Cluster, Member, Part, Replicas};
+
+impl Member {
+    /// Its machine's name. One that names none has a machine of its own name, which later nodes may share.
+    #[must_use]
+    pub fn machine(&self) -> &Arc<str> {
+        self.machine.as_ref().unwrap_or(&self.name)
+    }
+
+    /// True if two different members run on one machine. A successor that only takes a member's name does not.
+    pub(super) fn shares_machine_with(&self, other: &Self) -> bool {
+        (self.machine.is_some() || other.machine.is_some()) && self.machine() == other.machine()
+    }
+}
+
+impl Cluster {
+    /// The members on a member's machine, itself included.
+    #[must_use]
+    pub fn nodes_beside(&self, node: NodeId) -> Vec<NodeId> {
+        let machine = self.member(node).map(Member::machine);
+        let beside = self.living().filter(|(_, member)| Some(member.machine()) == machine);
+        beside.map(|(id, _)| id).collect()
+    }
+
+    /// The machines that hold several replicas of some partition.
+    #[must_use]
+    pub fn crowded_machines(&self) -> BTreeSet<&str> {
+        self.crowded_by(|part| part.replicas.clone())
+    }
+
+    /// The same once all partitions have reached their goals.
+    #[must_use]
+    pub fn crowded_machines_after_moves(&self) -> BTreeSet<&str> {
+        self.crowded_by(Part::wanted)
+    }
+
+    fn crowded_by(&self, replicas_of: impl Fn(&Part) -> Replicas) -> BTreeSet<&str> {
+        let mut crowded = BTreeSet::new();
+        if self.living().all(|(_, member)| member.machine.is_none()) {
+            return crowded;
+        }
+        for part in self.parts() {
+            let members = replicas_of(part).into_iter().filter_map(|node| self.member(node));
+            let mut seen = BTreeSet::new();
+            for member in members.filter(|member| !member.is_gone) {
+                if !seen.insert(member.machine()) {
+                    crowded.insert(&**member.machine());
+                }
+            }
+        }
+        crowded
+    }
+
+    /// A member as all others can read it: without its machine, while one of them is too old for that.
+    pub(super) fn readable(&self, mut member: Member) -> Member {
+        member.machine.take_if(|_| !self.has_feature(features::UPKEEP));
+        member
+    }
+}

@@ -1,0 +1,170 @@
+//! Scenarios in which whole machines crash: three of them, with three nodes each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::TIMEOUT_MS_MAX;
+use torc_core::cluster::{self, Chore, Conditions, Member};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize::Quorum;
+use torc_redis::{RedisJob, RedisReplies, Reply};
+use torc_txn::Job;
+
+use crate::scenarios::set::{BUCKET, Set, id};
+use crate::setup::Setup;
+use crate::setup::changes::CALM_SEEDS_FROM;
+use crate::world::World;
+use crate::world::lifecycle::Death;
+
+const MACHINES: usize = 3;
+const NODES_PER_MACHINE: usize = 3;
+const HOSTS: usize = MACHINES * NODES_PER_MACHINE;
+const AVAILABLE: BucketId = BucketId(1);
+/// Each lies in the partition that its name selects.
+const CONSISTENT: [BucketId; 4] = [BucketId(2), BucketId(3), BucketId(4), BucketId(5)];
+const KEYS_PER_ROUND: i64 = 16;
+const DOWN_MS: u64 = 30_000;
+
+pub(crate) fn each_machine_crashes(seed: u64) {
+    let mut clients = Clients::new(seed);
+    (0..MACHINES).for_each(|machine| clients.outlive(machine));
+}
+
+/// Its nodes have the lowest ids, which decide between equal candidates for a vote.
+pub(crate) fn the_machine_of_the_founder_crashes(seed: u64) {
+    Clients::new(seed).outlive(0);
+}
+
+/// The cluster has data when it learns that other nodes share a machine than it thought.
+pub(crate) fn the_nodes_name_other_machines(seed: u64) {
+    let mut clients = Clients::new(seed);
+    clients.work(0);
+    let set = &mut clients.set;
+    for host in 0..HOSTS {
+        let id = id(host);
+        let member = Member {
+            machine: Some(format!("other{}", host % MACHINES).into()),
+            ..set.cluster().member(id).expect("a founder").clone()
+        };
+        set.propose(|expected| cluster::Command::Describe { expected, id, member });
+        set.pass_ms(500);
+    }
+    let mut plans = 0;
+    while !set.cluster().is_settled() {
+        plans += 1;
+        assert!(plans < 10, "the cluster does not settle");
+        if let Some(command) = Chore::Plan(Arc::new(set.cluster().clone()), Conditions::default()).work() {
+            set.propose(|_| command);
+        }
+        set.come_to_rest();
+    }
+    (0..MACHINES).for_each(|machine| clients.outlive(machine));
+}
+
+struct Clients {
+    set: Set,
+    /// Each has written new keys, and raised every counter by one.
+    rounds: i64,
+}
+
+impl Clients {
+    fn new(seed: u64) -> Self {
+        let mut buckets = vec![Bucket::available(AVAILABLE, BUCKET, Conflict::Siblings)];
+        buckets.extend(CONSISTENT.map(|id| Bucket::consistent(id, &format!("strong{}", id.0))));
+        let mut setup = Setup {
+            nodes: HOSTS,
+            nodes_per_machine: NODES_PER_MACHINE,
+            dcs: 1,
+            partitions: 16,
+            buckets,
+            hostile_us: 3_600_000_000,
+            ..Setup::draw(CALM_SEEDS_FROM + seed)
+        };
+        setup.network.delay_us = (50, 1_000);
+        (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
+        let mut set = Set {
+            world: World::new(setup, 0),
+            bucket: AVAILABLE,
+            is_strict: true,
+            watched: None,
+            outcomes: BTreeMap::new(),
+        };
+        set.pass_ms(7_000);
+        Self { set, rounds: 0 }
+    }
+
+    /// A machine loses its power. The others have all that was acknowledged, take writes, and decide.
+    fn outlive(&mut self, machine: usize) {
+        let cluster = self.set.cluster();
+        let machine_of = |host: usize| cluster.member(id(host)).expect("a founder").machine();
+        let name = BTreeSet::from_iter((0..HOSTS).map(machine_of)).into_iter().nth(machine);
+        let (struck, others): (Vec<_>, Vec<_>) = (0..HOSTS).partition(|host| Some(machine_of(*host)) == name);
+        assert_eq!(struck.len(), NODES_PER_MACHINE);
+        self.work(struck[0]);
+        for host in struck {
+            self.set.world.kill(host, Death::Machine, DOWN_MS * 1_000);
+        }
+        let back_us = self.set.world.now_us + DOWN_MS * 1_000;
+        self.set.pass_ms(10_000);
+        self.work(others[0]);
+        let events = 1 << (machine + 2);
+        self.set
+            .decide(|expected| cluster::Command::SetEvents { expected, events });
+        assert!(
+            self.set.world.now_us < back_us,
+            "the others have waited for the machine"
+        );
+        self.set.pass_ms(DOWN_MS);
+    }
+
+    /// One round at a host. Only replicas count for its quorums.
+    fn work(&mut self, host: usize) {
+        self.rounds += 1;
+        for key in 0..self.rounds * KEYS_PER_ROUND {
+            let is_new = key >= (self.rounds - 1) * KEYS_PER_ROUND;
+            let mut command = if is_new {
+                self.set.to_write(Some("v"), Quorum)
+            } else {
+                self.set.to_read(Quorum)
+            };
+            match &mut command {
+                Command::Put(put) => put.target.key = Bytes::from(key.to_string()),
+                Command::Get(get) => get.target.key = Bytes::from(key.to_string()),
+                _ => unreachable!("it is a put or a get"),
+            }
+            let outcome = self.ask(host, command);
+            assert!(
+                matches!(outcome, Outcome::Written(_) | Outcome::Found(_)),
+                "key {key}: {outcome:?}"
+            );
+        }
+        for bucket in CONSISTENT {
+            let call = Call {
+                bucket,
+                job: Job::of(&[&b"INCR"[..], b"n"]),
+                wait_ms: 0,
+                options: Options {
+                    timeout_ms: Some(TIMEOUT_MS_MAX),
+                    ..Options::default()
+                },
+            };
+            let Outcome::Replies(replies, _) = self.ask(host, Command::Call(call)) else {
+                panic!("{bucket:?} does not serve");
+            };
+            assert_eq!(
+                replies.decode().and_then(|mut all| all.pop()),
+                Some(Reply::Integer(self.rounds))
+            );
+        }
+    }
+
+    fn ask(&mut self, host: usize, command: Command) -> Outcome {
+        let request = self.set.world.request(host, command).expect("the host runs");
+        self.set.until(|set| set.outcomes.contains_key(&request));
+        self.set.outcomes.remove(&request).expect("it was waited for")
+    }
+}
