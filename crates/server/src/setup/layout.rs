@@ -1,4 +1,5 @@
-//! Where a node's files lie: on this machine, or below the directory of `--root`.
+//! Where a node's files lie: on this machine, or below the directory of `--root`. A machine's first node has the
+//! plain names. Each further one has its number in them, and is an instance of a template unit.
 
 use std::fs::{self, Permissions};
 use std::io::Write;
@@ -13,10 +14,12 @@ pub const PASSWORD: &str = "/etc/torc/password";
 /// The unit's `StateDirectory`.
 pub const STATE: &str = "/var/lib/torc";
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Layout {
     /// `None`: this machine.
     root: Option<PathBuf>,
+    /// Of the node on its machine, from 1.
+    number: u16,
 }
 
 impl Layout {
@@ -34,7 +37,37 @@ impl Layout {
             );
         }
         let root = root.map(std::path::absolute).transpose().context("--root")?;
-        Ok(Self { root })
+        Ok(Self { root, number: 1 })
+    }
+
+    pub fn of_node(&self, number: u16) -> Self {
+        Self { number, ..self.clone() }
+    }
+
+    pub fn number(&self) -> u16 {
+        self.number
+    }
+
+    pub fn is_first(&self) -> bool {
+        self.number == 1
+    }
+
+    /// What follows a name of the first node in that of this one.
+    pub fn suffix(&self) -> String {
+        if self.is_first() {
+            String::new()
+        } else {
+            format!("-{}", self.number)
+        }
+    }
+
+    /// The name that `systemctl` takes.
+    pub fn service(&self) -> String {
+        if self.is_first() {
+            "torc".into()
+        } else {
+            format!("torc@{}", self.number)
+        }
     }
 
     pub fn is_of_this_machine(&self) -> bool {
@@ -64,7 +97,11 @@ impl Layout {
     }
 
     pub fn config(&self) -> PathBuf {
-        self.path(CONFIG)
+        self.path(CONFIG).with_file_name(format!("torc{}.toml", self.suffix()))
+    }
+
+    pub fn state(&self) -> PathBuf {
+        self.path(format!("{STATE}{}", self.suffix()))
     }
 }
 

@@ -1,9 +1,10 @@
-//! `torc setup`: makes this machine a node under systemd, and starts it. All is checked before anything is changed, and
-//! only the flags of backups change a file that is there, so it may be repeated.
+//! `torc setup`: makes this machine a node under systemd, or several, and starts them. All is checked before anything
+//! is changed, and only the flags of backups and further nodes change a file that is there, so it may be repeated.
 
 mod account;
 mod backups;
 mod layout;
+mod nodes;
 mod secret_files;
 mod service;
 mod settings;
@@ -12,6 +13,7 @@ mod unit;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use clap::parser::ValueSource;
@@ -36,7 +38,7 @@ const NO_SETTINGS: [&str; 4] = ["config", "check", "rebuild", "exit_with_parent"
 /// Make this machine a node: its account, /etc/torc/torc.toml, its token and its systemd unit; then start it
 ///
 /// The flags of `torc serve` go into the configuration. Give all nodes of a cluster the same --join. Only the
-/// --backup- flags change a file that is there, so the command may be repeated.
+/// --backup- flags and a larger --nodes change a file that is there, so the command may be repeated.
 #[derive(Debug, Args)]
 #[command(
     mut_args(|flag| if NO_SETTINGS.contains(&flag.get_id().as_str()) { flag.hide(true) } else { reworded(flag) })
@@ -44,6 +46,11 @@ const NO_SETTINGS: [&str; 4] = ["config", "check", "rebuild", "exit_with_parent"
 pub struct SetupArgs {
     #[command(flatten)]
     node: ServeArgs,
+
+    /// Run this many nodes, ten ports apart, each with its share of the memory. A larger number adds nodes to a machine
+    /// that is set up [default: as many as there are, at first 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(nodes::NODES_MAX)))]
+    nodes: Option<u16>,
 
     /// Make the cluster's token: at one node only. The others ask for it, or take --token-file [default without --join]
     #[arg(long, conflicts_with_all = ["token_file", "insecure"])]
@@ -60,6 +67,24 @@ pub struct SetupArgs {
     /// is started
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     root: Option<PathBuf>,
+}
+
+/// One node of the machine, with all that is to be written for it.
+struct Planned {
+    layout: Layout,
+    settings: Settings,
+    unit: Unit,
+}
+
+impl Planned {
+    /// A node reads the files of its backups for each job, but its settings and its unit only when it starts.
+    fn has_changed(&self, has_backup_flags: bool) -> bool {
+        match self.settings.file {
+            ConfigFile::New => false,
+            ConfigFile::Changed => true,
+            ConfigFile::Kept => has_backup_flags && !self.unit.is_in_place(),
+        }
+    }
 }
 
 /// The help of the flags that mean more here than to `torc serve`.
@@ -86,11 +111,11 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
     }
     let layout = Layout::new(args.root.as_deref())?;
     let will_start = layout.has_systemd() && !args.no_start;
-    let (settings, unit, secrets) = check(args, &layout, will_start).context("nothing was changed")?;
-    let config = &settings.config;
+    let (nodes, secrets) = check(args, &layout, will_start).context("nothing was changed")?;
+    let (settings, config) = (&nodes[0].settings, &nodes[0].settings.config);
 
     let (mut made, mut changed) = (Vec::new(), Vec::new());
-    let applied = apply(&layout, &settings, &unit, &secrets, &mut made, &mut changed);
+    let applied = apply(&nodes, &secrets, &mut made, &mut changed);
     if !as_json {
         made.iter().for_each(|what| print_line(&format!("Made {what}.")));
         changed.iter().for_each(|what| print_line(&format!("Changed {what}.")));
@@ -104,88 +129,128 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
         secrets.tell_token(config, std::io::stdout().is_terminal());
         backups.iter().for_each(|summary| print_line(summary));
     }
-    // A node reads the files of its backups for each job, but its settings and its unit only when it starts.
-    let has_changed = match settings.file {
-        ConfigFile::New(_) => false,
-        ConfigFile::Changed(_) => true,
-        ConfigFile::Kept => backups.is_some() && !unit.is_in_place(),
-    };
-    let state = match will_start {
-        true if backups.is_some() => service::start_with_backups(config, has_changed)?,
-        true => service::start(config)?,
-        false if has_changed => State::NeedsRestart(None),
+    let unstarted = |node: &Planned| match node.has_changed(backups.is_some()) {
+        true => State::NeedsRestart(None),
         false => State::NotStarted,
     };
-    let (name, message) = outcome(&state, config, &layout);
+    let states = match will_start {
+        true => start(&nodes, backups.is_some())?,
+        false => nodes.iter().map(unstarted).collect(),
+    };
+    let outcomes = nodes.iter().zip(&states);
+    let outcomes = Vec::from_iter(outcomes.map(|(node, state)| outcome(state, &node.settings.config, &node.layout)));
     // The machine is set up whatever the doctor finds, so that changes no exit code.
-    let diagnosis = Diagnosis::after_setup(&layout.config(), matches!(state, State::Ready));
+    let diagnosis = Diagnosis::after_setup(&layout.config(), matches!(states[0], State::Ready));
     if as_json {
+        let each = nodes.iter().zip(&outcomes).map(|(Planned { layout, settings, .. }, (state, message))| {
+            json!({
+                "node": settings.config.name, "config": layout.config(), "service": layout.service(), "state": state,
+                "message": message,
+            })
+        });
+        let (name, message) = &outcomes[0];
         let told = json!({
             "node": config.name, "config": layout.config(), "made": made, "state": name, "message": message,
             "token_fingerprint": secrets.fingerprint(), "changed": changed, "backups": backups,
-            "doctor": diagnosis.json(),
+            "doctor": diagnosis.json(), "nodes": Vec::from_iter(each),
         });
         print_line(&told.to_string());
     } else {
-        print_line(&message);
+        outcomes.iter().for_each(|(_, message)| print_line(message));
         diagnosis.print();
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads and validates; the token is asked for last.
-fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<(Settings, Unit, SecretFiles)> {
-    let settings = Settings::plan(args, layout)?;
-    let config = &settings.config;
+/// Reads and validates; the token is asked for last. The machine's first node comes first.
+fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<(Vec<Planned>, SecretFiles)> {
+    let mut first = Settings::plan(args, layout)?;
+    let further = nodes::further(&mut first, args.nodes, layout)?;
     let account = if layout.is_of_this_machine() {
         Account::find()?
     } else {
         None
     };
-    if layout.is_of_this_machine() {
-        account::check_directory(&config.dir, account)?;
+    let named_folder = first
+        .backups
+        .as_ref()
+        .and_then(|backups| backups.folder())
+        .map(Path::to_owned);
+    let mut nodes = Vec::new();
+    for (layout, settings) in [(layout.clone(), first)].into_iter().chain(further) {
+        let (config, is_new) = (&settings.config, settings.file == ConfigFile::New);
+        if layout.is_of_this_machine() {
+            account::check_directory(&config.dir, account)?;
+        }
+        // A new node takes part in the backups that the machine makes already.
+        let held_folder = Some(Path::new(&config.backup.to)).filter(|to| is_new && to.is_absolute());
+        let unit = Unit::plan(&layout, config, named_folder.as_deref().or(held_folder))?;
+        if will_start && is_new {
+            service::check_ports(config)?;
+        }
+        nodes.push(Planned { layout, settings, unit });
     }
-    let unit = Unit::plan(
-        layout,
-        config,
-        settings.backups.as_ref().and_then(|backups| backups.folder()),
-    )?;
-    if will_start && matches!(settings.file, ConfigFile::New(_)) {
-        service::check_ports(config)?;
-    }
-    let secrets = SecretFiles::plan(&settings, args.new_token, layout)?;
-    Ok((settings, unit, secrets))
+    let secrets = SecretFiles::plan(&nodes[0].settings, args.new_token, layout)?;
+    Ok((nodes, secrets))
 }
 
 fn apply(
-    layout: &Layout,
-    settings: &Settings,
-    unit: &Unit,
+    nodes: &[Planned],
     secrets: &SecretFiles,
     made: &mut Vec<String>,
     changed: &mut Vec<String>,
 ) -> anyhow::Result<()> {
-    let account = layout.is_of_this_machine().then(|| Account::make(made)).transpose()?;
+    let account = nodes[0]
+        .layout
+        .is_of_this_machine()
+        .then(|| Account::make(made))
+        .transpose()?;
     secrets.write(account, made)?;
-    account::make_directory(&settings.config.dir, account, made)?;
-    // systemd would make this one, but the node may be started by hand.
-    let (state, socket) = (layout.path(layout::STATE), settings.config.admin_socket());
-    if socket.is_some_and(|socket| socket.parent() == Some(&state)) {
-        account::make_directory(&state, account, made)?;
-    }
-    if let Some(backups) = &settings.backups {
-        backups.write(account, made, changed)?;
-    }
-    match &settings.file {
-        ConfigFile::New(text) => {
-            // The operator may add `secret`.
-            layout::create(&layout.config(), text.as_bytes(), 0o640, made)?;
-            account.map_or(Ok(()), |account| account.share(&layout.config()))?;
+    for Planned { layout, settings, unit } in nodes {
+        account::make_directory(&settings.config.dir, account, made)?;
+        // systemd would make this one, but the node may be started by hand.
+        let (state, socket) = (layout.state(), settings.config.admin_socket());
+        if socket.is_some_and(|socket| socket.parent() == Some(&state)) {
+            account::make_directory(&state, account, made)?;
         }
-        ConfigFile::Changed(text) => layout::replace(&layout.config(), text.as_bytes(), changed)?,
-        ConfigFile::Kept => {}
+        if let Some(backups) = &settings.backups {
+            backups.write(account, made, changed)?;
+        }
+        match settings.file {
+            ConfigFile::New => {
+                // The operator may add `secret`.
+                layout::create(&layout.config(), settings.text.as_bytes(), 0o640, made)?;
+                account.map_or(Ok(()), |account| account.share(&layout.config()))?;
+            }
+            ConfigFile::Changed => layout::replace(&layout.config(), settings.text.as_bytes(), changed)?,
+            ConfigFile::Kept => {}
+        }
+        unit.write(made, changed)?;
     }
-    unit.write(made, changed)
+    Ok(())
+}
+
+/// Starts all nodes before it waits for any, since they may found a cluster together. Only the flags of backups restart
+/// a node that runs, one after the other.
+fn start(nodes: &[Planned], has_backup_flags: bool) -> anyhow::Result<Vec<State>> {
+    let may_restart = |node: &Planned| has_backup_flags && node.settings.file != ConfigFile::New;
+    let is_stale = |node: &Planned| !may_restart(node) && node.has_changed(false) && service::is_active(&node.layout);
+    let stale = Vec::from_iter(nodes.iter().map(is_stale));
+    for node in nodes.iter().filter(|node| !may_restart(node)) {
+        service::start(&node.layout)?;
+    }
+    let (started, mut states) = (Instant::now(), Vec::new());
+    for (node, is_stale) in nodes.iter().zip(stale) {
+        let (layout, config) = (&node.layout, &node.settings.config);
+        states.push(if may_restart(node) {
+            service::start_with_backups(layout, config, node.has_changed(true))?
+        } else if is_stale {
+            State::NeedsRestart(None)
+        } else {
+            service::await_ready(layout, config, started)?
+        });
+    }
+    Ok(states)
 }
 
 /// Lets the service read a file of secrets that root has made, if this machine has its account. It gives a sentence
@@ -205,7 +270,7 @@ pub fn give_to_service(file: &Path) -> Option<String> {
 fn outcome(state: &State, config: &Config, layout: &Layout) -> (&'static str, String) {
     let name = &config.name;
     match state {
-        State::Ready if config.is_secured() => (
+        State::Ready if config.is_secured() && layout.is_first() => (
             "ready",
             format!(
                 "{name} is ready. For a key, run: sudo torc user create NAME --grant admin --save-profile NAME.toml"
@@ -223,7 +288,8 @@ fn outcome(state: &State, config: &Config, layout: &Layout) -> (&'static str, St
             let how = match layout.has_systemd() {
                 true => format!(
                     "Run: sudo torc cluster may-stop {name} --timeout 600 && sudo systemctl daemon-reload && sudo \
-                     systemctl restart torc"
+                     systemctl restart {}",
+                    layout.service()
                 ),
                 false => format!(
                     "Stop it if it runs, one node at a time, and run: {}",

@@ -16,7 +16,6 @@ use crate::http_client::{Credentials, Endpoint};
 /// Enough to found or join a cluster whose nodes run.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
-const SEE_LOG: &str = "`journalctl -u torc` says why";
 
 #[derive(Debug)]
 pub enum State {
@@ -44,12 +43,24 @@ pub fn check_ports(config: &Config) -> anyhow::Result<()> {
 /// Enables the service, and starts it unless it runs.
 ///
 /// # Errors
-/// It does not start, or ends again.
-pub fn start(config: &Config) -> anyhow::Result<State> {
+/// It does not start.
+pub fn start(layout: &Layout) -> anyhow::Result<()> {
+    enable(layout)?;
+    let started = run("systemctl", &["start", &layout.service()]);
+    started.with_context(|| format!("the node does not start; {}", see_log(layout)))
+}
+
+fn enable(layout: &Layout) -> anyhow::Result<()> {
     run("systemctl", &["daemon-reload"])?;
-    run("systemctl", &["enable", "torc"])?;
-    run("systemctl", &["start", "torc"]).with_context(|| format!("the node does not start; {SEE_LOG}"))?;
-    await_ready(config)
+    run("systemctl", &["enable", &layout.service()])
+}
+
+pub fn is_active(layout: &Layout) -> bool {
+    output("systemctl", &["is-active", &layout.service()]).is_ok_and(|it| it.stdout.starts_with(b"activ"))
+}
+
+fn see_log(layout: &Layout) -> String {
+    format!("`journalctl -u {}` says why", layout.service())
 }
 
 /// Like [`start`], but a node that runs is restarted if its files have changed, or if it has other settings for
@@ -57,13 +68,12 @@ pub fn start(config: &Config) -> anyhow::Result<State> {
 ///
 /// # Errors
 /// It does not start, or ends again.
-pub fn start_with_backups(config: &Config, has_changed: bool) -> anyhow::Result<State> {
+pub fn start_with_backups(layout: &Layout, config: &Config, has_changed: bool) -> anyhow::Result<State> {
     let ask = |target| {
         let answer = Client::probe(&endpoint(config), &Credentials::default(), target).ok()?;
         let document: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         Some((answer.status == 200, document))
     };
-    let is_active = || output("systemctl", &["is-active", "torc"]).is_ok_and(|it| it.stdout.starts_with(b"activ"));
     let (backup, running) = (&config.backup, ask("/v1/backup"));
     let wanted = json!([
         backup.to,
@@ -76,13 +86,13 @@ pub fn start_with_backups(config: &Config, has_changed: bool) -> anyhow::Result<
             has_changed || json!([has["target"], has["encrypted"], has["every_hours"], has["keep_days"]]) != wanted
         }
         Some((false, _)) => has_changed,
-        None => has_changed && is_active(),
+        None => has_changed && is_active(layout),
     };
     if !is_stale {
-        return start(config);
+        start(layout)?;
+        return await_ready(layout, config, Instant::now());
     }
-    run("systemctl", &["daemon-reload"])?;
-    run("systemctl", &["enable", "torc"])?;
+    enable(layout)?;
     let is_alone = |(_, cluster): (bool, Value)| cluster["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1);
     match ask("/v1/cluster/may_stop") {
         Some((true, _)) => {}
@@ -94,16 +104,19 @@ pub fn start_with_backups(config: &Config, has_changed: bool) -> anyhow::Result<
             )));
         }
     }
-    run("systemctl", &["restart", "torc"]).with_context(|| format!("the node does not restart; {SEE_LOG}"))?;
-    await_ready(config)
+    let restarted = run("systemctl", &["restart", &layout.service()]);
+    restarted.with_context(|| format!("the node does not restart; {}", see_log(layout)))?;
+    await_ready(layout, config, Instant::now())
 }
 
 fn endpoint(config: &Config) -> Endpoint {
     (config.admin_socket()).map_or_else(|| Endpoint::Plain(local_address(config)), Endpoint::Unix)
 }
 
-fn await_ready(config: &Config) -> anyhow::Result<State> {
-    let (endpoint, give_up) = (endpoint(config), Instant::now() + WAIT_TIME_MAX);
+/// # Errors
+/// The node has ended again.
+pub fn await_ready(layout: &Layout, config: &Config, started: Instant) -> anyhow::Result<State> {
+    let (endpoint, give_up, see_log) = (endpoint(config), started + WAIT_TIME_MAX, see_log(layout));
     loop {
         match Client::probe(&endpoint, &Credentials::default(), "/readyz") {
             Ok(answer) if answer.status == 200 => return Ok(State::Ready),
@@ -111,25 +124,26 @@ fn await_ready(config: &Config) -> anyhow::Result<State> {
             Ok(answer) => {
                 let refusal: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
                 return Ok(State::Waiting(
-                    refusal["message"].as_str().unwrap_or(SEE_LOG).to_owned(),
+                    refusal["message"].as_str().unwrap_or(&see_log).to_owned(),
                 ));
             }
-            Err(error) => bail!("the node was started, and does not answer ({error}); {SEE_LOG}"),
+            Err(error) => bail!("the node was started, and does not answer ({error}); {see_log}"),
         }
     }
 }
 
 /// What an operator types to start the node.
 pub fn start_command(layout: &Layout) -> String {
+    let enable = format!("systemctl enable --now {}", layout.service());
     if layout.has_systemd() {
-        return "sudo systemctl enable --now torc".to_owned();
+        return format!("sudo {enable}");
     }
     let [program, config] =
         [unit::program(layout), layout.config()].map(|path| shell_word(&path.display().to_string()));
     let serve = format!("{program} serve --config {config}");
     if layout.is_of_this_machine() {
         let name = account::NAME;
-        format!("runuser -u {name} -- {serve}\nsystemd does not run here; where it does: systemctl enable --now torc")
+        format!("runuser -u {name} -- {serve}\nsystemd does not run here; where it does: {enable}")
     } else {
         serve
     }

@@ -1,5 +1,5 @@
 //! The node's configuration: a new one from the flags, or the one that is there, if the flags agree with it.
-//! Only the flags of backups change one that is there.
+//! Only the flags of backups and further nodes (`nodes.rs`) change one that is there.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -14,11 +14,13 @@ use super::layout::{Layout, PASSWORD, STATE, TOKEN};
 use crate::config::{ADMIN_SOCKET, Config, Layers, Problems, home, memory, split_address};
 use crate::tls::token::Token;
 
-const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
+pub const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
 
 #[derive(Debug)]
 pub struct Settings {
     pub config: Config,
+    /// Of the configuration file, as it is to be.
+    pub text: String,
     pub file: ConfigFile,
     /// `None` without a `--backup-` flag.
     pub backups: Option<Backups>,
@@ -28,11 +30,11 @@ pub struct Settings {
     pub password_source: Option<PathBuf>,
 }
 
-/// What becomes of the configuration file, with its new text.
-#[derive(Debug)]
+/// What becomes of the configuration file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConfigFile {
-    New(String),
-    Changed(String),
+    New,
+    Changed,
     Kept,
 }
 
@@ -57,7 +59,7 @@ impl Settings {
                 .insert("dir".into(), text(&layout.path(std::path::absolute(dir)?)));
         }
         let path = layout.config();
-        let (config, file, backups) = match std::fs::read_to_string(&path) {
+        let (config, text, file, backups) = match std::fs::read_to_string(&path) {
             Ok(held) => {
                 let mut text = held.clone();
                 let backups = Backups::plan(&args.backups, layout, &mut text)?;
@@ -65,12 +67,12 @@ impl Settings {
                 let file = if text == held {
                     ConfigFile::Kept
                 } else {
-                    ConfigFile::Changed(text)
+                    ConfigFile::Changed
                 };
-                (config, file, backups)
+                (config, text, file, backups)
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                complete(&mut flags.table, layout)?;
+                complete(&mut flags.table, args.nodes.unwrap_or(1), layout)?;
                 let mut text = format!("{HEADING}{}", flags.table);
                 let mut config = Config::from_layers(flags)?;
                 check_reach(&config)?;
@@ -78,27 +80,61 @@ impl Settings {
                 if backups.is_some() {
                     config = agreeing(&path, &text, &Table::new())?;
                 }
-                (config, ConfigFile::New(text), backups)
+                (config, text, ConfigFile::New, backups)
             }
             Err(error) => bail!("cannot read {}: {error}", path.display()),
         };
-        if let Some(problem) = config
-            .migration_problem(Some(&path), None)
-            .or_else(|| config.directory_problem())
-        {
-            bail!("{problem}");
-        }
+        check_directory(&config, &path)?;
         Ok(Self {
             config,
+            text,
             file,
             backups,
             token_source,
             password_source,
         })
     }
+
+    /// Those of a further node, which shares the first one's secrets and files of backups.
+    ///
+    /// # Errors
+    /// As [`Self::plan`].
+    pub fn further(text: String, file: ConfigFile, layout: &Layout) -> anyhow::Result<Self> {
+        let config = agreeing(&layout.config(), &text, &Table::new())?;
+        check_directory(&config, &layout.config())?;
+        Ok(Self {
+            config,
+            text,
+            file,
+            backups: None,
+            token_source: None,
+            password_source: None,
+        })
+    }
+
+    /// # Errors
+    /// Every problem of the new text.
+    pub fn rewrite(&mut self, text: String, layout: &Layout) -> anyhow::Result<()> {
+        if text != self.text && self.file == ConfigFile::Kept {
+            self.file = ConfigFile::Changed;
+        }
+        self.config = agreeing(&layout.config(), &text, &Table::new())?;
+        self.text = text;
+        Ok(())
+    }
 }
 
-fn text(path: &Path) -> Value {
+fn check_directory(config: &Config, path: &Path) -> anyhow::Result<()> {
+    match config
+        .migration_problem(Some(path), None)
+        .or_else(|| config.directory_problem())
+    {
+        Some(problem) => bail!("{problem}"),
+        None => Ok(()),
+    }
+}
+
+pub fn text(path: &Path) -> Value {
     path.display().to_string().into()
 }
 
@@ -138,7 +174,7 @@ fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
 }
 
 /// Adds what no flag has said.
-fn complete(settings: &mut Table, layout: &Layout) -> anyhow::Result<()> {
+fn complete(settings: &mut Table, nodes: u16, layout: &Layout) -> anyhow::Result<()> {
     let has_join = settings
         .get("join")
         .and_then(Value::as_array)
@@ -147,7 +183,7 @@ fn complete(settings: &mut Table, layout: &Layout) -> anyhow::Result<()> {
         settings.insert("name".into(), machine_name(has_join)?.into());
     }
     let is_secured = !settings.contains_key("insecure");
-    if is_secured && (has_join || !settings.contains_key("password_file")) {
+    if is_secured && (has_join || nodes > 1 || !settings.contains_key("password_file")) {
         settings.insert("token_file".into(), text(&layout.path(TOKEN)));
     }
     let state = layout.path(STATE);

@@ -1,4 +1,5 @@
 //! The systemd unit. One that is installed stays; else the embedded one is written, with a program that it can run.
+//! The template of a machine's further nodes is the same text, with their number in its names.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,14 +15,16 @@ const TEXT: &str = include_str!("torc.service");
 const PACKAGED_PROGRAM: &str = "/usr/bin/torc";
 const COPIED_PROGRAM: &str = "/usr/local/bin/torc";
 /// A new unit goes into the first.
-const UNITS: [&str; 4] = [
-    "/etc/systemd/system/torc.service",
-    "/usr/local/lib/systemd/system/torc.service",
-    "/usr/lib/systemd/system/torc.service",
-    "/lib/systemd/system/torc.service",
+const FOLDERS: [&str; 4] = [
+    "/etc/systemd/system",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
 ];
-const DROP_IN: &str = "/etc/systemd/system/torc.service.d/data-directory.conf";
-const BACKUP_DROP_IN: &str = "/etc/systemd/system/torc.service.d/backup-folder.conf";
+const UNIT: &str = "torc.service";
+const TEMPLATE: &str = "torc@.service";
+const DROP_IN: &str = "data-directory.conf";
+const BACKUP_DROP_IN: &str = "backup-folder.conf";
 /// What `ProtectHome`, `PrivateTmp` and `PrivateDevices` hide from the node.
 const HIDDEN: [&str; 6] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"];
 
@@ -33,6 +36,7 @@ impl Unit {
     /// The unit could not reach the data directory or the folder of backups, or has no program to run.
     pub fn plan(layout: &Layout, config: &Config, backup_folder: Option<&Path>) -> anyhow::Result<Self> {
         let mut files = Vec::new();
+        let drop_ins = layout.path(FOLDERS[0]).join(format!("{}.service.d", layout.service()));
         if let Some(folder) = backup_folder {
             ensure!(
                 !is_hidden(layout, folder),
@@ -46,13 +50,13 @@ impl Unit {
                  After=remote-fs.target\n",
                 word(Path::new(&format!("-{}", folder.display())))?
             );
-            let drop_in = layout.path(BACKUP_DROP_IN);
+            let drop_in = drop_ins.join(BACKUP_DROP_IN);
             if fs::read_to_string(&drop_in).ok().as_ref() != Some(&text) {
                 files.push((drop_in, text.into_bytes(), 0o644));
             }
         }
-        if !config.dir.starts_with(layout.path(STATE)) {
-            let (dir, drop_in) = (config.dir.display(), layout.path(DROP_IN));
+        if !config.dir.starts_with(layout.state()) {
+            let (dir, drop_in) = (config.dir.display(), drop_ins.join(DROP_IN));
             ensure!(
                 !is_hidden(layout, &config.dir),
                 "the unit hides {dir} from the node; choose a --dir outside of {}",
@@ -71,32 +75,15 @@ impl Unit {
                 Err(_) => files.push((drop_in, text.into_bytes(), 0o644)),
             }
         }
-        // A masked unit is a link, and counts.
-        if !UNITS.iter().any(|unit| layout.path(unit).symlink_metadata().is_ok()) {
-            let mut program = std::env::current_exe().context("cannot find this program's file")?;
-            if !unit_can_run(&program) {
-                let own = fs::read(&program).with_context(|| format!("cannot read {}", program.display()))?;
-                let copy = layout.path(COPIED_PROGRAM);
-                match fs::read(&copy) {
-                    Ok(held) => ensure!(
-                        held == own,
-                        "the unit can't run {}, and {} is another build; run that one's setup, or delete it",
-                        program.display(),
-                        copy.display()
-                    ),
-                    Err(_) => files.push((copy.clone(), own, 0o755)),
-                }
-                program = copy;
-            }
-            let text = TEXT.replace(
-                &format!("ExecStart={PACKAGED_PROGRAM} serve --config {CONFIG}"),
-                &format!(
-                    "ExecStart={} serve --config {}",
-                    word(&program)?,
-                    word(&layout.config())?
-                ),
-            );
-            files.push((layout.path(UNITS[0]), text.into_bytes(), 0o644));
+        let name = if layout.is_first() { UNIT } else { TEMPLATE };
+        if installed(layout, name).is_none() {
+            // An upgrade of the first node's program must reach the others too.
+            let program = match installed(layout, UNIT).and_then(|unit| program_of(&unit)) {
+                Some(program) => program,
+                None => word(&runnable_program(layout, &mut files)?)?,
+            };
+            let text = unit_text(layout, &program)?;
+            files.push((layout.path(FOLDERS[0]).join(name), text.into_bytes(), 0o644));
         }
         Ok(Self(files))
     }
@@ -110,14 +97,68 @@ impl Unit {
     /// The file system's.
     pub fn write(&self, made: &mut Vec<String>, changed: &mut Vec<String>) -> anyhow::Result<()> {
         for (path, content, mode) in &self.0 {
-            if path.ends_with(BACKUP_DROP_IN.trim_start_matches('/')) && path.exists() {
+            // The further nodes of a machine have their template in common.
+            let is_made = made.contains(&path.display().to_string());
+            if path.ends_with(BACKUP_DROP_IN) && path.exists() {
                 layout::replace(path, content, changed)?;
-            } else {
+            } else if !is_made {
                 layout::create(path, content, *mode, made)?;
             }
         }
         Ok(())
     }
+}
+
+/// A masked unit is a link, and counts.
+fn installed(layout: &Layout, name: &str) -> Option<PathBuf> {
+    let mut units = FOLDERS.iter().map(|folder| layout.path(folder).join(name));
+    units.find(|unit| unit.symlink_metadata().is_ok())
+}
+
+/// What a unit runs, in its own spelling.
+fn program_of(unit: &Path) -> Option<String> {
+    let text = fs::read_to_string(unit).ok()?;
+    let command = text.lines().find_map(|line| line.strip_prefix("ExecStart="))?;
+    Some(command.split_once(" serve ")?.0.to_owned())
+}
+
+/// This program, or else a copy that the unit can run. One that is missing is added to `files`.
+fn runnable_program(layout: &Layout, files: &mut Vec<(PathBuf, Vec<u8>, u32)>) -> anyhow::Result<PathBuf> {
+    let program = std::env::current_exe().context("cannot find this program's file")?;
+    if unit_can_run(&program) {
+        return Ok(program);
+    }
+    let own = fs::read(&program).with_context(|| format!("cannot read {}", program.display()))?;
+    let copy = layout.path(COPIED_PROGRAM);
+    match fs::read(&copy) {
+        Ok(held) => ensure!(
+            held == own,
+            "the unit can't run {}, and {} is another build; run that one's setup, or delete it",
+            program.display(),
+            copy.display()
+        ),
+        // The first node brings it for all.
+        Err(_) if !layout.is_first() && installed(layout, UNIT).is_none() => {}
+        Err(_) => files.push((copy.clone(), own, 0o755)),
+    }
+    Ok(copy)
+}
+
+fn unit_text(layout: &Layout, program: &str) -> anyhow::Result<String> {
+    let (mut text, mut config) = (TEXT.to_owned(), word(&layout.path(CONFIG))?);
+    if !layout.is_first() {
+        let stem_end = config.rfind(".toml").unwrap_or(config.len());
+        config.insert_str(stem_end, "-%i");
+        text = text
+            .replace("key-value store\n", "key-value store (node %i)\n")
+            .replace("StateDirectory=torc", "StateDirectory=torc-%i")
+            .replace(STATE, &format!("{STATE}-%i"))
+            .replace("systemctl edit torc", "systemctl edit torc@");
+    }
+    Ok(text.replace(
+        &format!("ExecStart={PACKAGED_PROGRAM} serve --config {CONFIG}"),
+        &format!("ExecStart={program} serve --config {config}"),
+    ))
 }
 
 /// True if no folder above a file keeps the node from it.

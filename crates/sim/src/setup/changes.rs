@@ -13,6 +13,8 @@ use crate::setup::{FaultKind, Setup, draw_network};
 
 /// In all runs from this seed on, partitions move beside all faults.
 pub(crate) const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
+/// Those of them in which nodes share machines, and crash with them.
+pub(crate) const MACHINE_SEEDS: Range<u64> = 1_200_000_000..1_250_000_000;
 /// Those of them in which clients also delete their keys, and tombstone GC collects them.
 pub(crate) const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
 /// From this seed up to those of consistent buckets, the ring changes and nothing else goes wrong.

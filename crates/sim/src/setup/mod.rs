@@ -13,7 +13,7 @@ use torc_core::model::quorum::QuorumSize;
 use crate::access::plan::AccessPlan;
 use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
-use crate::setup::changes::{GC_SEEDS, RingPlan};
+use crate::setup::changes::{GC_SEEDS, MACHINE_SEEDS, RingPlan};
 use crate::{access, consistent};
 
 /// Runs in which one host restarts in quick succession, in percent.
@@ -148,6 +148,10 @@ pub struct Setup {
     pub nodes: usize,
     /// Data centres, to which nodes are assigned in turn; often 1.
     pub dcs: usize,
+    /// Hosts that are neighbours share a machine, so many each; mostly 1.
+    pub nodes_per_machine: usize,
+    /// The members have the feature `UPKEEP`, whatever else the run is about.
+    pub has_upkeep: bool,
     /// Of the ring.
     pub partitions: u32,
     /// Buckets with siblings first.
@@ -233,6 +237,8 @@ impl Setup {
             seed,
             nodes,
             dcs: draw_data_centres(seed, nodes),
+            nodes_per_machine: if MACHINE_SEEDS.contains(&seed) { 2 } else { 1 },
+            has_upkeep: false,
             partitions: rng.pick(&[1, 4, 16]),
             buckets: vec![
                 draw_bucket(1, "default", Conflict::Siblings, &mut rng),

@@ -171,6 +171,18 @@ impl BackupArgs {
     }
 }
 
+/// The text of another node's configuration, with the `[backup]` of the first one's.
+///
+/// # Errors
+/// It has that section in a form that can't be changed.
+pub fn copy_settings(first: &str, other: &str) -> anyhow::Result<String> {
+    let mut wanted = settings_in(first);
+    // The flags set nothing else.
+    wanted.retain(|_, value| value.is_str() || value.is_integer());
+    let unwanted = Some("credentials_file").filter(|name| !wanted.contains_key(*name));
+    section::edit(other, &wanted, unwanted)
+}
+
 /// The legal values of `[backup]` in a configuration.
 fn settings_in(text: &str) -> Table {
     let mut layers = Layers::default();
