@@ -227,6 +227,39 @@ impl Server {
         Ok(())
     }
 
+    /// Starts one more node beside those of `torc dev`, which joins them.
+    pub fn add_node(&mut self) -> anyhow::Result<()> {
+        let number = self.pids.len() + 1;
+        let (name, base_port) = (format!("n{number}"), self.base_port + 10 * number as u16);
+        let folder = emptied(self.folder.join(&name))?;
+        let mut config: toml::Table = std::fs::read_to_string(self.folder.join("n1/torc.toml"))?.parse()?;
+        config.extend(torc_config(&folder, base_port, "").parse::<toml::Table>()?);
+        std::fs::write(folder.join("torc.toml"), config.to_string())?;
+        self.pids.push(0);
+        self.http.push(format!("127.0.0.1:{}", base_port + 2));
+        self.addresses.push(format!("127.0.0.1:{}", base_port + 3));
+        self.start_node(number - 1)
+    }
+
+    /// Kills a node of `torc dev`, and starts it on an empty disk.
+    pub fn wipe_node(&mut self, index: usize) -> anyhow::Result<()> {
+        self.kill_node(index)?;
+        while TcpStream::connect(&self.http[index]).is_ok() {
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        let folder = self.folder.join(format!("n{}", index + 1));
+        let config = std::fs::read(folder.join("torc.toml"))?;
+        std::fs::write(emptied(folder)?.join("torc.toml"), config)?;
+        self.start_node(index)
+    }
+
+    /// Runs a command of `torc` at the first node of `torc dev`, in the cluster's folder.
+    pub fn order(&self, words: &str) -> anyhow::Result<()> {
+        let mut command = Command::new(&self.program);
+        command.current_dir(&self.folder);
+        children::said(command.args(["--addr", &self.http[0]]).args(words.split(' '))).map(drop)
+    }
+
     fn launch(&mut self) -> anyhow::Result<()> {
         match self.kind {
             Kind::Redis => self.launch_redis(self.base_port, &self.folder.clone())?,
@@ -311,6 +344,12 @@ impl Server {
             .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"))
             .args((self.kind == Kind::TorcDevSecured).then_some("--secure"))
             .envs(self.kind.variables());
+        // They make backups only on request.
+        if matches!(self.kind, Kind::TorcDevThatFails | Kind::TorcDevAsRedis) {
+            let backups = self.folder.join("backups");
+            std::fs::create_dir_all(&backups)?;
+            command.env("TORC_BACKUP_TO", std::path::absolute(backups)?);
+        }
         if matches!(
             self.kind,
             Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster | Kind::TorcDevSecured

@@ -14,6 +14,7 @@ mod entrants;
 mod etcd;
 mod expiry;
 mod failover;
+mod level;
 mod load;
 mod loading;
 mod options;
@@ -23,8 +24,10 @@ mod run;
 mod security;
 mod shards;
 mod single;
+mod size;
 mod standing;
 mod table;
+mod upkeep;
 mod valkey_benchmark;
 mod workload;
 mod ycsb;
@@ -71,10 +74,14 @@ pub struct Results {
     pub loading: Option<loading::Loading>,
     /// Three nodes that repair their differences.
     pub repair: Option<Repair>,
+    /// Background work against the rate of clients.
+    pub upkeep: Option<upkeep::Upkeep>,
     /// One node with one, two and three shards.
     pub shards: Option<shards::Shards>,
     /// Keys that are written with a ttl, and expire.
     pub expiry: Option<expiry::Expiry>,
+    /// Disk and memory under short-lived keys.
+    pub level: Option<level::Level>,
     /// A minute in which a node is killed and returns.
     pub failover: Option<Failover>,
     /// Three nodes against etcd.
@@ -85,6 +92,8 @@ pub struct Results {
     pub security: Option<security::Costs>,
     /// The DynamoDB port.
     pub dynamodb: Option<dynamodb::Port>,
+    /// Far more keys than memory holds.
+    pub size: Option<size::Size>,
 }
 
 /// Builds, measures, prints, and writes `bench.json`, `bench.md` and the pictures into `target/bench`.
@@ -166,13 +175,16 @@ impl Bench {
                 Part::Ycsb => ycsb::measure(self, results)?,
                 Part::Loading => loading::measure(self, results)?,
                 Part::Repair => repair::measure(self, options.repair_keys, results)?,
+                Part::Upkeep => upkeep::measure(self, results)?,
                 Part::Shards => shards::measure(self, results)?,
                 Part::Expiry => expiry::measure(self, results)?,
+                Part::Level => level::measure(self, results)?,
                 Part::Failover => failover::measure(self, results)?,
                 Part::Etcd => etcd::measure(self, results)?,
                 Part::Watches => etcd::watches::measure(self, results)?,
                 Part::Security => results.security = Some(security::measure(root, self, self.before.as_deref())?),
                 Part::Dynamodb => dynamodb::measure(root, self, options.table_items, results)?,
+                Part::Size => size::measure(self, results)?,
             }
         }
         Ok(())

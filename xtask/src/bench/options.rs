@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum, value_parser};
 
 use super::entrants::Rival;
+use super::level::Life;
 use super::run::Pace;
 use super::single::Row;
+use super::size::SizeOptions;
 use super::ycsb::Mix;
 
 /// Options of the comparison.
@@ -50,13 +52,13 @@ pub struct Options {
     /// Commands that a connection sends at once in single, ycsb and shards.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,
-    /// Multiplies the keys and elements of single, etcd, ycsb, shards and expiry.
+    /// Multiplies the keys and elements of single, etcd, ycsb, shards, upkeep and expiry.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
     scale: f64,
     /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches].
     #[arg(long, value_parser = value_parser!(u64).range(1..))]
     pub(super) rate: Option<u64>,
-    /// The cgroup below which ycsb makes its own, which need the memory controller [default: that of this task].
+    /// The cgroup below which ycsb and size make their own, which need the memory controller [default: that of this task].
     #[arg(long, value_name = "DIR")]
     pub(super) cgroup: Option<PathBuf>,
     /// Keys of the nodes in the anti-entropy benchmark.
@@ -65,6 +67,14 @@ pub struct Options {
     /// Items of the large table in the part `dynamodb`.
     #[arg(long, default_value_t = 10_000_000)]
     pub(super) table_items: u64,
+    #[command(flatten)]
+    pub(super) size: SizeOptions,
+    /// The kinds of short-lived keys in level.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "strings")]
+    pub(super) lives: Vec<Life>,
+    /// For how long disk and memory must stay level in that part, after their rise.
+    #[arg(long, value_name = "MINUTES", default_value_t = 30.0, value_parser = positive)]
+    pub(super) level_minutes: f64,
 }
 
 /// What is measured.
@@ -79,10 +89,14 @@ pub(super) enum Part {
     Loading,
     /// Three nodes whose copies differ.
     Repair,
+    /// Joins, repair and other background work, against the rate at which clients write.
+    Upkeep,
     /// One node with more threads, and Valkey with I/O threads.
     Shards,
     /// A million keys are written with a ttl, and expire.
     Expiry,
+    /// Whether disk and memory of three nodes level off under short-lived keys.
+    Level,
     /// Three nodes of which one is killed and returns.
     Failover,
     /// Three nodes against etcd.
@@ -94,13 +108,15 @@ pub(super) enum Part {
     Security,
     /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.
     Dynamodb,
+    /// One node with a hundred million keys, and a cluster with twenty million. It takes hours, so only `--only` runs it.
+    Size,
 }
 
 impl Options {
     pub(super) fn wants(&self, part: Part) -> bool {
         // The others have nothing of Redis's to be checked against.
         let is_possible = !self.self_check || part == Part::Single;
-        is_possible && self.only.is_none_or(|only| only == part)
+        is_possible && self.only.map_or(part != Part::Size, |only| only == part)
     }
 
     /// A part's `usual` pace, unless another is asked for.

@@ -38,6 +38,9 @@ pub fn markdown(results: &Results) -> String {
     if let Some(expiry) = &results.expiry {
         expiry.append(&mut text);
     }
+    if let Some(level) = &results.level {
+        level.append(&mut text);
+    }
     if let Some(etcd) = &results.etcd {
         etcd.append(&mut text);
     }
@@ -50,6 +53,9 @@ pub fn markdown(results: &Results) -> String {
     if let Some(repair) = &results.repair {
         append_repair(&mut text, repair);
     }
+    if let Some(upkeep) = &results.upkeep {
+        upkeep.append(&mut text);
+    }
     if let Some(failover) = &results.failover {
         let _ = writeln!(text, "\n## A node is killed and returns\n\n{}", failover.sentence());
     }
@@ -58,6 +64,9 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(port) = &results.dynamodb {
         port.append(&mut text);
+    }
+    if let Some(size) = &results.size {
+        size.append(&mut text);
     }
     text
 }
@@ -96,25 +105,6 @@ fn append_repair(text: &mut String, repair: &Repair) {
             row.bytes,
             row.bytes_idle,
             rest / row.differing
-        );
-    }
-    text.push_str(
-        "\n| clients, operations/s | p50 µs alone, repairing | p99 µs alone, repairing | ratio | repaired, \
-        keys/s |\n|--:|--:|--:|--:|--:|\n",
-    );
-    for (alone, with) in repair.without.iter().zip(&repair.with) {
-        let clients = &with.clients;
-        let _ = writeln!(
-            text,
-            "| {:.0}, {:.0} | {:.0}, {:.0} | {:.0}, {:.0} | {:.2} | {:.0} |",
-            alone.operations_per_second,
-            clients.operations_per_second,
-            alone.p50_us,
-            clients.p50_us,
-            alone.p99_us,
-            clients.p99_us,
-            clients.p99_us / alone.p99_us,
-            with.repaired_per_second
         );
     }
 }

@@ -144,7 +144,7 @@ impl<'a> Meter<'a> {
                 [during - 1, during + 1].map(|rest| self.phases[*during].p99_ms / self.phases[rest].p99_ms);
             println!(
                 "{from} to {to}: p99 is {before:.2} times that at rest before, {after:.2} times that after (goal: at \
-                 most 2)"
+                 most 3, or 10 ms)"
             );
             println!("{from} to {to}: {copied} bytes moved, {more:.2} times the least (goal: at most {MOVED_MAX})");
         }

@@ -6,26 +6,31 @@
 //! left ──a page: remove what it shows──▶ the next page ──at the end: was there any?──yes: look again──no: clear
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
 use crate::available::tombstone_gc::Copies;
 use crate::base::id::{Place, Token};
-use crate::base::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
+use crate::site::background::density::{Density, share_between};
+use crate::site::background::microseconds_at;
 
 /// Most records in a page.
 const PAGE_RECORDS_MAX: u32 = 250;
 /// Most payload bytes in a page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
-/// How soon to check whether a page is removed, in milliseconds. The node serves clients meanwhile.
-const AGAIN_MS: u64 = 4;
+/// The least that a page with a successor costs: it may be short because the store has passed many tombstones.
+const PAGE_COST_BYTES_MIN: u64 = 32 << 10;
+/// Most pages whose removal is not durable yet.
+const REMOVING_MAX: usize = 4;
+/// How soon to check whether a page is removed, in milliseconds.
+const AGAIN_MS: u64 = 1;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 
@@ -44,8 +49,11 @@ pub(crate) struct Cleanup {
     /// Where the scan of the first place continues; `None`: at its beginning.
     next: Option<Bytes>,
     has_found_some: bool,
-    /// A record of the page that is being removed.
-    removing: Option<RecordKey>,
+    /// The share of the first place that has been scanned.
+    scanned: f64,
+    density: Density,
+    /// A record of each page that is being removed, the oldest first.
+    removing: VecDeque<RecordKey>,
     reading: Option<(Place, Token)>,
     due: Time,
 }
@@ -56,7 +64,7 @@ impl Cleanup {
         let known = self.left.entry(place).or_insert(extent);
         *known = extent.max(*known);
         if self.left.keys().next() == Some(&place) {
-            (self.next, self.reading) = (None, None);
+            (self.next, self.reading, self.scanned) = (None, None, 0.0);
         }
     }
 
@@ -64,6 +72,16 @@ impl Cleanup {
     #[must_use]
     pub(crate) fn is_clear(&self, place: Place) -> bool {
         !self.left.contains_key(&place)
+    }
+
+    /// About how many records are left.
+    #[must_use]
+    pub(crate) fn records_left(&self) -> u64 {
+        let shares = std::iter::once((1.0 - self.scanned).max(0.0)).chain(std::iter::repeat(1.0));
+        let places = self.left.keys().zip(shares);
+        places
+            .map(|(place, share)| self.density.records_in(place.1, share))
+            .sum()
     }
 
     #[must_use]
@@ -80,27 +98,22 @@ impl Cleanup {
         if self.due() > site.now.time {
             return;
         }
-        self.removing.take_if(|key| !is_busy_with(key));
+        self.removing.retain(is_busy_with);
+        // A scan from the beginning would find again what is being removed.
+        let removing_max = if self.next.is_some() { REMOVING_MAX } else { 1 };
         let is_stuck = site.out_of_service || site.health.space == DiskSpace::Gone;
-        if is_stuck || self.removing.is_some() {
+        if is_stuck || self.removing.len() >= removing_max {
             self.due = site.now.time.plus_ms(if is_stuck { RETRY_MS } else { AGAIN_MS });
             return;
         }
-        // A node with old records serves nobody until they are gone. A partition that it has left can wait.
-        let (records_max, bytes_max) = if site.traffic.has_clients && !site.is_unsettled {
-            self.due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
-            SHORT_PAGE
-        } else {
-            (PAGE_RECORDS_MAX, PAGE_BYTES_MAX)
-        };
         let whole = site.routing.partitions().range(place);
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
         let scan = StoreOp::Scan {
             range: Range { start, ..whole },
             direction: Direction::Forwards,
             class: site.class_of(place.1),
-            records_max,
-            bytes_max,
+            records_max: PAGE_RECORDS_MAX,
+            bytes_max: PAGE_BYTES_MAX,
             is_background: true,
         };
         self.reading = Some((place, site.ask_store(scan)));
@@ -138,6 +151,7 @@ impl Cleanup {
         let Some((_, &extent)) = self.left.first_key_value().filter(|left| *left.0 == place) else {
             return;
         };
+        self.charge(place, &page, site);
         let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
         let records = page.records.iter().filter(|entry| is_old(&entry.0));
         // What is damaged has no hash, and goes only with everything else.
@@ -148,7 +162,7 @@ impl Cleanup {
             .collect();
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
             self.has_found_some = true;
-            self.removing = Some(old[0].0.clone());
+            self.removing.push_back(old[0].0.clone());
             site.stats.quarantined_records += old.len() as u64;
             copies.gc(old, site);
         }
@@ -157,9 +171,28 @@ impl Cleanup {
             return;
         }
         if std::mem::take(&mut self.has_found_some) {
-            self.due = site.now.time.plus_ms(AGAIN_MS);
+            self.due = self.due.max(site.now.time.plus_ms(AGAIN_MS));
         } else {
             self.left.remove(&place);
+            self.scanned = 0.0;
+        }
+    }
+
+    /// Notes the progress, and takes the pause that a page costs. An operator's ceiling is for copying alone.
+    fn charge(&mut self, place: Place, page: &ScanPage, site: &Site) {
+        let partitions = site.routing.partitions();
+        let whole = partitions.range(place);
+        let (start, end) = (self.next.as_ref(), page.next.as_deref().or(whole.end.as_deref()));
+        let share = share_between(place.1, start.unwrap_or(&whole.start), end, partitions);
+        if !page.records.is_empty() {
+            self.density.note(place.1, page.records.len(), share);
+        }
+        self.scanned += share;
+        // A node with old records serves nobody until they are gone.
+        if !site.is_unsettled {
+            let bytes: u64 = page.records.iter().map(|entry| entry.1.weight() as u64).sum();
+            let cost = bytes.max(page.next.as_ref().map_or(0, |_| PAGE_COST_BYTES_MIN));
+            self.due = Time(site.now.time.0 + microseconds_at(site.background.transfers.share(), cost));
         }
     }
 }

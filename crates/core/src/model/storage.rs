@@ -11,6 +11,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
+use crate::model::summary::{Summarize, Summary};
 
 /// One write of one key: the whole new record, or that there is none any more.
 #[derive(Clone, PartialEq, Debug)]
@@ -56,6 +57,8 @@ pub enum StoreOp {
         /// It is one of many, and nobody waits for it alone: it may take long, and must not hold up anything else.
         is_background: bool,
     },
+    /// A scan whose page is reduced to its summary.
+    Summarize(Box<Summarize>),
     /// Write all or nothing. `Synced`: answered once durable. `Buffered`: answered once applied. Commits are applied
     /// and become durable in the order in which they were asked for.
     Commit {
@@ -89,6 +92,17 @@ pub enum StoreOp {
     /// removed. Asked for only when the copies of all buckets that may have records there are durably marked as being
     /// rebuilt.
     Discard(Corruption),
+}
+
+impl StoreOp {
+    /// True for the writes of records and of logs that are answered after a sync.
+    #[must_use]
+    pub(crate) fn waits_for_sync(&self) -> bool {
+        let Self::Commit { writes, durability, .. } = self else {
+            return matches!(self, Self::ChangeLog(_));
+        };
+        *durability == Durability::Synced && writes.iter().any(|write| write.class == StorageClass::Disk)
+    }
 }
 
 /// The Raft log that this node keeps as a member of a group. It is opaque to the store.
@@ -282,7 +296,7 @@ pub struct PeerMemory {
 pub enum StoreReply {
     /// To `Get`.
     Record(Option<Arc<Record>>),
-    /// To `Scan`.
+    /// To `Scan` and `Summarize`.
     Page(ScanPage),
     /// To `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
@@ -305,6 +319,8 @@ pub struct ScanPage {
     /// The `start` of the rest of the range, or backwards its `end`; `None` if there is no rest. The page is complete
     /// below this name, or backwards from it up.
     pub next: Option<Bytes>,
+    /// Only in the answer to [`StoreOp::Summarize`].
+    pub summary: Option<Box<Summary>>,
 }
 
 /// Which writes the free disk space allows. The core does the refusing.

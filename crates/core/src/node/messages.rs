@@ -13,7 +13,7 @@ use crate::model::read::ReadWant;
 use crate::model::storage::DiskSpace;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
-use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency, WriteResult};
+use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency};
 use crate::raft::Lag;
 use crate::recovery::boot::DiskFinding;
 use crate::site::backlog::Account;
@@ -60,7 +60,7 @@ impl Node {
             }
             return;
         }
-        self.site.traffic.of_peers += u64::from(matches!(message, Message::Read(_) | Message::Write(_)));
+        self.note_traffic(&message);
         match message {
             Message::Read(read) => {
                 let asker = Asker {
@@ -80,9 +80,6 @@ impl Node {
             }
             Message::WriteReply(reply) => {
                 if !self.hints.on_reply(from, &reply, &mut self.site) {
-                    if matches!(reply.result, WriteResult::DiskFull | WriteResult::Failed) {
-                        self.anti_entropy.on_refused(from, reply.op, &mut self.site);
-                    }
                     self.site
                         .notify(reply.op, Event::Wrote(from, reply.attempt, reply.result));
                 }
@@ -156,7 +153,6 @@ impl Node {
         if !self.hints.on_refused(from, op, &mut self.site) {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);
             self.rebuild.on_refused(from, op, self.site.now.time);
-            self.anti_entropy.on_refused(from, op, &mut self.site);
             self.site.notify(op, Event::Refused(from, attempt, reason));
         }
     }

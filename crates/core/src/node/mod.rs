@@ -9,6 +9,7 @@ mod lag;
 mod liveness;
 mod messages;
 mod moves;
+mod pacing;
 mod readiness;
 mod recovery;
 mod request;
@@ -333,6 +334,7 @@ impl Node {
     }
 
     fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn AtHand>) {
+        self.site.background.controller.on_stored(token, self.site.now.time);
         if let Some(giving) = self.pulls.remove(&token) {
             return self.give(giving, reply);
         }
@@ -389,7 +391,7 @@ impl Node {
         self.turn_away_late();
         self.local_replica.turn_away_late(&mut self.site);
         self.refuse_postponed();
-        self.site.background.set_yielding(self.admission.is_pressed(now.time));
+        self.go_on_pacing();
         while let Some(due) = self.site.looks.pop_due(now.time) {
             for id in due {
                 self.site.notify(id, Event::Look);
@@ -417,11 +419,13 @@ impl Node {
         self.site.on_housekeeping();
         self.judge_disk();
         self.local_replica.tighten();
-        self.site.traffic.look(self.site.stats.requests);
+        self.look_at_transfers();
         self.boots.retain_kept(|place| {
             self.hints.has_for(place, &self.site) || self.site.replica_states.of(place) == Some(ReplicaState::Copying)
         });
         self.boots.go_on(&mut self.site);
+        let replica = &self.local_replica;
+        (self.site).age_writes(replica.last_commit(), |commit| replica.is_answered_up_to(commit));
         self.tombstone_gc.on_tick(&mut self.site);
         self.repair();
         let has_jumped = self.site.has_just_jumped();
@@ -497,12 +501,12 @@ impl Node {
     fn hand(&mut self, id: OpId, event: Event) {
         let Some(operation) = self.operations.find(id) else {
             // This node may since have become a replica of what it holds hints for.
-            if let Event::Wrote(from, attempt, result) = event {
-                let op = id;
+            if let Event::Wrote(from, attempt, result) = &event {
+                let (op, attempt, result) = (id, *attempt, result.clone());
                 self.hints
-                    .on_reply(from, &WriteReply { op, attempt, result }, &mut self.site);
+                    .on_reply(*from, &WriteReply { op, attempt, result }, &mut self.site);
             }
-            return;
+            return self.anti_entropy.on_event(id, event, &mut self.site);
         };
         if operation.on(event, &mut self.site) == Progress::Done {
             self.operations.remove(id);

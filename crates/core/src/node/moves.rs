@@ -14,7 +14,6 @@ use crate::cluster::{self, Command, Part, Step};
 use crate::model::storage::{DiskSpace, ReplicaState};
 use crate::recovery::moves::{PROPOSAL_INTERVAL_MS, inherits, next_step};
 use crate::recovery::rebuild::Aim;
-use crate::site::background::YIELD_FACTOR;
 
 /// How soon to look whether the updates have ended that a step waits for, in milliseconds.
 const DRAIN_MS: u64 = 1;
@@ -47,18 +46,6 @@ impl Node {
                 .for_each(|partition| self.take_up((partition, bucket.id)));
         }
         self.moves.look_soon(&self.site);
-    }
-
-    /// How fast a move would go at this node now.
-    #[must_use]
-    pub fn move_bytes_per_second(&self) -> u64 {
-        // Under client traffic the gaps between pages bound the rate. This is the rate at the longest gaps.
-        let factor = if self.site.traffic.has_clients {
-            4 * YIELD_FACTOR
-        } else {
-            1
-        };
-        self.site.background.transfers.bytes_per_second / factor
     }
 
     /// For the simulator: more steps of moves then fit into a run.
@@ -157,7 +144,7 @@ impl Node {
 
     /// Finishes the cleanup of places that are clear, and proposes all steps that are ready.
     pub(super) fn go_on_moving(&mut self) {
-        if self.site.now.time < self.moves.due && self.moves.batches_proposals(&self.site) {
+        if self.site.now.time < self.moves.due && self.moves.batches_proposals() {
             return self.moves.look_soon(&self.site);
         }
         self.moves.due = Time::NEVER;

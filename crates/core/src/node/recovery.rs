@@ -35,13 +35,7 @@ pub(super) struct Giving {
 impl Node {
     /// A peer asks for a page.
     pub(super) fn on_pull(&mut self, from: NodeId, pull: Pull) {
-        let Pull {
-            op,
-            epoch,
-            range,
-            held,
-            is_short,
-        } = pull;
+        let Pull { op, epoch, range, held } = pull;
         let partitions = self.site.routing.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
         // A replica that does not know of a change yet may still acknowledge writes, or collect what the asking node
@@ -54,7 +48,7 @@ impl Node {
         if self.pulls.len() >= PULLS_GIVEN_MAX {
             return self.site.refuse(from, Some(op), 0, Refusal::Busy);
         }
-        let token = ask_page(range.clone(), is_short, &mut self.site);
+        let token = ask_page(range.clone(), &mut self.site);
         let giving = Giving {
             to: from,
             held: held.into_iter().take(PULL_RECORDS_MAX as usize).collect(),
@@ -99,7 +93,8 @@ impl Node {
             records: page.records,
             next: page.next,
             failed,
-            has_clients: self.site.traffic.has_clients,
+            has_clients: self.site.background.controller.has_clients(self.site.now.time),
+            bytes_per_second: Some(self.site.background.transfers.share()),
             generation: generation.unwrap_or_default(),
         };
         self.site.send(&[giving.to], Message::PullReply(reply));

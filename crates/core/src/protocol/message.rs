@@ -15,6 +15,7 @@ use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{Generation, Range, Space};
+use crate::model::summary::Summary;
 
 /// A message with what every message carries.
 #[derive(Clone, PartialEq, Debug)]
@@ -238,6 +239,8 @@ pub struct ReadAnswer {
     /// The records are left out: they have so many bytes, or of a range the first one has, which is more than was asked
     /// for.
     pub withheld_bytes: usize,
+    /// If one was asked for. The records are then those of its [`Detail`](crate::model::summary::Detail).
+    pub summary: Option<Box<Summary>>,
 }
 
 impl ReadAnswer {
@@ -433,8 +436,6 @@ pub struct Pull {
     pub range: Range,
     /// Fingerprints of the records that the asking node has there. They are not sent.
     pub held: Vec<u64>,
-    /// The page is to be a short one, because clients would wait behind it.
-    pub is_short: bool,
 }
 
 /// A page for a rebuilding replica.
@@ -451,8 +452,10 @@ pub struct PullReply {
     pub partial: bool,
     /// The page is not to be relied on: the peer's store could not read it.
     pub failed: bool,
-    /// The peer serves clients, so a move is to go slowly.
+    /// The peer serves clients.
     pub has_clients: bool,
+    /// The rate that the peer can bear beside them. Release 0.3.0 names none.
+    pub bytes_per_second: Option<u64>,
     /// How far tombstone GC has come in the partition: a node that takes over the replica takes over its promises too.
     pub generation: Generation,
 }

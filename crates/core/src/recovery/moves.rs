@@ -21,6 +21,8 @@ const LOOK_AFTER_MS: u64 = 100;
 /// clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew
 /// only costs the batching.
 pub(crate) const PROPOSAL_INTERVAL_MS: u64 = 500;
+/// Client traffic is at least so many requests between two housekeepings, half a second apart.
+const BUSY_REQUESTS_MIN: u64 = 25;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
@@ -85,6 +87,9 @@ pub(crate) struct Moves {
     pub due: Time,
     /// Steps never wait for the proposal interval.
     pub skips_batching: bool,
+    /// The requests that this node had taken part in at the last housekeeping.
+    requests: u64,
+    has_traffic: bool,
     /// The first step of the last proposal, and when that was made.
     proposed: Option<((cluster::PartId, u64, Step), Time)>,
 }
@@ -126,7 +131,7 @@ impl Moves {
 
     /// A step may be ready.
     pub(crate) fn look_soon(&mut self, site: &Site) {
-        let ms = if self.batches_proposals(site) {
+        let ms = if self.batches_proposals() {
             PROPOSAL_INTERVAL_MS - site.now.wall.0 % PROPOSAL_INTERVAL_MS
         } else {
             LOOK_AFTER_MS
@@ -134,10 +139,15 @@ impl Moves {
         self.due = self.due.min(site.now.time.plus_ms(ms));
     }
 
+    /// Takes the total of requests that this node has taken part in, at each housekeeping.
+    pub(crate) fn note_requests(&mut self, requests: u64) {
+        self.has_traffic = requests >= std::mem::replace(&mut self.requests, requests) + BUSY_REQUESTS_MIN;
+    }
+
     /// True if steps wait for the next proposal interval.
     #[must_use]
-    pub(crate) fn batches_proposals(&self, site: &Site) -> bool {
-        site.traffic.has_clients && !self.skips_batching
+    pub(crate) fn batches_proposals(&self) -> bool {
+        self.has_traffic && !self.skips_batching
     }
 }
 

@@ -1,4 +1,4 @@
-//! The scrub: continually verifies everything on disk, bypassing caches, under a rate limit. A corrupt record is
+//! The scrub: continually verifies everything on disk, bypassing caches, paced to end in a day. A corrupt record is
 //! repaired from the other replicas. For a corrupt file, every replica that may have records in it is durably marked as
 //! rebuilding before the store discards the file.
 //!
@@ -18,17 +18,20 @@ use crate::model::storage::{Corruption, Meta, ScrubMemory, Scrubbed, StoreOp, St
 use crate::protocol::effect::Notice;
 use crate::protocol::work::Work;
 use crate::site::Site;
-use crate::site::background::Runs;
+use crate::site::background::deadline::Deadline;
+use crate::site::background::{Runs, ScrubNeeds};
 
 /// A pass begins this long after the one before began, in milliseconds.
 const PASS_PERIOD_MS: u64 = 24 * 60 * 60 * 1_000;
+/// A pass is paced to end within this long, in milliseconds. The rest of the period is for what the estimate misses.
+const PASS_MS: u64 = 20 * 60 * 60 * 1_000;
 /// Nothing is read this soon after a boot, when recovery, rebuilds and clients need the disk, in milliseconds.
 const BOOT_PAUSE_MS: u64 = 60_000;
 /// A pass that damage calls for begins at most this often, in milliseconds.
 const CALLED_PERIOD_MS: u64 = 60_000;
 /// How often the pass's position is persisted, in milliseconds.
 const SAVE_PERIOD_MS: u64 = 30_000;
-/// A part takes about this long at the bound, in milliseconds.
+/// A part takes about this long at the rate in force, in milliseconds.
 const PART_MS: u64 = 250;
 /// Least bytes of a part.
 const PART_BYTES_MIN: u64 = 4 << 10;
@@ -69,6 +72,7 @@ enum Discard {
 pub(crate) struct Scrub {
     memory: ScrubMemory,
     progress: ScrubProgress,
+    deadline: Deadline,
     asked: Option<(Token, Time)>,
     due: Time,
     saved_at: Time,
@@ -94,6 +98,7 @@ impl Scrub {
         Self {
             memory,
             progress,
+            deadline: Deadline::default(),
             asked: None,
             due: site.now.time.plus_ms(wait_ms.max(BOOT_PAUSE_MS)),
             saved_at: site.now.time,
@@ -133,7 +138,7 @@ impl Scrub {
             Some(position) => position.clone(),
             None => self.begin(site),
         };
-        let bytes_max = (pace.bytes_per_second / (1_000 / PART_MS)).clamp(PART_BYTES_MIN, PART_BYTES_MAX);
+        let bytes_max = (pace.rate() / (1_000 / PART_MS)).clamp(PART_BYTES_MIN, PART_BYTES_MAX);
         let token = site.ask_store(StoreOp::Scrub { from, bytes_max });
         self.asked = Some((token, site.now.time));
     }
@@ -219,6 +224,7 @@ impl Scrub {
 
     fn begin(&mut self, site: &Site) -> Bytes {
         self.runs.begin_pass();
+        self.deadline = Deadline::default();
         self.memory.begun = site.now.wall;
         self.memory.position = Some(Bytes::new());
         self.progress = ScrubProgress {
@@ -241,6 +247,11 @@ impl Scrub {
             site.note_damage(key);
         }
         site.corrupt.extend(part.corrupt);
+        self.deadline.note(part.bytes, part.done_per_mille);
+        site.background.set_scrub_needs(ScrubNeeds {
+            bytes_per_second: self.deadline.bytes_per_second(self.elapsed_ms(site), PASS_MS),
+            is_awaited: self.runs.is_going(),
+        });
         let pause_us = site.background.pace(Work::Scrub).microseconds_for(part.bytes);
         self.due = Time(asked_at.0.saturating_add(pause_us)).max(site.now.time);
         self.memory.position = part.next;
@@ -258,11 +269,18 @@ impl Scrub {
         self.progress.ended = Some(site.now.wall);
         self.progress.is_running = false;
         self.progress.done_per_mille = 1_000;
-        let wait_ms = if self.runs.needs_pass() { 0 } else { PASS_PERIOD_MS };
+        site.background.set_scrub_needs(ScrubNeeds::default());
+        let rest_ms = PASS_PERIOD_MS.saturating_sub(self.elapsed_ms(site));
+        let wait_ms = if self.runs.needs_pass() { 0 } else { rest_ms };
         self.due = site.now.time.plus_ms(wait_ms);
         let (records, damaged) = (self.progress.records, self.progress.damaged);
         site.notice(Notice::ScrubEnded { records, damaged });
         self.save(site);
+    }
+
+    /// How long ago the pass began.
+    fn elapsed_ms(&self, site: &Site) -> u64 {
+        site.now.wall.0.saturating_sub(self.memory.begun.0)
     }
 
     fn save(&mut self, site: &mut Site) {
@@ -299,4 +317,47 @@ pub(crate) fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
             .any(|replica| replica.node != site.id)
     });
     (places, all_have_others)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::tests::alone;
+
+    const PART_BYTES: u64 = 256 << 20;
+
+    /// The hours after which a pass ends and the next begins, while clients queue all the time. The store reads its
+    /// files in the first half of a pass, and in the second their records, which are four times as large.
+    fn hours_of(file_bytes: u64) -> [u64; 2] {
+        let mut site = alone();
+        let mut scrub = Scrub::new(ScrubMemory::default(), &site);
+        let (began, mut read) = (scrub.due(), 0);
+        while scrub.progress().ended.is_none() {
+            site.now.wall.0 += site.now.time.ms_until(scrub.due());
+            site.now.time = scrub.due();
+            site.background.go_on(site.now.time, read, true);
+            scrub.go_on(&mut site);
+            read += PART_BYTES;
+            let of_records = read.saturating_sub(file_bytes) / 4;
+            let part = Scrubbed {
+                bytes: PART_BYTES,
+                next: (of_records < file_bytes).then(Bytes::new),
+                done_per_mille: ((read.min(file_bytes) + of_records) * 500 / file_bytes) as u16,
+                ..Scrubbed::default()
+            };
+            let (token, _) = scrub.asked.expect("a part is read");
+            let places = scrub.on_stored(token, StoreReply::Scrubbed(part), &mut site);
+            assert_eq!(places, Ok(Vec::new()));
+        }
+        [site.now.time, scrub.due()].map(|at| (began.ms_until(at) + 60_000) / 3_600_000)
+    }
+
+    #[test]
+    fn a_pass_of_any_size_ends_within_its_period_under_any_load() {
+        for gibibytes in [100, 1_000, 4_000] {
+            let [ended, next] = hours_of(gibibytes << 30);
+            assert!((18..24).contains(&ended), "{gibibytes} GiB took {ended} hours");
+            assert_eq!(next, 24);
+        }
+    }
 }

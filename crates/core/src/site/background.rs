@@ -1,78 +1,84 @@
-//! Rate limits of background work: hinted handoff, anti-entropy, scrub, tombstone GC and transfers. An operator can
-//! pause each, change its rate or ask for a run now (`Input::Control`). Settings last until the process ends.
+//! The pace of background work: hinted handoff, anti-entropy, scrub, tombstone GC and transfers. Each kind gets a share
+//! of the [`Controller`]'s budget, but at least a floor, so that it ends under any load. An operator can pause each
+//! kind, set a ceiling or ask for a run now (`Input::Control`). Settings last until the process ends.
 
+mod controller;
+pub(crate) mod deadline;
+pub(crate) mod density;
+pub(crate) mod pacer;
+mod trend;
+
+pub use self::controller::{BUDGET_MAX, Controller, Delays};
+pub use self::trend::Backlog;
+use self::trend::Trend;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::protocol::work::{PaceChange, Work};
 
-/// The settings of one kind of work.
+/// The floors, in bytes a second.
+pub const TRANSFERS_FLOOR: u64 = 4 << 20;
+const REPAIR_FLOOR: u64 = 2 << 20;
+const GC_FLOOR: u64 = 4 << 20;
+const SCRUB_FLOOR: u64 = 512 << 10;
+/// While its backlog grows, the floor of tombstone GC doubles up to so many times. A full disk would stop all writes.
+const GC_DOUBLINGS_MAX: u64 = 3;
+/// The rate of a scrub that is in no hurry, in bytes a second.
+const SCRUB_LEISURE: u64 = 4 << 20;
+
+/// The settings and the rate of one kind of work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pace {
     /// Nothing new is begun; what is in flight ends.
     pub paused: bool,
-    /// Most bytes a second.
+    /// The operator's ceiling. By default it is [`BUDGET_MAX`], and so none.
     pub bytes_per_second: u64,
-    /// How often the rate was changed.
+    /// How often the ceiling was changed.
     pub rate_changes: u64,
     /// How many runs were asked for ([`Runs`]).
     pub runs_asked: u64,
     /// `runs_asked` at the last pause, which cancels those runs.
     pub runs_called_off: u64,
-    /// Clients wait: the work goes at an eighth of its bound, until they no longer do.
-    pub is_yielding: bool,
+    /// What the controller allows, in bytes a second.
+    share: u64,
 }
 
-/// By how much background work slows down while clients wait.
-pub(crate) const YIELD_FACTOR: u64 = 8;
-/// The default bound of transfers, in bytes a second.
-const TRANSFER_RATE: u64 = 32 << 20;
-
-impl Pace {
-    /// Not paused, at this rate.
-    #[must_use]
-    pub const fn at(bytes_per_second: u64) -> Self {
+impl Default for Pace {
+    fn default() -> Self {
         Self {
             paused: false,
-            bytes_per_second,
+            bytes_per_second: BUDGET_MAX,
             rate_changes: 0,
             runs_asked: 0,
             runs_called_off: 0,
-            is_yielding: false,
+            share: BUDGET_MAX,
         }
     }
+}
 
-    /// How long `bytes` take at this rate, in microseconds: the pause that keeps the work within its bound.
+impl Pace {
+    /// The rate in force, in bytes a second.
+    #[must_use]
+    pub fn rate(&self) -> u64 {
+        self.share.min(self.bytes_per_second)
+    }
+
+    /// The rate without the operator's ceiling, for work that a ceiling must not hold up.
+    #[must_use]
+    pub(crate) fn share(&self) -> u64 {
+        self.share
+    }
+
+    /// How long `bytes` take at the rate in force, in microseconds: the pause that the work takes.
     #[must_use]
     pub(crate) fn microseconds_for(&self, bytes: u64) -> u64 {
-        let factor = if self.is_yielding { YIELD_FACTOR } else { 1 };
-        bytes.saturating_mul(1_000_000 * factor) / self.bytes_per_second.max(1)
-    }
-
-    /// When a gap between two pages ends. A rate of transfers above the default shortens it.
-    #[must_use]
-    pub(crate) fn after_gap(&self, gap_us: u64, now: Time) -> Time {
-        Time(now.0 + gap_us * TRANSFER_RATE / self.bytes_per_second.max(TRANSFER_RATE))
+        microseconds_at(self.rate(), bytes)
     }
 }
 
-/// A node counts as having clients if it takes part in this many requests between two checks, half a second apart.
-const REQUESTS_MIN: u64 = 25;
-
-/// Whether clients use a node, directly or through its peers.
-#[derive(Debug, Default)]
-pub struct Traffic {
-    /// Reads and writes that peers have asked for so far.
-    pub of_peers: u64,
-    /// The result of the last check.
-    pub has_clients: bool,
-    seen: u64,
-}
-
-impl Traffic {
-    /// Checks for traffic, given the total of client requests to this node so far.
-    pub fn look(&mut self, requests: u64) {
-        let all = requests + self.of_peers;
-        self.has_clients = all >= std::mem::replace(&mut self.seen, all) + REQUESTS_MIN;
-    }
+/// How long `bytes` take at a rate.
+#[must_use]
+pub(crate) fn microseconds_at(bytes_per_second: u64, bytes: u64) -> u64 {
+    bytes.saturating_mul(1_000_000) / bytes_per_second.max(1)
 }
 
 /// Tracks the runs that operators request of one kind of work, which proceeds in full passes. A run starts at once,
@@ -145,8 +151,17 @@ impl Runs {
     }
 }
 
-/// The settings of all background work.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// What the scrub needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct ScrubNeeds {
+    /// The rate at which its pass ends in time.
+    pub bytes_per_second: u64,
+    /// An operator waits for the pass.
+    pub is_awaited: bool,
+}
+
+/// The pace and the backlog of all background work.
+#[derive(Debug)]
 pub struct Background {
     pub hints: Pace,
     pub anti_entropy: Pace,
@@ -154,18 +169,30 @@ pub struct Background {
     pub tombstone_gc: Pace,
     /// Moves and rebuilds.
     pub transfers: Pace,
+    pub controller: Controller,
+    /// Transfers replace a replica that is lost.
+    pub(crate) restores_redundancy: bool,
+    scrub_needs: ScrubNeeds,
+    gc_doublings: u64,
+    trends: [Trend; Work::ALL.len()],
 }
 
 impl Default for Background {
-    /// Rates that leave most of a disk and a network of the smallest machines to clients.
     fn default() -> Self {
-        Self {
-            hints: Pace::at(8 << 20),
-            anti_entropy: Pace::at(8 << 20),
-            scrub: Pace::at(4 << 20),
-            tombstone_gc: Pace::at(4 << 20),
-            transfers: Pace::at(TRANSFER_RATE),
-        }
+        let mut background = Self {
+            hints: Pace::default(),
+            anti_entropy: Pace::default(),
+            scrub: Pace::default(),
+            tombstone_gc: Pace::default(),
+            transfers: Pace::default(),
+            controller: Controller::default(),
+            restores_redundancy: false,
+            scrub_needs: ScrubNeeds::default(),
+            gc_doublings: 0,
+            trends: Default::default(),
+        };
+        background.share_out();
+        background
     }
 }
 
@@ -182,17 +209,54 @@ impl Background {
         }
     }
 
-    /// Slows all background work while clients have to wait.
-    pub(crate) fn set_yielding(&mut self, is_yielding: bool) {
-        for pace in [
-            &mut self.hints,
-            &mut self.anti_entropy,
-            &mut self.scrub,
-            &mut self.tombstone_gc,
-            &mut self.transfers,
-        ] {
-            pace.is_yielding = is_yielding;
+    /// Reports how many records a kind of work has left. An estimate will do.
+    pub fn set_backlog(&mut self, work: Work, records: u64) {
+        self.trends[work as usize].set(records);
+    }
+
+    /// What a kind of work has left, and how that changes.
+    #[must_use]
+    pub fn backlog(&self, work: Work, now: Time) -> Backlog {
+        self.trends[work as usize].backlog(now)
+    }
+
+    pub(crate) fn set_scrub_needs(&mut self, needs: ScrubNeeds) {
+        self.scrub_needs = needs;
+        self.share_out();
+    }
+
+    /// Follows the feedback. `requests` counts the reads and writes that this node has taken part in since its start,
+    /// and `are_queueing` is true while some wait to be admitted.
+    pub(crate) fn go_on(&mut self, now: Time, requests: u64, are_queueing: bool) {
+        if self.controller.go_on(now, requests, are_queueing) {
+            self.trends.iter_mut().for_each(|trend| trend.go_on(now));
+            let spans = self.trends[Work::TombstoneGc as usize].spans_of_growth(now);
+            self.gc_doublings = spans.min(GC_DOUBLINGS_MAX);
+            self.share_out();
         }
+    }
+
+    /// The least rate of transfers, in bytes a second.
+    #[must_use]
+    pub(crate) fn transfers_floor(&self) -> u64 {
+        if active(Mutant::NoFloor) {
+            return 0;
+        }
+        TRANSFERS_FLOOR << u64::from(self.restores_redundancy)
+    }
+
+    /// Work that restores redundancy may take the whole budget, and so goes first. Other work gets as much when it runs
+    /// alone, because the budget grows until clients wait.
+    fn share_out(&mut self) {
+        let budget = self.controller.budget();
+        self.transfers.share = budget.max(self.transfers_floor());
+        self.hints.share = budget.max(REPAIR_FLOOR);
+        self.anti_entropy.share = budget.max(REPAIR_FLOOR);
+        self.tombstone_gc.share = (budget / 4).max(GC_FLOOR << self.gc_doublings);
+        let may_hurry = self.scrub_needs.is_awaited || self.scrub.bytes_per_second < BUDGET_MAX;
+        let wanted = if may_hurry { BUDGET_MAX } else { SCRUB_LEISURE };
+        let floor = self.scrub_needs.bytes_per_second.max(SCRUB_FLOOR);
+        self.scrub.share = (budget / 8).min(wanted).max(floor);
     }
 
     /// Changes the settings of one kind.
@@ -239,7 +303,7 @@ mod tests {
             rate_changes: 1,
             runs_asked: 1,
             runs_called_off: 0,
-            is_yielding: false,
+            share: SCRUB_LEISURE,
         };
         assert_eq!(background.scrub, expected);
         assert_eq!(background.hints, Background::default().hints);
@@ -277,13 +341,26 @@ mod tests {
         assert!(!runs.is_going() && !runs.is_paused(&background.scrub));
     }
 
-    #[test]
-    fn work_that_yields_takes_eight_times_as_long() {
+    /// The rates in MiB a second after so many seconds, in each of which tombstone GC has these records left.
+    fn rates_after(seconds: u64, are_queueing: bool, dead: impl Fn(u64) -> u64) -> [f64; 5] {
         let mut background = Background::default();
-        let usual = background.scrub.microseconds_for(1 << 20);
-        background.set_yielding(true);
-        assert_eq!(background.scrub.microseconds_for(1 << 20), 8 * usual);
-        background.set_yielding(false);
-        assert_eq!(background.scrub.microseconds_for(1 << 20), usual);
+        for second in 0..=seconds {
+            background.set_backlog(Work::TombstoneGc, dead(second));
+            background.go_on(Time(second * 1_000_000), second, are_queueing);
+        }
+        Work::ALL.map(|work| background.pace(work).rate() as f64 / f64::from(1 << 20))
+    }
+
+    #[test]
+    fn redundancy_gets_the_most_and_every_kind_its_floor() {
+        assert_eq!(rates_after(60, false, |_| 0), [1024.0, 1024.0, 4.0, 256.0, 1024.0]);
+        assert_eq!(rates_after(60, true, |_| 0), [2.0, 2.0, 0.5, 4.0, 4.0]);
+    }
+
+    #[test]
+    fn tombstone_gc_takes_more_from_clients_only_while_they_outrun_it() {
+        let gc = Work::TombstoneGc as usize;
+        assert_eq!(rates_after(1_500, true, |second| 1 + second * 1_000)[gc], 32.0);
+        assert_eq!(rates_after(1_500, true, |second| 1 + second.min(200) * 1_000)[gc], 4.0);
     }
 }

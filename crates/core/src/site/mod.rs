@@ -10,6 +10,7 @@ pub mod circuit;
 mod clock_offset;
 mod clocks;
 pub(crate) mod damage;
+pub(crate) mod deaths;
 pub(crate) mod event;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
@@ -18,7 +19,9 @@ mod lag;
 pub(crate) mod local;
 pub(crate) mod memory_budget;
 pub(crate) mod merkle;
+pub(crate) mod missed;
 pub(crate) mod peers;
+pub(crate) mod recent_writes;
 pub(crate) mod replica_states;
 pub(crate) mod silence;
 pub(crate) mod stats;
@@ -30,7 +33,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::base::deadlines::Deadlines;
-use crate::base::id::{ActorEpoch, ActorId, BucketId, Epoch, NodeId, OpId, PartitionId, Place, Token};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, CLUSTER_GROUP, Epoch, NodeId, OpId, PartitionId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{HlcClock, Now, Time};
@@ -47,18 +50,21 @@ use crate::model::storage::{Corruption, Generation, Meta, ReplicaState, Space, S
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
 use crate::site::actor::Stamper;
-use crate::site::background::{Background, Traffic};
+use crate::site::background::Background;
 use crate::site::backlog::Backlog;
 use crate::site::change::{Change, PutToStamp};
 use crate::site::circuit::Circuits;
 use crate::site::damage::{Damage, Repaired};
+use crate::site::deaths::Deaths;
 use crate::site::event::Event;
 use crate::site::handovers::Handovers;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::memory_budget::MemoryBudget;
 use crate::site::merkle::trees::Trees;
+use crate::site::missed::MissedWrites;
 use crate::site::peers::Peers;
+use crate::site::recent_writes::RecentWrites;
 use crate::site::replica_states::ReplicaStates;
 use crate::site::stats::Stats;
 
@@ -121,13 +127,13 @@ pub struct Site {
     pub trees: Trees,
     /// Partitions in which a replica is known to be behind; anti-entropy compares them first.
     pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
+    /// The writes that other replicas have missed.
+    pub missed: MissedWrites,
     pub stats: Stats,
     /// Who updates which key.
     pub locks: KeyLocks,
     /// Partitions that are about to get another primary replica.
     pub handovers: Handovers,
-    /// Whether clients use this node.
-    pub traffic: Traffic,
     pub damage: Damage,
     /// What scrubs found damaged beyond records in this step.
     pub corrupt: Vec<Corruption>,
@@ -141,6 +147,10 @@ pub struct Site {
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all replicas must have held a dead record before it is collected, in milliseconds.
     pub gc_grace_ms: u64,
+    /// What proves to tombstone GC that a record has been here for that long.
+    pub recent_writes: RecentWrites,
+    /// Where tombstone GC expects garbage.
+    pub deaths: Deaths,
     /// What contexts may hold.
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
@@ -154,6 +164,8 @@ pub struct Site {
     jumped_at: Option<Time>,
     /// The nodes that have last reported a lack of disk space, this one included.
     full_disks: BTreeSet<NodeId>,
+    /// The snapshot transfers of all groups share one pace, and have used it up until then.
+    pub(crate) snapshots_paid_until: Time,
     attempts: u16,
     next_token: u64,
 }
@@ -166,6 +178,7 @@ impl Site {
         let circuits = Circuits::new(std::iter::empty(), now.time);
         let peers = Peers::new(std::iter::empty(), now, &mut random);
         let trees = Trees::new(ring.partitions());
+        let deaths = Deaths::new(ring.partitions());
         let catalog = Arc::clone(ring.catalog());
         let routing = Routing::new(id, ring);
         Self {
@@ -189,10 +202,10 @@ impl Site {
             background: Background::default(),
             trees,
             dirty: Vec::new(),
+            missed: MissedWrites::default(),
             stats: Stats::default(),
             locks: KeyLocks::default(),
             handovers: Handovers::default(),
-            traffic: Traffic::default(),
             damage: Damage::default(),
             corrupt: Vec::new(),
             local: VecDeque::new(),
@@ -200,6 +213,8 @@ impl Site {
             replica_states: ReplicaStates::default(),
             generations: BTreeMap::new(),
             gc_grace_ms: crate::base::limits::GC_GRACE_MS,
+            recent_writes: RecentWrites::default(),
+            deaths,
             context_limits: ContextLimits::default(),
             long_context: None,
             is_unsettled: false,
@@ -207,6 +222,7 @@ impl Site {
             clock_error_ms: 0,
             jumped_at: None,
             full_disks: BTreeSet::new(),
+            snapshots_paid_until: Time(0),
             attempts: 0,
             next_token: 0,
         }
@@ -419,6 +435,7 @@ impl Site {
         let (partition, bucket) = place;
         let was_rebuilding = self.replica_states.is_rebuilding(bucket);
         self.replica_states.set(place, replica_state);
+        self.recent_writes.start_over(place);
         match (was_rebuilding, self.replica_states.is_rebuilding(bucket)) {
             (false, true) => self.notice(Notice::Rebuilding { bucket }),
             (true, false) => self.notice(Notice::Rebuilt { bucket }),
@@ -518,6 +535,13 @@ impl Site {
     pub fn ask_store(&mut self, op: StoreOp) -> Token {
         self.next_token += 1;
         let token = Token(self.next_token);
+        // The members of a bucket's group see its clients only as entries.
+        if matches!(&op, StoreOp::ChangeLog(log) if log.group != CLUSTER_GROUP && !log.entries.is_empty()) {
+            self.background.controller.note_client(self.now.time);
+        }
+        if op.waits_for_sync() {
+            self.background.controller.on_sync_asked(token, self.now.time);
+        }
         self.out.push(Effect::Store { token, op });
         token
     }

@@ -5,6 +5,8 @@
 pub struct Stats {
     /// Requests begun.
     pub requests: u64,
+    /// Reads, writes and forwarded commands of peers.
+    pub peer_requests: u64,
     /// Requests turned away because too many were in flight.
     pub busy: u64,
     /// Jobs that this node has answered from its own records as a follower.

@@ -9,7 +9,7 @@ use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
-use torc_core::protocol::work::{PaceChange, Work};
+use torc_core::protocol::work::Work;
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, get, put};
 
@@ -353,38 +353,42 @@ fn a_source_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     assert_eq!(held(&cluster, takes), 1);
 }
 
-/// The target has no clients yet. It must not take all the time that the source's clients leave, let alone more.
+/// The target has no clients yet, so it has to hear of those at the source.
 #[test]
-fn a_move_is_slower_while_the_source_has_clients() {
-    let [idle_ms, busy_ms] = [0, 5].map(|reads| {
-        let (mut cluster, [_, a, b], takes) = cluster();
-        for number in 0..300 {
-            cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
+fn a_move_is_slower_only_while_the_clients_of_its_source_wait() {
+    let [calm_ms, jammed_ms] = [0, 10_000].map(|delay_us| {
+        let (mut cluster, [gives, a, b], takes) = cluster();
+        let value = "v".repeat(20_000);
+        for number in 0..600 {
+            cluster.put(a, DEFAULT, &format!("k{number}"), &value, None);
         }
-        let bytes_per_second = Some(200_000);
-        cluster.control(
-            takes,
-            Work::Transfers,
-            PaceChange {
-                bytes_per_second,
-                ..RESUME
-            },
-        );
         let pass = |cluster: &mut Cluster| {
-            (0..reads).for_each(|_| drop(cluster.get(a, DEFAULT, "k0")));
+            cluster.get(a, DEFAULT, "k0");
+            for source in [gives, a, b] {
+                cluster.nodes.get_mut(&source).expect("a node").note_delay(delay_us);
+            }
             cluster.run_for_ms(20);
         };
-        (0..60).for_each(|_| pass(&mut cluster));
+        (0..100).for_each(|_| pass(&mut cluster));
         cluster.decide(goal(&[takes, a, b]));
-        let began = cluster.now.time;
-        while held(&cluster, takes) < 300 && cluster.now.time < began.plus_ms(10_000) {
+        let (began, mut backlogs) = (cluster.now.time, Vec::new());
+        while held(&cluster, takes) < 600 && cluster.now.time < began.plus_ms(10_000) {
             pass(&mut cluster);
+            let backlog = cluster.nodes[&takes]
+                .background()
+                .backlog(Work::Transfers, cluster.now.time);
+            backlogs.push((backlog, 600 - held(&cluster, takes) as u64));
+        }
+        for (backlog, left) in backlogs.iter().skip(100) {
+            let is_near = backlog.records.abs_diff(*left) < 200 && backlog.seconds_left.is_some_and(|left| left <= 4);
+            assert!(is_near, "{backlog:?} with {left} records left");
         }
         began.ms_until(cluster.now.time)
     });
+    // At the floor, 12 MB take nearly three seconds.
     assert!(
-        (4 * idle_ms..10 * idle_ms).contains(&busy_ms),
-        "{idle_ms} and {busy_ms} ms"
+        calm_ms < 500 && (2_200..3_500).contains(&jammed_ms),
+        "{calm_ms} and {jammed_ms} ms"
     );
 }
 
@@ -419,9 +423,9 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     assert_eq!(cluster.get(replica, DEFAULT, "new").siblings.len(), 1);
 }
 
-/// Whole partitions in one page, and many new rings a second, would raise the clients' tail latency.
+/// Many new rings a second would raise the clients' tail latency.
 #[test]
-fn beside_clients_pages_are_short_and_steps_are_paced() {
+fn beside_clients_the_steps_of_a_move_are_batched() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     for number in 0..1_000 {
         cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
@@ -442,10 +446,6 @@ fn beside_clients_pages_are_short_and_steps_are_paced() {
     let mut before = pass(&mut cluster);
     for _ in 0..2_000 {
         let (records, ring) = pass(&mut cluster);
-        assert!(
-            (0..3).all(|at| records[at].abs_diff(before.0[at]) <= 64),
-            "{before:?}, then {records:?}"
-        );
         assert!(ring == before.1 || cluster.now.wall.0 % 500 < 20, "{:?}", cluster.now);
         before = (records, ring);
     }

@@ -3,6 +3,7 @@
 use clap::{Args, ValueEnum};
 use http::Method;
 use serde_json::json;
+use torc_core::site::background::BUDGET_MAX;
 use torc_frontends::http::api::{PaceBody, PaceView};
 
 use super::failure::{Failure, Intent};
@@ -57,7 +58,7 @@ pub struct AdminArgs {
     #[arg(long)]
     run: bool,
 
-    /// Most bytes a second: 4MiB, 500kB or a number
+    /// Most bytes a second: 4MiB, 500kB or a number; 1GiB lifts the ceiling
     #[arg(long, value_name = "SIZE", value_parser = values::rate)]
     rate: Option<ByteSize>,
 }
@@ -75,10 +76,13 @@ pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
         session.send(Intent::Write, Method::POST, args.work.path(), &[], &json!(change))?
     };
     let pace: PaceView = typed(&answer)?;
+    let ceiling = match pace.bytes_per_second {
+        BUDGET_MAX => "without a ceiling".into(),
+        rate => format!("at most {}/s", ByteSize(rate)),
+    };
     let words = format!(
-        "{}, at most {}/s{}",
+        "{}, {ceiling}{}",
         if pace.paused { "paused" } else { "running" },
-        ByteSize(pace.bytes_per_second),
         if pace.run_going { "; a run is under way" } else { "" }
     );
     session.tell(&answer, &words);

@@ -1,9 +1,10 @@
 //! `torc status`: the inner state of one node. A person gets a verdict, and a script every value.
 
 use std::io::IsTerminal;
+use std::time::Duration;
 
 use clap::Args;
-use indicatif::HumanBytes;
+use indicatif::{HumanBytes, HumanDuration};
 use serde_json::Value;
 use torc_frontends::http::StatusView;
 
@@ -94,6 +95,13 @@ fn summary(status: &StatusView) -> Vec<String> {
             "rebuild",
             format!("bucket {}: {:.0} %", transfer.bucket, transfer.share_done * 100.0),
         ));
+    }
+    for work in status.background.iter().filter(|work| work.backlog > 0) {
+        let outlook = match work.eta_seconds {
+            Some(seconds) => format!("about {} left", HumanDuration(Duration::from_secs(seconds))),
+            None => format!("{:+} a second", work.trend_per_second),
+        };
+        rows.push(("backlog", format!("{}: {} records, {outlook}", work.work, work.backlog)));
     }
     if status.scrub.running {
         rows.push((

@@ -99,6 +99,8 @@ pub(crate) struct Disk {
     waiting_bytes: usize,
     is_busy: bool,
     pub mode: SyncMode,
+    /// If set, a sync takes longer the more it writes.
+    pub bytes_per_second: Option<u64>,
     /// What it has space for.
     pub space: DiskSpace,
     /// The system gives it no space: commits wait.
@@ -136,6 +138,7 @@ impl Default for Disk {
             waiting_bytes: 0,
             is_busy: false,
             mode: SyncMode::Honest,
+            bytes_per_second: None,
             space: DiskSpace::Enough,
             is_full: false,
             is_out_of_service: false,
@@ -167,6 +170,7 @@ impl Disk {
             StoreOp::ChangeLog(change) => (Entry::Log(change), true),
             StoreOp::Get { .. }
             | StoreOp::Scan { .. }
+            | StoreOp::Summarize(_)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {

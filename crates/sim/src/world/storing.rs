@@ -22,6 +22,7 @@ impl World {
             StoreOp::PutMeta(Meta::ClockMark(mark)) => self.hosts[host].disk.mark_clock(mark),
             StoreOp::Get { .. }
             | StoreOp::Scan { .. }
+            | StoreOp::Summarize(_)
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
@@ -60,6 +61,7 @@ impl World {
     pub(super) fn is_read_lost(&mut self, host: usize, op: &StoreOp) -> bool {
         let is_of_disk = match op {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Disk,
+            StoreOp::Summarize(ask) => ask.class == StorageClass::Disk,
             StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
             StoreOp::Discard(_) | StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => false,
         };
@@ -82,7 +84,11 @@ impl World {
                 SyncMode::Slow(us) => us,
                 SyncMode::Honest | SyncMode::Lying | SyncMode::Failing => 0,
             };
-            let at = self.now_us + self.rng.between(low, high) + more;
+            let disk = &self.hosts[host].disk;
+            let writing_us = disk
+                .bytes_per_second
+                .map_or(0, |rate| disk.unanswered_bytes() as u64 * 1_000_000 / rate);
+            let at = self.now_us + self.rng.between(low, high) + more + writing_us;
             self.schedule(at, Event::Synced(host, boot));
         }
         for (key, record) in batch.removed {
@@ -121,6 +127,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         | StoreOp::ChangeLog(_)
         | StoreOp::Get { .. }
         | StoreOp::Scan { .. }
+        | StoreOp::Summarize(_)
         | StoreOp::ReadLog { .. }
         | StoreOp::Scrub { .. }
         | StoreOp::Discard(_) => Vec::new(),

@@ -1,6 +1,5 @@
 //! Anti-entropy scheduling: when this node builds ("counts") its Merkle trees, and with whom it compares them. Ranges
-//! known to differ go first, then every peer and partition in turn, under a rate limit that operators can change
-//! (`Work::AntiEntropy`).
+//! known to differ go first, then every peer and partition in turn, at the pace of `Work::AntiEntropy`.
 //!
 //! ```text
 //! idle ──every 5 s, when a peer comes up, or asked for──▶ round: dirty ranges, then all peers ──one at a time──▶ idle
@@ -8,17 +7,21 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::available::anti_entropy::answer::{Answers, LISTED_BYTES_MAX, LISTED_RECORDS_MAX};
-use crate::available::anti_entropy::exchange::{Answered, Exchange};
+use crate::available::anti_entropy::answer::Answers;
+use crate::available::anti_entropy::exchange::Exchange;
+use crate::available::anti_entropy::flow::after_pause;
+use crate::available::anti_entropy::listing::Answered;
+use crate::available::anti_entropy::replay;
 use crate::base::id::{BucketId, NodeId, OpId, PartitionId, Token};
-use crate::base::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::base::random::Random;
 use crate::base::time::Time;
 use crate::model::storage::{Direction, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
+use crate::protocol::message::Message;
 use crate::protocol::work::Work;
 use crate::site::Site;
 use crate::site::background::Runs;
+use crate::site::event::Event;
 use crate::site::merkle::trees::TreeId;
 
 /// A round begins at most this often, in milliseconds.
@@ -27,6 +30,10 @@ const ROUND_MS: u64 = 5_000;
 const UP_MS: u64 = 1_000;
 /// Partitions whose roots go into one message.
 const ROOTS_MAX: usize = 512;
+/// Records of a page that is read to build a tree: the node's thread hashes so many in well under a millisecond.
+const COUNTED_RECORDS_MAX: u32 = 1_000;
+/// Payload bytes of such a page.
+const COUNTED_BYTES_MAX: usize = 1 << 20;
 /// The delay before a failed read of the store is retried, in milliseconds.
 const RETRY_MS: u64 = 5_000;
 /// A run gives up after this many passes in a row without progress: against a paused peer that never builds its trees,
@@ -50,9 +57,13 @@ pub struct AntiEntropyProgress {
 
 #[derive(Debug)]
 pub(crate) struct AntiEntropy {
+    random: Random,
     op: u64,
     counting: Option<Token>,
     count_due: Time,
+    /// Records read for the tree that is being built, and for the last one.
+    records_of_tree: usize,
+    records_of_last_tree: usize,
     round_at: Time,
     /// Operators' runs: every partition is compared with every peer, after its tree is built if need be.
     runs: Runs,
@@ -73,10 +84,14 @@ pub(crate) struct AntiEntropy {
 impl AntiEntropy {
     #[must_use]
     pub(crate) fn new(seed: u64, now: Time) -> Self {
+        let mut random = Random::new(seed ^ SEED);
         Self {
-            op: Random::new(seed ^ SEED).next_u64(),
+            op: random.next_u64(),
+            random,
             counting: None,
             count_due: now,
+            records_of_tree: 0,
+            records_of_last_tree: 0,
             round_at: now.plus_ms(ROUND_MS),
             runs: Runs::default(),
             rounds: 0,
@@ -124,12 +139,7 @@ impl AntiEntropy {
         } else {
             Time::NEVER
         };
-        let exchange = match &self.exchange {
-            Some(exchange) if exchange.is_waiting() => exchange.deadline,
-            Some(exchange) => exchange.due,
-            None => self.round_at,
-        };
-        count.min(exchange)
+        count.min(self.exchange.as_ref().map_or(self.round_at, Exchange::due))
     }
 
     /// Does what is due.
@@ -137,8 +147,7 @@ impl AntiEntropy {
         let pace = *site.background.pace(Work::AntiEntropy);
         let now = site.now.time;
         if self.runs.begins(&pace) {
-            self.left.clear();
-            self.end(site);
+            self.end_early(site);
             self.open_min = usize::MAX;
             self.vain_passes = 0;
             self.round_at = now;
@@ -146,7 +155,9 @@ impl AntiEntropy {
         }
         if self.runs.ends_pause(&pace) {
             self.count_due = self.count_due.min(now);
-            self.exchange.iter_mut().for_each(|exchange| exchange.due = now);
+            self.exchange
+                .iter_mut()
+                .for_each(|exchange| exchange.flow.end_pause(now));
         }
         if self.due(site) > now {
             return;
@@ -162,29 +173,27 @@ impl AntiEntropy {
             self.count(site);
         }
         self.compare(may_begin, site);
+        let records_left = self.records_left(site);
+        site.background.set_backlog(Work::AntiEntropy, records_left as u64);
+    }
+
+    /// An estimate of the records that are yet to be replayed, repaired or counted.
+    fn records_left(&self, site: &Site) -> usize {
+        let (counted, trees) = site.trees.progress();
+        let to_count = (trees - counted) * self.records_of_last_tree;
+        site.missed.names() + self.exchange.as_ref().map_or(0, Exchange::records_left) + to_count
     }
 
     fn count(&mut self, site: &mut Site) {
         let Some((range, group)) = site.trees.next_page() else {
             return;
         };
-        // A move's target builds a partition's tree as gently as it copies. Other builds go at full speed, or the one
-        // after a crash would take days.
-        let touched = site.routing.partitions().touched(&range);
-        let change = touched.and_then(|(first, _)| site.routing.part((first, range.bucket))?.change);
-        let is_target = change.is_some_and(|change| change.target == Some(site.id));
-        let (records_max, bytes_max) = if is_target && site.traffic.has_clients {
-            self.count_due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
-            SHORT_PAGE
-        } else {
-            (LISTED_RECORDS_MAX, LISTED_BYTES_MAX)
-        };
         let token = site.ask_store(StoreOp::Scan {
             range,
             direction: Direction::Forwards,
             class: group.class,
-            records_max,
-            bytes_max,
+            records_max: COUNTED_RECORDS_MAX,
+            bytes_max: COUNTED_BYTES_MAX,
             is_background: true,
         });
         self.counting = Some(token);
@@ -194,19 +203,11 @@ impl AntiEntropy {
         let now = site.now.time;
         loop {
             match &mut self.exchange {
-                Some(exchange) if exchange.is_waiting() => {
-                    if exchange.deadline > now {
-                        return;
-                    }
-                    self.end(site);
-                }
                 // It may have a million records before it.
-                Some(_) if !may_begin => {
-                    self.left.clear();
-                    self.end(site);
-                }
+                Some(_) if !may_begin => self.end_early(site),
+                Some(exchange) if exchange.deadline() <= now => self.break_off(site),
                 Some(exchange) => {
-                    if exchange.due > now || exchange.go_on(site) {
+                    if exchange.go_on(site) {
                         return;
                     }
                     self.end(site);
@@ -229,16 +230,35 @@ impl AntiEntropy {
         }
     }
 
+    /// Ends the current exchange, and the round with it.
+    fn end_early(&mut self, site: &mut Site) {
+        self.left.clear();
+        self.end(site);
+    }
+
+    /// Ends an exchange that was refused or got no answer. If it has repaired something there may be much more, so the
+    /// next round begins soon.
+    fn break_off(&mut self, site: &mut Site) {
+        let has_repaired = self
+            .exchange
+            .as_ref()
+            .is_some_and(|exchange| exchange.flow.has_repaired);
+        self.end(site);
+        if has_repaired {
+            self.round_at = self.round_at.min(site.now.time.plus_ms(UP_MS));
+        }
+    }
+
     /// Ends the current exchange, complete or not.
     fn end(&mut self, site: &mut Site) {
         let Some(exchange) = self.exchange.take() else { return };
         site.stats.entropy_exchanges += 1;
-        let (group, peer) = (exchange.group, exchange.peer);
-        self.open = self.open.saturating_sub(exchange.equal.len());
-        for partition in exchange.equal {
+        let (group, peer) = (exchange.group, exchange.flow.peer);
+        self.open = self.open.saturating_sub(exchange.descent.equal.len());
+        for partition in exchange.descent.equal {
             self.dirty.remove(&(TreeId { partition, group }, peer));
         }
-        for partition in exchange.differing {
+        for partition in exchange.descent.differing {
             self.dirty.insert((TreeId { partition, group }, peer));
         }
         if self.left.is_empty() {
@@ -252,7 +272,9 @@ impl AntiEntropy {
         }
         self.runs.end_pass();
         self.rounds = self.rounds.wrapping_add(1);
-        self.round_at = site.now.time.plus_ms(ROUND_MS);
+        let is_coming_up = |peer| !site.peers.is_up(peer) && site.missed.has_for(peer);
+        let is_awaited = site.peers.connected().any(is_coming_up);
+        self.round_at = site.now.time.plus_ms(if is_awaited { UP_MS } else { ROUND_MS });
     }
 
     /// A run must find everything equal, including what it has repaired: some repairs may not have arrived.
@@ -279,15 +301,19 @@ impl AntiEntropy {
         for is_dirty in [true, false] {
             for &peer in &peers {
                 for &group in &groups {
-                    let wanted: Vec<PartitionId> = site
+                    let mut wanted: Vec<PartitionId> = site
                         .trees
                         .counted_of(group)
                         .filter(|&partition| {
-                            self.dirty.contains(&(TreeId { partition, group }, peer)) == is_dirty
+                            self.is_dirty(TreeId { partition, group }, peer, site) == is_dirty
                                 && (is_dirty || self.runs.is_going() || is_turn(partition, self.rounds, site.id < peer))
                                 && TreeId { partition, group }.is_at(peer, site.routing.ring())
                         })
                         .collect();
+                    // All other replicas repair one that was away. In one order, each would send it the same records.
+                    for at in 1..wanted.len() {
+                        wanted.swap(at, self.random.below(at as u64 + 1) as usize);
+                    }
                     self.open += wanted.len();
                     let chunks = wanted.chunks(ROOTS_MAX);
                     self.left.extend(chunks.map(|chunk| (peer, group, chunk.to_vec())));
@@ -296,9 +322,25 @@ impl AntiEntropy {
         }
     }
 
+    fn is_dirty(&self, id: TreeId, peer: NodeId, site: &Site) -> bool {
+        self.dirty.contains(&(id, peer)) || !replay::noted(peer, id.partition, id.group, site).is_empty()
+    }
+
     pub(crate) fn on_message(&mut self, from: NodeId, message: AntiEntropyMessage, site: &mut Site) {
-        let exchange = self.exchange.as_mut().filter(|exchange| exchange.peer == from);
+        let exchange = self.exchange.as_mut().filter(|exchange| exchange.flow.peer == from);
+        let is_replaying = exchange.as_ref().is_some_and(|exchange| exchange.is_replaying);
         match message {
+            // The peer would read whole leaves to find the records that are on their way to it.
+            AntiEntropyMessage::Digests {
+                op,
+                level: Level::Blocks(_),
+                digests,
+                ..
+            } if is_replaying => {
+                let (numbers, uncounted) = (Vec::new(), digests.iter().map(|digest| digest.0).collect());
+                let reply = AntiEntropyMessage::Differing { op, numbers, uncounted };
+                site.send(&[from], Message::AntiEntropy(reply));
+            }
             AntiEntropyMessage::Digests {
                 op,
                 group,
@@ -310,6 +352,7 @@ impl AntiEntropy {
                     // The peer has repaired a range that was dirty here; anti-entropy may be paused on this node.
                     for partition in equal.into_iter().map(PartitionId) {
                         self.dirty.remove(&(TreeId { partition, group }, from));
+                        replay::forget(from, partition, group, site);
                     }
                 }
             }
@@ -344,11 +387,13 @@ impl AntiEntropy {
         }
     }
 
-    /// A peer refused a write or a request, so going on would be futile. The partition stays dirty.
-    pub(crate) fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) {
-        let exchange = self.exchange.as_ref().filter(|exchange| exchange.peer == from);
-        if exchange.is_some_and(|exchange| exchange.is_own(op)) {
-            self.end(site);
+    /// Handles an event that is for no operation. After a refusal the partitions stay dirty.
+    pub(crate) fn on_event(&mut self, op: OpId, event: Event, site: &mut Site) {
+        if let Some(exchange) = &mut self.exchange
+            && exchange.flow.is_own(op)
+            && !exchange.on_event(op, event, site)
+        {
+            self.break_off(site);
         }
     }
 
@@ -365,7 +410,7 @@ impl AntiEntropy {
         } else if is_exchange {
             if let Some(exchange) = &mut self.exchange {
                 let page = page_of(reply, site);
-                exchange.on_page(page, site);
+                exchange.on_page(token, page, site);
             }
         } else if self.answers.is_reading(token) {
             let page = page_of(reply, site);
@@ -387,30 +432,49 @@ impl AntiEntropy {
         }
         let bytes: usize = page.records.iter().map(|entry| entry.1.weight()).sum();
         site.stats.entropy_records_counted += page.records.len() as u64;
-        let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
-        self.count_due = self.count_due.max(Time(site.now.time.0.saturating_add(pause_us)));
+        self.count_due = after_pause(self.count_due, bytes, site);
+        self.records_of_tree += page.records.len();
+        let (counted, _) = site.trees.progress();
         site.trees.on_page(Some(&page));
+        if site.trees.progress().0 > counted {
+            self.records_of_last_tree = std::mem::take(&mut self.records_of_tree);
+        }
     }
 
     /// The ring has changed: what two nodes don't share any more is not compared.
-    pub(crate) fn on_ring(&mut self, site: &Site) {
+    pub(crate) fn on_ring(&mut self, site: &mut Site) {
         let ring = site.routing.ring();
         let is_replica = |node, id: TreeId| id.is_at(node, ring) && ring.member(node).is_some();
         self.dirty
             .retain(|(id, peer)| is_replica(site.id, *id) && is_replica(*peer, *id));
+        let takes_writes = |node, place| site.routing.is_replica(node, place) && ring.member(node).is_some();
+        site.missed
+            .retain(|peer, place| takes_writes(site.id, place) && takes_writes(peer, place));
     }
 
     /// A peer can be asked: it may lack what was written without it.
-    pub(crate) fn on_peer_up(&mut self, now: Time) {
+    pub(crate) fn on_peer_up(&mut self, node: NodeId, site: &mut Site) {
+        // An exchange with another peer may take hours, and loses little if it starts again.
+        let is_with_another = self
+            .exchange
+            .as_ref()
+            .is_some_and(|exchange| exchange.flow.peer != node);
+        if is_with_another && site.missed.has_for(node) {
+            self.end_early(site);
+        }
         // The peer's rounds begin now, too.
         self.rounds = 0;
-        self.round_at = self.round_at.min(now.plus_ms(UP_MS));
+        self.round_at = self.round_at.min(site.now.time.plus_ms(UP_MS));
     }
 
     /// A peer went away: what was asked of it stays unanswered.
     pub(crate) fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
         self.left.retain(|entry| entry.0 != node);
-        if self.exchange.as_ref().is_some_and(|exchange| exchange.peer == node) {
+        if self
+            .exchange
+            .as_ref()
+            .is_some_and(|exchange| exchange.flow.peer == node)
+        {
             self.end(site);
         }
     }

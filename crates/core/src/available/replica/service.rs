@@ -471,11 +471,14 @@ impl LocalReplica {
         let charge = site.backlog.charge(purpose.account(), JOB_BYTES + bytes);
         self.last_commit += 1;
         self.unanswered.insert(self.last_commit);
+        site.recent_writes.on_commit(&writes, site.routing.partitions());
+        site.expect_deaths(&writes);
         site.mark_clock_before_commit(writes.iter().map(|write| write.class));
         let token = site.ask_store(StoreOp::Commit {
             writes,
             durability,
-            is_cold: false,
+            // Copied records would push those that clients use out of the cache.
+            is_cold: purpose == Purpose::Rebuild,
         });
         self.awaited
             .insert(token, Awaited::Commit(self.last_commit, committer, charge));

@@ -3,13 +3,14 @@
 use bytes::Bytes;
 
 use crate::base::id::{ActorEpoch, ActorId, BucketId, Epoch, NodeId, OpId, PartitionId};
-use crate::base::limits::FRAME_BYTES_MAX;
+use crate::base::limits::{FRAME_BYTES_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::packed;
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::model::causality::{Dot, Timestamp};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
+use crate::model::summary::{Detail, Summary};
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
@@ -23,6 +24,10 @@ use crate::protocol::wire::{
 const WRITE_DONE: u32 = 1;
 const WRITE_DISK_FULL: u32 = 2;
 const WRITE_FAILED: u32 = 3;
+
+const DETAIL_NOTHING: u32 = 1;
+const DETAIL_KEYS: u32 = 2;
+const DETAIL_COUNT: u32 = 3;
 
 pub(super) fn pack(envelope: &Envelope) -> Result<v1::Packet, EncodeError> {
     Ok(v1::Packet {
@@ -96,7 +101,6 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             epoch: Epoch(pull.epoch),
             op: OpId(pull.op),
             held: pull.held,
-            is_short: pull.is_short,
             range: unpack_range(pull.range.ok_or(WireError::Malformed)?),
         }),
         v1::Body::PullReply(reply) => Message::PullReply(PullReply {
@@ -106,6 +110,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             partial: reply.is_partial,
             failed: reply.is_failed,
             has_clients: reply.has_clients,
+            bytes_per_second: reply.bytes_per_second,
             generation: Generation {
                 pinned: counted(reply.pinned)?,
                 collected: counted(reply.collected)?,
@@ -149,6 +154,14 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             highest: reply.answer.highest.0,
             is_rebuilding: reply.answer.rebuilding,
             withheld_bytes: reply.answer.withheld_bytes as u64,
+            digest: Bytes::from_iter(
+                reply
+                    .answer
+                    .summary
+                    .iter()
+                    .flat_map(|summary| summary.digest.to_le_bytes()),
+            ),
+            counted: reply.answer.summary.as_ref().map_or(0, |summary| summary.counted),
             attempt: u32::from(reply.attempt),
         }),
         Message::Write(write) => v1::Body::Write(v1::Write {
@@ -183,7 +196,6 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             epoch: pull.epoch.0,
             op: pull.op.0,
             held: pull.held.clone(),
-            is_short: pull.is_short,
             range: Some(pack_range(&pull.range)),
         }),
         Message::PullReply(reply) => v1::Body::PullReply(v1::PullReply {
@@ -193,6 +205,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             is_partial: reply.partial,
             is_failed: reply.failed,
             has_clients: reply.has_clients,
+            bytes_per_second: reply.bytes_per_second,
             pinned: reply.generation.pinned,
             collected: reply.generation.collected,
             collected_epoch: reply.generation.epoch.0,
@@ -226,13 +239,24 @@ fn pack_read(read: &Read) -> v1::Read {
             records_max,
             bytes_max,
             above,
-        } => v1::Read {
-            range: Some(pack_range(range)),
-            records_max: *records_max,
-            bytes_max: *bytes_max,
-            above: above.0,
-            ..packed
-        },
+            summary,
+        } => {
+            let (detail_code, count_at_ms) = match summary {
+                None => (0, 0),
+                Some(Detail::Nothing) => (DETAIL_NOTHING, 0),
+                Some(Detail::Keys) => (DETAIL_KEYS, 0),
+                Some(Detail::Count(wall)) => (DETAIL_COUNT, wall.0),
+            };
+            v1::Read {
+                range: Some(pack_range(range)),
+                records_max: *records_max,
+                bytes_max: *bytes_max,
+                above: above.0,
+                detail_code,
+                count_at_ms,
+                ..packed
+            }
+        }
     }
 }
 
@@ -243,6 +267,13 @@ fn unpack_want(read: v1::Read) -> Result<ReadWant, WireError> {
             records_max: read.records_max,
             bytes_max: read.bytes_max,
             above: Hlc(read.above),
+            summary: match read.detail_code {
+                0 => None,
+                DETAIL_NOTHING => Some(Detail::Nothing),
+                DETAIL_KEYS => Some(Detail::Keys),
+                DETAIL_COUNT => Some(Detail::Count(Wall(read.count_at_ms))),
+                _ => return Err(WireError::Malformed),
+            },
         },
         None => ReadWant::Records {
             keys: lists::keys(&read.key_list)?,
@@ -265,12 +296,21 @@ fn unpack_read_reply(reply: v1::ReadReply) -> Result<ReadReply, WireError> {
         rebuilding: reply.is_rebuilding,
         // More than fits into a message is never sent.
         withheld_bytes: reply.withheld_bytes.min(FRAME_BYTES_MAX as u64) as usize,
+        summary: unpack_summary(&reply.digest, reply.counted)?,
     };
     Ok(ReadReply {
         op: OpId(reply.op),
         attempt: attempt(reply.attempt)?,
         answer,
     })
+}
+
+fn unpack_summary(digest: &[u8], counted: u32) -> Result<Option<Box<Summary>>, WireError> {
+    match digest.try_into().map(u128::from_le_bytes) {
+        Ok(digest) if counted <= SUMMARY_RECORDS_MAX => Ok(Some(Box::new(Summary { digest, counted }))),
+        Err(_) if digest.is_empty() => Ok(None),
+        Ok(_) | Err(_) => Err(WireError::Malformed),
+    }
 }
 
 fn pack_write_reply(reply: &WriteReply) -> v1::WriteReply {

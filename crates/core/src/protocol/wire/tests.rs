@@ -193,7 +193,6 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     );
     let envelope = Envelope {
         message: Message::Pull(Pull {
-            is_short: false,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),
@@ -217,7 +216,6 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     };
     let envelope = Envelope {
         message: Message::Pull(Pull {
-            is_short: false,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),

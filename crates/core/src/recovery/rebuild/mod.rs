@@ -11,7 +11,7 @@ mod sources;
 use std::collections::BTreeMap;
 
 use crate::base::id::{BucketId, NodeId, OpId, Place, Token};
-use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING, SHORT_PAGE};
+use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::Record;
@@ -23,7 +23,9 @@ pub(crate) use crate::recovery::rebuild::sources::Aim;
 pub use crate::recovery::rebuild::sources::Shortfall;
 use crate::recovery::rebuild::sources::Sources;
 use crate::site::Site;
-use crate::site::background::Runs;
+use crate::site::background::density::{Density, share_between};
+use crate::site::background::pacer::Pacer;
+use crate::site::background::{Runs, microseconds_at};
 use crate::site::backlog::Account;
 
 /// How long an unanswered pull is waited for, in milliseconds.
@@ -37,14 +39,6 @@ const MERGE_MS: u64 = 2;
 /// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
 
-/// Under client traffic, the gap between two pages is this many times as long as the last page took, so busy nodes get
-/// fewer pages.
-const GAP_FACTOR: u64 = 8;
-/// No gap is shorter, in microseconds.
-const GAP_US_MIN: u64 = 2_000;
-/// No gap is longer, in microseconds: a page may have taken long only because its replica is far away.
-const GAP_US_MAX: u64 = 12_000;
-
 /// A page in flight.
 #[derive(Debug)]
 struct Pulling {
@@ -55,6 +49,12 @@ struct Pulling {
     looking: Option<Token>,
     op: OpId,
     deadline: Time,
+    /// The records that this node has there, and their weight.
+    own_records: usize,
+    own_bytes: u64,
+    /// What it was charged in advance against the share and against the ceiling, in microseconds.
+    share_us: u64,
+    ceiling_us: u64,
 }
 
 /// A bucket's rebuild as a whole.
@@ -75,11 +75,11 @@ pub struct Rebuild {
     begun: BTreeMap<BucketId, Begun>,
     /// Replicas that are not asked before then.
     refused: BTreeMap<NodeId, Time>,
-    /// The pace allows the next page then.
-    paced_until: Time,
-    /// Set if the last page had to yield to clients: the next one is short, and is not requested before this time.
-    gap_until: Option<Time>,
-    gap_us: u64,
+    /// Keeps all pages within what the clients of both nodes leave.
+    share: Pacer,
+    /// Keeps them below the operator's ceiling, except for catching up: writes need both sides until that is done.
+    ceiling: Pacer,
+    density: Density,
     runs: Runs,
     due: Time,
 }
@@ -91,18 +91,13 @@ pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
 }
 
 /// Reads the first page of a range, as both sides of a pull do.
-pub(crate) fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
-    let (records_max, bytes_max) = if is_short {
-        SHORT_PAGE
-    } else {
-        (PULL_RECORDS_MAX, PULL_BYTES_MAX)
-    };
+pub(crate) fn ask_page(range: Range, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Scan {
         class: site.class_of(range.bucket),
         range,
         direction: Direction::Forwards,
-        records_max,
-        bytes_max,
+        records_max: PULL_RECORDS_MAX,
+        bytes_max: PULL_BYTES_MAX,
         is_background: true,
     })
 }
@@ -161,20 +156,21 @@ impl Rebuild {
         self.begun
             .retain(|bucket, _| site.replica_states.is_rebuilding(*bucket));
         if self.runs.ends_pause(&site.background.transfers) {
-            self.paced_until = now;
+            self.ceiling = Pacer::default();
+            self.pulling.values_mut().for_each(|pulling| pulling.ceiling_us = 0);
         }
-        let waits = self
-            .refused
-            .values()
-            .copied()
-            .chain([self.paced_until])
-            .chain(self.gap_until);
+        // An old disk would remove the incoming records along with its obsolete ones.
+        if !site.is_unsettled && !site.out_of_service {
+            self.ask_pages(merging, site);
+        }
+        let paces = [self.share.due(), self.ceiling.due()];
+        let waits = self.refused.values().copied().chain(paces);
         let waits = waits.chain((merging > 0).then(|| now.plus_ms(MERGE_MS)));
         self.due = waits.filter(|until| *until > now).min().unwrap_or(Time::NEVER);
-        // An old disk would remove the incoming records along with its obsolete ones.
-        if site.is_unsettled || site.out_of_service {
-            return;
-        }
+    }
+
+    fn ask_pages(&mut self, merging: usize, site: &mut Site) {
+        let now = site.now.time;
         let pulls_max = if self.begun.is_empty() {
             PULLS_MAX
         } else {
@@ -182,30 +178,33 @@ impl Rebuild {
         };
         while self.pulling.len() + merging < pulls_max
             && !site.backlog.is_full(Account::Copied)
-            && self.gap_until.is_none_or(|until| until <= now)
+            && self.share.due() <= now
             && let Some((aim, place, from, range)) = self.choose(site)
         {
             let pulling = Pulling {
                 aim,
                 from,
-                looking: Some(ask_page(range.clone(), self.gap_until.is_some(), site)),
+                looking: Some(ask_page(range.clone(), site)),
                 range,
                 op: OpId(site.random.next_u64()),
                 deadline: now.plus_ms(PULL_TIMEOUT_MS),
+                own_records: 0,
+                own_bytes: 0,
+                share_us: self.share.begin(now),
+                ceiling_us: if aim == Aim::CatchUp {
+                    0
+                } else {
+                    self.ceiling.begin(now)
+                },
             };
             self.pulling.insert(place, pulling);
-            if let Some(until) = &mut self.gap_until {
-                *until = site.background.transfers.after_gap(self.gap_us, now);
-                self.due = self.due.min(*until);
-            }
         }
     }
 
     /// The most urgent page that can be asked for.
     fn choose(&self, site: &Site) -> Option<(Aim, Place, NodeId, Range)> {
-        let is_in_pace = self.paced_until <= site.now.time;
+        let is_in_pace = self.ceiling.due() <= site.now.time;
         let may_go = |aim: Aim| match aim {
-            // Writes need both sides until it is done.
             Aim::CatchUp => true,
             Aim::Restore => is_in_pace,
             Aim::FirstCopy if active(Mutant::FullStillCopies) => is_in_pace,
@@ -233,12 +232,13 @@ impl Rebuild {
             ScanPage::default()
         };
         pulling.looking = None;
+        pulling.own_records = own.records.len();
+        pulling.own_bytes = own.records.iter().map(|entry| entry.1.weight() as u64).sum();
         pulling.range.end = own.next.or(pulling.range.end.take());
         let pull = Pull {
             op: pulling.op,
             epoch: site.routing.epoch_at(place),
             range: pulling.range.clone(),
-            is_short: self.gap_until.is_some(),
             held: own
                 .records
                 .iter()
@@ -251,15 +251,10 @@ impl Rebuild {
 
     /// A page has come. True if its records are to be merged.
     pub fn on_page(&mut self, from: NodeId, reply: &PullReply, site: &mut Site) -> bool {
-        let Some((
-            place,
-            Pulling {
-                aim, range, deadline, ..
-            },
-        )) = self.take_pulling(from, reply.op)
-        else {
+        let Some((place, pulling)) = self.take_pulling(from, reply.op) else {
             return false;
         };
+        let (aim, range, deadline) = (pulling.aim, &pulling.range, pulling.deadline);
         let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
         let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
         // A page that was read long ago may hold records that all replicas have collected since.
@@ -275,16 +270,16 @@ impl Rebuild {
             return false;
         }
         take_over(place, reply.generation, site);
-        self.count(aim, place, reply, site);
-        let took_us = site.now.time.plus_ms(PULL_TIMEOUT_MS).0 - deadline.0;
-        self.gap_us = (took_us * GAP_FACTOR).clamp(GAP_US_MIN, GAP_US_MAX);
-        let end = site.routing.partitions().range(place).end;
-        let next = reply
-            .next
-            .clone()
-            .or(range.end)
-            .filter(|next| end.is_none_or(|end| *next < end));
+        self.charge(&pulling, reply, site);
+        let partitions = site.routing.partitions();
+        let page_end = reply.next.clone().or_else(|| range.end.clone());
+        let share = share_between(place.1, &range.start, page_end.as_deref(), partitions);
+        let records = reply.records.len().max(pulling.own_records);
+        self.density.note(place.1, records, share);
+        let end = partitions.range(place).end;
+        let next = page_end.filter(|next| end.is_none_or(|end| *next < end));
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
+            sources.note_read(share);
             sources.on_page(from, reply.partial, next);
             if sources.is_done() {
                 self.left.remove(&(aim, place));
@@ -303,25 +298,59 @@ impl Rebuild {
             .next()
     }
 
-    fn count(&mut self, aim: Aim, place: Place, reply: &PullReply, site: &mut Site) {
-        let sizes = reply
-            .records
-            .iter()
-            .map(|(key, record)| key.as_bytes().len() + codec::encode(record).len());
-        let (records, bytes) = (reply.records.len() as u64, sizes.sum::<usize>() as u64);
-        match aim {
+    /// Counts a page, and settles what it was charged in advance.
+    fn charge(&mut self, pulling: &Pulling, reply: &PullReply, site: &mut Site) {
+        let (mut encoded, mut bytes) = (Vec::new(), 0);
+        for (key, record) in &reply.records {
+            encoded.clear();
+            codec::encode_into(record, &mut encoded);
+            bytes += (key.as_bytes().len() + encoded.len()) as u64;
+        }
+        let records = reply.records.len() as u64;
+        match pulling.aim {
             Aim::Restore => site.stats.rebuilt_records += records,
             Aim::CatchUp | Aim::FirstCopy => site.stats.copied_bytes += bytes,
         }
-        // Restoring a missing replica is more urgent than client latency.
-        let replicas = site.routing.replicas(place);
-        let is_urgent = !self.begun.is_empty() || site.routing.living(&replicas) < replicas.len();
-        let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
-        self.gap_until = spares_clients.then(|| self.gap_until.unwrap_or_default());
-        let mut pace = site.background.transfers;
-        pace.is_yielding |= spares_clients;
-        let pause_us = pace.microseconds_for(bytes + records * RECORD_COST_BYTES);
-        self.paced_until = Time(self.paced_until.max(site.now.time).0.saturating_add(pause_us));
+        let background = &mut site.background;
+        let cost = bytes + records * RECORD_COST_BYTES;
+        if pulling.aim != Aim::CatchUp {
+            let pause_us = microseconds_at(background.transfers.bytes_per_second, cost);
+            self.ceiling.end(pulling.ceiling_us, pause_us);
+        }
+        // The two nodes may share a machine, and the source's clients are about to become this node's.
+        if reply.has_clients {
+            background.controller.note_client(site.now.time);
+        }
+        let of_source = match reply.bytes_per_second {
+            _ if active(Mutant::SourceNotSpared) => u64::MAX,
+            Some(bytes_per_second) => bytes_per_second,
+            None if reply.has_clients => 0,
+            None => u64::MAX,
+        };
+        let rate = of_source
+            .max(background.transfers_floor())
+            .min(background.transfers.share());
+        // Records that both nodes have are read, but neither sent nor written.
+        let pause_us = microseconds_at(rate, cost + pulling.own_bytes / 2);
+        self.share.end(pulling.share_us, pause_us);
+    }
+
+    /// About how many records the places hold that are still to be read.
+    #[must_use]
+    pub(crate) fn records_left(&self) -> u64 {
+        let left = self.left.iter();
+        left.map(|((_, place), sources)| self.density.records_in(place.1, sources.share_left()))
+            .sum()
+    }
+
+    /// True if a replica is being rebuilt, or the next move replaces one that is lost.
+    #[must_use]
+    pub(crate) fn restores_redundancy(&self, site: &Site) -> bool {
+        let lacks_replica = |(_, place): &(Aim, Place)| {
+            let replicas = site.routing.replicas(*place);
+            site.routing.living(&replicas) < replicas.len()
+        };
+        !self.begun.is_empty() || self.left.keys().next().is_some_and(lacks_replica)
     }
 
     /// Places of which everything is pulled and, as `is_merging` says, durable.

@@ -57,6 +57,9 @@ impl Shortfall {
 pub(super) struct Sources {
     /// How many more complete copies are needed.
     needed: usize,
+    /// How many copies are to be read if all goes well, and how much of them is.
+    copies: f64,
+    read: f64,
     /// This replica is read before all others, and its complete copy is enough.
     leaver: Option<NodeId>,
     /// Pages in a row that could not be read.
@@ -102,10 +105,14 @@ impl Sources {
             Aim::FirstCopy => 1,
         };
         let source = site.routing.part(place).and_then(|part| part.change?.source);
+        let leaver = source.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node));
+        let needed = needed.min(others.len());
         Self {
             failures: 0,
-            needed: needed.min(others.len()),
-            leaver: source.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node)),
+            needed,
+            copies: if leaver.is_some() { 1.0 } else { needed as f64 },
+            read: 0.0,
+            leaver,
             sources: others.iter().map(|replica| Source::new(replica.node)).collect(),
         }
     }
@@ -113,6 +120,16 @@ impl Sources {
     /// True if enough was read, or all that there is.
     pub(crate) fn is_done(&self) -> bool {
         self.needed == 0 || self.sources.is_empty()
+    }
+
+    /// This share of one copy was read.
+    pub(crate) fn note_read(&mut self, share: f64) {
+        self.read += share;
+    }
+
+    /// The share of the work on this place that is left, 0 to 1.
+    pub(crate) fn share_left(&self) -> f64 {
+        (1.0 - self.read / self.copies.max(1.0)).max(0.0)
     }
 
     /// Whom to ask now, and from where on.

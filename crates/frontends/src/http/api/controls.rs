@@ -25,7 +25,7 @@ pub struct PaceBody {
 pub struct PaceView {
     /// Nothing new is started.
     pub paused: bool,
-    /// Most bytes a second.
+    /// The ceiling. By default it is 1 GiB, the most that any work is allowed.
     pub bytes_per_second: u64,
     /// A run that an operator asked for is not over.
     pub run_going: bool,

@@ -39,5 +39,5 @@ pub use security::{
 pub use status::{
     ActorView, AntiEntropyView, BlockReason, BlockView, CacheView, CircuitState, ClockView, HintsForView, HintsView,
     HotKey, PeerQueue, QueuesView, ScalingState, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView,
-    TransferKind, TransferView, WaitReason, WaitView,
+    TransferKind, TransferView, WaitReason, WaitView, WorkView,
 };

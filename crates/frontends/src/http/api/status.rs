@@ -24,6 +24,9 @@ pub struct StatusView {
     /// The collection of deleted and expired records.
     #[serde(rename = "reaping")]
     pub tombstone_gc: TombstoneGcView,
+    /// The pace and the backlog of each kind of background work.
+    #[serde(default)]
+    pub background: Vec<WorkView>,
     /// The cluster group.
     pub group: GroupView,
     /// The groups of consistent buckets.
@@ -46,6 +49,22 @@ pub struct StatusView {
     /// What needs an operator's attention, the most severe first.
     #[serde(default)]
     pub findings: Vec<Finding>,
+}
+
+/// One kind of background work.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct WorkView {
+    /// Its name in `/v1/admin/`.
+    pub work: String,
+    /// How fast it may go now.
+    pub bytes_per_second: u64,
+    /// About how many records it has left.
+    pub backlog: u64,
+    /// By how many records that has changed in a second, over the last two minutes.
+    pub trend_per_second: i64,
+    /// When the backlog will be gone at that trend; null unless it shrinks.
+    pub eta_seconds: Option<u64>,
 }
 
 /// The autoscaler.

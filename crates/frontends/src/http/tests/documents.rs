@@ -66,7 +66,7 @@ fn a_pace_says_whether_a_run_is_going() {
     background.change(Work::Scrub, paused);
     for run_going in [true, false] {
         let body = held(&PaceView::of(background.pace(Work::Scrub), run_going), "Pace");
-        let expected = json!({ "paused": true, "bytes_per_second": 4_194_304, "run_going": run_going });
+        let expected = json!({ "paused": true, "bytes_per_second": 1_073_741_824, "run_going": run_going });
         assert_eq!(body, expected);
     }
 }

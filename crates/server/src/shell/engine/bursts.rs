@@ -34,6 +34,11 @@ impl Burst {
         }
     }
 
+    /// When its first input came.
+    pub fn since(&self) -> Option<Time> {
+        self.since.get()
+    }
+
     /// True if its first input has waited long enough.
     pub fn is_long(&self, now: Time) -> bool {
         self.since.get().is_some_and(|since| now.0 >= since.0 + BURST_US_MAX)

@@ -78,6 +78,8 @@ pub struct Engine {
     budget_at: Time,
     /// The inputs whose messages and commits have not left yet.
     pub burst: Rc<Burst>,
+    /// When the core's timers are to run next.
+    due: Time,
     health: StoreHealth,
 }
 
@@ -112,6 +114,7 @@ impl Engine {
             budget,
             budget_at: Time(0),
             burst: Rc::default(),
+            due: Time::NEVER,
             health: StoreHealth::default(),
         };
         engine.on_ring(common.ring());
@@ -384,6 +387,8 @@ impl Engine {
     /// Runs due timers and flushes the burst's messages and commits. Returns the next deadline.
     pub fn end_burst(&mut self) -> Time {
         self.begin_turn();
+        let waiting_since = self.burst.since().map_or(self.due, |since| since.min(self.due));
+        self.node.note_delay(self.now.time.0.saturating_sub(waiting_since.0));
         if self.now.time >= self.node.next_deadline() {
             self.node.tick(self.now, &mut self.store, &mut self.out);
             self.run_effects();
@@ -391,7 +396,8 @@ impl Engine {
         self.store.write_out();
         self.links.write_out();
         self.common.set_peers_wall_at_start(self.node.peers_wall_at_start());
-        self.node.next_deadline()
+        self.due = self.node.next_deadline().max(self.now.time);
+        self.due
     }
 
     pub fn node(&self) -> &Node {

@@ -14,6 +14,8 @@ use crate::shell::Shell;
 use crate::shell::engine::notices::name;
 
 const DAY_MS: u64 = 86_400_000;
+/// A backlog may grow for so long before that is a finding.
+const GROWTH_MS_MAX: u64 = 3_600_000;
 const SCRUB_AGE_MS_MAX: u64 = 7 * DAY_MS;
 /// A node that has just started gets so long to finish a scrub.
 const SCRUB_TIME_MS: u64 = 3 * DAY_MS;
@@ -24,6 +26,7 @@ pub(super) fn check(shell: &Shell, rights: &Rights, report: &mut Report) {
     check_errors(shell, &store, report);
     check_contexts(shell, rights, report);
     check_work(shell, report);
+    check_backlogs(shell, report);
 }
 
 fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
@@ -126,6 +129,25 @@ fn check_work(shell: &Shell, report: &mut Report) {
             let peer = name(&shell.common.ring(), peer);
             let cause = format!("node '{peer}' has blocked tombstone GC for {} hours or more", days * 24);
             report.add(table::GC_BLOCKED.found(cause).about("peer", peer));
+        }
+    }
+}
+
+fn check_backlogs(shell: &Shell, report: &mut Report) {
+    let (engine, now) = (shell.engine.borrow(), now(shell).time);
+    for work in Work::ALL {
+        let (backlog, work) = (engine.node().background().backlog(work, now), work.name());
+        if backlog
+            .growing_since
+            .is_some_and(|since| since.ms_until(now) >= GROWTH_MS_MAX)
+        {
+            let cause = format!(
+                "the backlog of {work} has grown for an hour or more, to {} records",
+                backlog.records
+            );
+            let grows = table::BACKLOG_GROWS.found(cause).about("work", work);
+            let remedy = grows.remedy.replace("WORK", work);
+            report.add(grows.with_remedy(remedy));
         }
     }
 }

@@ -3,7 +3,7 @@
 use torc_core::base::time::Time;
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
-use torc_core::site::background::Pace;
+use torc_core::site::background::{Backlog, Pace};
 
 use crate::shell::metrics::exposition::Exposition;
 
@@ -14,6 +14,8 @@ pub(super) fn background(node: &Node, now: Time, exposition: &mut Exposition) {
     tombstone_gc(node, now, exposition);
     rebuilds(node, exposition);
     paces(node, exposition);
+    feedback(node, now, exposition);
+    backlogs(node, now, exposition);
 }
 
 fn hints(node: &Node, exposition: &mut Exposition) {
@@ -236,7 +238,49 @@ fn paces(node: &Node, exposition: &mut Exposition) {
     );
     exposition.gauges(
         "torc_background_limit_bytes_per_second",
-        "The rate limit of this background work",
+        "The ceiling of this background work",
         works(|pace| pace.bytes_per_second as f64),
+    );
+    exposition.gauges(
+        "torc_background_allowed_bytes_per_second",
+        "How fast this background work may go now",
+        works(|pace| pace.rate() as f64),
+    );
+}
+
+fn feedback(node: &Node, now: Time, exposition: &mut Exposition) {
+    let controller = &node.background().controller;
+    exposition.gauge(
+        "torc_background_yielding",
+        "1 while background work slows down because clients wait",
+        f64::from(u8::from(controller.is_yielding(now) || node.admission().is_pressed)),
+    );
+    let delays = controller.delays();
+    let series = [("thread", delays.thread_us), ("sync", delays.sync_us)];
+    let series = series.map(|(cause, us)| (vec![("cause", cause.to_owned())], us as f64 / 1e6));
+    exposition.counters_of(
+        "torc_congested_seconds",
+        "Time in which a request would have waited unduly for the node's thread or for a sync",
+        series.into(),
+    );
+}
+
+fn backlogs(node: &Node, now: Time, exposition: &mut Exposition) {
+    let works = |value: fn(Backlog) -> Option<f64>| {
+        let of = move |work: Work| {
+            let value = value(node.background().backlog(work, now))?;
+            Some((vec![("work", work.name().to_owned())], value))
+        };
+        Work::ALL.into_iter().filter_map(of).collect::<Vec<_>>()
+    };
+    exposition.gauges(
+        "torc_background_backlog_records",
+        "About how many records this background work has left",
+        works(|backlog| Some(backlog.records as f64)),
+    );
+    exposition.gauges(
+        "torc_background_backlog_eta_seconds",
+        "When this backlog will be gone at its trend; no series unless it shrinks",
+        works(|backlog| backlog.seconds_left.map(|seconds| seconds as f64)),
     );
 }

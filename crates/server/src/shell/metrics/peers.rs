@@ -52,11 +52,6 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
         "How long the first of them has waited",
         admission.oldest_ms as f64 / 1e3,
     );
-    exposition.gauge(
-        "torc_background_yielding",
-        "1 while background work goes at an eighth of its bound because clients wait",
-        f64::from(u8::from(admission.is_pressed)),
-    );
     let of = |value: fn(&CircuitView) -> f64| {
         let labelled = |(peer, view)| (vec![("peer", name(&shell.common.ring(), peer))], value(&view));
         node.circuits().map(labelled).collect::<Vec<_>>()

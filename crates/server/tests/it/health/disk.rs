@@ -10,8 +10,8 @@ use torc_core::model::causality::{ClientContext, Context, token};
 use torc_core::model::seal::Seals;
 use torc_frontends::findings::table;
 
-use super::{come, come_while, restart_with, small};
-use crate::harness::Cluster;
+use super::{WAIT, come, come_while, restart_with, small};
+use crate::harness::{Cluster, command, eventually};
 
 #[test]
 fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
@@ -71,6 +71,30 @@ fn a_scrub_is_overdue_until_one_has_finished() {
     let overdue = come(node, &[&table::SCRUB_OVERDUE]);
     node.admin("scrub", r#"{"run_now":true}"#);
     overdue.go(node);
+}
+
+#[test]
+fn a_backlog_is_found_growing_until_it_is_worked_off() {
+    let cluster = Cluster::start(&small(1));
+    let node = &cluster[0];
+    node.admin("reaping", r#"{"paused":true}"#);
+    node.faults(r#"{"age_seconds":7200,"reap_age_ms":100}"#);
+    let (mut client, mut keys) = (node.database(1), 0..);
+    let mut write_thousand = || {
+        let set = |key: u32| command(&[b"SET", key.to_string().as_bytes(), b"v", b"PX", b"1"]);
+        let pipeline = Vec::from_iter(keys.by_ref().take(1_000).flat_map(set));
+        client.send_raw(&pipeline).expect("sent");
+        (0..1_000).for_each(|_| drop(client.reply().expect("a reply")));
+    };
+    let backlog = || node.json("/v1/status")["background"][3]["backlog"].as_u64();
+    write_thousand();
+    eventually("a backlog is seen", WAIT, || backlog() > Some(0));
+    (0..14).for_each(|_| write_thousand());
+    let grows = come(node, &[&table::BACKLOG_GROWS]);
+    assert_eq!(grows.findings[0]["subject"]["work"], "reaping");
+    assert!(backlog() >= Some(10_000));
+    node.admin("reaping", r#"{"paused":false,"run_now":true}"#);
+    grows.go(node);
 }
 
 #[test]

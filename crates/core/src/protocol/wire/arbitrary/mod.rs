@@ -8,7 +8,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId};
-use crate::base::limits::FRAME_BYTES_MAX;
+use crate::base::limits::{FRAME_BYTES_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::time::Wall;
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Witnesses};
@@ -25,6 +25,7 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
+use crate::model::summary::{Detail, Summary};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
@@ -214,9 +215,10 @@ fn read_answer() -> impl Strategy<Value = ReadAnswer> {
         hlc(),
         any::<bool>(),
         0..=FRAME_BYTES_MAX,
+        prop::option::of((any::<u128>(), 0..=SUMMARY_RECORDS_MAX)),
     )
         .prop_map(
-            |(records, damaged, complete_up_to, cleared, highest, rebuilding, withheld_bytes)| ReadAnswer {
+            |(records, damaged, complete_up_to, cleared, highest, rebuilding, withheld_bytes, summary)| ReadAnswer {
                 records,
                 damaged,
                 complete_up_to,
@@ -224,6 +226,7 @@ fn read_answer() -> impl Strategy<Value = ReadAnswer> {
                 highest,
                 rebuilding,
                 withheld_bytes,
+                summary: summary.map(|(digest, counted)| Box::new(Summary { digest, counted })),
             },
         )
 }
@@ -300,17 +303,22 @@ fn gossip_message() -> impl Strategy<Value = GossipMessage> {
 }
 
 fn message() -> impl Strategy<Value = Message> {
+    let count = any::<u64>().prop_map(|ms| Detail::Count(Wall(ms)));
+    let detail = prop::option::of(prop_oneof![Just(Detail::Nothing), Just(Detail::Keys), count]);
     let want = prop_oneof![
         (prop::collection::vec(record_key(), 0..4), 1..=u32::MAX)
             .prop_map(|(keys, bytes_max)| ReadWant::Records { keys, bytes_max }),
-        (range(), any::<u32>(), any::<u32>(), hlc()).prop_map(|(range, records_max, bytes_max, above)| {
-            ReadWant::Range {
-                range,
-                records_max,
-                bytes_max,
-                above,
+        (range(), any::<u32>(), any::<u32>(), hlc(), detail).prop_map(
+            |(range, records_max, bytes_max, above, summary)| {
+                ReadWant::Range {
+                    range,
+                    records_max,
+                    bytes_max,
+                    above,
+                    summary,
+                }
             }
-        }),
+        ),
     ];
     let sessions = prop::collection::vec((any::<u32>().prop_map(NodeId), any::<u64>()), 0..5);
     let result = prop_oneof![
@@ -410,13 +418,7 @@ fn message() -> impl Strategy<Value = Message> {
         ),
         (op(), any::<u64>(), range(), any::<Vec<u64>>()).prop_map(|(op, epoch, range, held)| {
             let epoch = Epoch(epoch);
-            Message::Pull(Pull {
-                op,
-                epoch,
-                range,
-                held,
-                is_short: op.0.is_multiple_of(2),
-            })
+            Message::Pull(Pull { op, epoch, range, held })
         }),
         (
             op(),
@@ -433,6 +435,7 @@ fn message() -> impl Strategy<Value = Message> {
                     partial,
                     failed,
                     has_clients: op.0.is_multiple_of(2),
+                    bytes_per_second: partial.then_some(op.0),
                     generation: Generation {
                         pinned,
                         collected,

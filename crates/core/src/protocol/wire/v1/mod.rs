@@ -106,6 +106,11 @@ pub(super) struct Read {
     pub(super) above: u64,
     #[prost(uint64, tag = "8")]
     pub(super) epoch: u64,
+    /// Of a summary; 0 if records are wanted.
+    #[prost(uint32, tag = "9")]
+    pub(super) detail_code: u32,
+    #[prost(uint64, tag = "10")]
+    pub(super) count_at_ms: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -128,6 +133,11 @@ pub(super) struct ReadReply {
     pub(super) highest: u64,
     #[prost(uint64, tag = "9")]
     pub(super) withheld_bytes: u64,
+    /// Of a summary: 16 bytes. Otherwise empty.
+    #[prost(bytes = "bytes", tag = "10")]
+    pub(super) digest: Bytes,
+    #[prost(uint32, tag = "11")]
+    pub(super) counted: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -397,8 +407,7 @@ pub(super) struct Pull {
     pub(super) epoch: u64,
     #[prost(fixed64, repeated, tag = "4")]
     pub(super) held: Vec<u64>,
-    #[prost(bool, tag = "5")]
-    pub(super) is_short: bool,
+    // Release 0.3.0 sends tag 5 to ask for a short page, and takes a long one too.
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -421,6 +430,8 @@ pub(super) struct PullReply {
     pub(super) collected_epoch: u64,
     #[prost(bool, tag = "9")]
     pub(super) has_clients: bool,
+    #[prost(uint64, optional, tag = "10")]
+    pub(super) bytes_per_second: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -1,0 +1,46 @@
+//! Feeds the controller of background work with its signals, and with the backlog of transfers.
+
+use super::Node;
+use crate::protocol::message::Message;
+use crate::protocol::work::Work;
+
+/// A plan assumes that moves go at most this fast, in bytes a second. On an idle node the budget says little.
+const PLANNED_RATE_MAX: u64 = 32 << 20;
+
+impl Node {
+    /// The driver reports how long an input or a timer has waited for the node's thread, in microseconds.
+    pub fn note_delay(&mut self, delay_us: u64) {
+        self.site.background.controller.note_delay(delay_us);
+    }
+
+    /// How fast a move would go at this node now.
+    #[must_use]
+    pub fn move_bytes_per_second(&self) -> u64 {
+        self.site.background.transfers.rate().min(PLANNED_RATE_MAX)
+    }
+
+    /// Notes a message for whose answer a client of another node may wait.
+    pub(super) fn note_traffic(&mut self, message: &Message) {
+        let is_request = matches!(message, Message::Read(_) | Message::Write(_) | Message::Forward(_));
+        self.site.stats.peer_requests += u64::from(is_request);
+    }
+
+    pub(super) fn go_on_pacing(&mut self) {
+        let (now, requests) = (self.site.now.time, self.requests_so_far());
+        self.site
+            .background
+            .go_on(now, requests, self.admission.is_pressed(now));
+    }
+
+    /// Runs with the housekeeping.
+    pub(super) fn look_at_transfers(&mut self) {
+        self.moves.note_requests(self.requests_so_far());
+        let records = self.rebuild.records_left() + self.cleanup.records_left() + self.consistent.records_left();
+        self.site.background.set_backlog(Work::Transfers, records);
+        self.site.background.restores_redundancy = self.rebuild.restores_redundancy(&self.site);
+    }
+
+    fn requests_so_far(&self) -> u64 {
+        self.site.stats.requests + self.site.stats.peer_requests
+    }
+}

@@ -1,0 +1,224 @@
+//! Whether a cluster's upkeep keeps up with its clients. Three nodes are loaded as fast as they take small writes. Each
+//! kind of work is then timed beside a light client, and its rate is compared with that of the load.
+
+mod groups;
+mod keys;
+mod moves;
+mod repair;
+mod restore;
+mod trim;
+
+use std::fmt::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{anyhow, ensure};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::connection::Connection;
+use super::load::Generator;
+use super::table::grouped;
+use super::{Bench, Results};
+use crate::client::Client;
+use crate::server::{Durability, Kind, Server};
+
+/// Each measures some kinds of work, on a cluster of its own.
+type Measure = fn(&Bench) -> anyhow::Result<Vec<Row>>;
+
+const MEASURES: &[Measure] = &[
+    moves::measure,
+    groups::measure,
+    keys::measure,
+    repair::measure,
+    restore::measure,
+    trim::measure,
+];
+
+/// The keys of a cluster, before `--scale`.
+const KEYS: u64 = 1_000_000;
+/// The light client begins a request this often.
+const REQUEST_EVERY: Duration = Duration::from_millis(5);
+/// It runs alone for so long, for comparison.
+const QUIET_TIME: Duration = Duration::from_secs(5);
+/// What is waited for has happened by then.
+const WAIT_MAX: Duration = Duration::from_secs(1_800);
+
+/// What was measured.
+#[derive(Debug, Serialize)]
+pub struct Upkeep {
+    pub rows: Vec<Row>,
+}
+
+/// One kind of work.
+#[derive(Debug, Serialize)]
+pub struct Row {
+    pub work: String,
+    /// The records that it went through.
+    pub records: u64,
+    pub seconds: f64,
+    /// The rate at which clients loaded the same cluster.
+    pub written_per_second: f64,
+    /// The least ratio of its rate to that one that is aimed at.
+    pub aim: f64,
+    /// The light client's p99 without the work.
+    pub quiet_p99_us: f64,
+    /// The same beside the work.
+    pub p99_us: f64,
+}
+
+/// Measures every kind of work.
+pub fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
+    results.disks.push(bench.disk()?);
+    let upkeep = results.upkeep.insert(Upkeep { rows: Vec::new() });
+    for measure in MEASURES {
+        upkeep.rows.extend(measure(bench)?);
+    }
+    Ok(())
+}
+
+/// Three nodes that clients have loaded.
+struct Loaded {
+    server: Server,
+    /// It has written its `keys` keys, with values of 100 bytes.
+    generator: Generator,
+    client: Client,
+    written_per_second: f64,
+    quiet_p99_us: f64,
+}
+
+impl Loaded {
+    /// Starts a kind of `torc dev` in a fresh folder, and loads its database 0.
+    fn new(bench: &Bench, kind: Kind) -> anyhow::Result<Self> {
+        let server = Server::start(kind, &bench.program, &bench.fresh("upkeep")?, Durability::Always)?;
+        Self::on(bench, server)
+    }
+
+    /// Loads a cluster that runs already.
+    fn on(bench: &Bench, server: Server) -> anyhow::Result<Self> {
+        let generator = Generator {
+            keys: bench.options.scaled(KEYS),
+            ..bench.generator.clone()
+        };
+        let started = Instant::now();
+        generator.write_beside(&server.addresses, "key:", generator.keys)?;
+        let written_per_second = generator.keys as f64 / started.elapsed().as_secs_f64();
+        let ((), quiet_p99_us) = beside_light_client(&server.addresses[0], || {
+            std::thread::sleep(QUIET_TIME);
+            Ok(())
+        })?;
+        Ok(Self {
+            server,
+            generator,
+            client: Client::new(),
+            written_per_second,
+            quiet_p99_us,
+        })
+    }
+
+    /// Times work beside the light client, which speaks to the first node. `run` returns the records that it went
+    /// through.
+    fn time(
+        &mut self,
+        work: &str,
+        aim: f64,
+        run: impl FnOnce(&mut Self) -> anyhow::Result<u64>,
+    ) -> anyhow::Result<Row> {
+        let (address, started) = (self.server.addresses[0].clone(), Instant::now());
+        let (records, p99_us) = beside_light_client(&address, || run(self))?;
+        let row = Row {
+            work: work.to_owned(),
+            records,
+            seconds: started.elapsed().as_secs_f64(),
+            written_per_second: self.written_per_second,
+            aim,
+            quiet_p99_us: self.quiet_p99_us,
+            p99_us,
+        };
+        println!("{}", row.line());
+        Ok(row)
+    }
+
+    /// A document of the node with this index, such as `/v1/status`.
+    fn get(&self, node: usize, path: &str) -> anyhow::Result<Value> {
+        let url = format!("http://{}{path}", self.server.http[node]);
+        self.client.json("GET", &url, None)
+    }
+
+    /// A metric of the node with this index, summed over its labels; 0 if the node does not answer.
+    fn metric(&self, node: usize, name: &str) -> f64 {
+        let url = format!("http://{}/metrics", self.server.http[node]);
+        self.client.metrics(&url).get(name).copied().unwrap_or(0.0)
+    }
+
+    /// Waits until something holds.
+    fn until(&self, what: &str, mut holds: impl FnMut(&Self) -> bool) -> anyhow::Result<()> {
+        let started = Instant::now();
+        while !holds(self) {
+            ensure!(started.elapsed() < WAIT_MAX, "not within {WAIT_MAX:?}: {what}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(())
+    }
+}
+
+/// Runs `work` beside a client that reads and writes in turn. Returns its result and the client's p99 in microseconds.
+fn beside_light_client<T>(address: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<(T, f64)> {
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let client = scope.spawn(|| light_client(address, &is_over));
+        let result = work();
+        is_over.store(true, Ordering::Relaxed);
+        let p99_us = client.join().map_err(|_| anyhow!("the light client panicked"))?;
+        Ok((result?, p99_us?))
+    })
+}
+
+fn light_client(address: &str, is_over: &AtomicBool) -> anyhow::Result<f64> {
+    let mut connection = Connection::open(address, 0)?;
+    let (mut latencies, mut due) = (Vec::new(), Instant::now());
+    while latencies.is_empty() || !is_over.load(Ordering::Relaxed) {
+        let key = format!("light{}", latencies.len() / 2 % 100);
+        for words in [&["SET", &key, "value"][..], &["GET", &key]] {
+            // A request that had to wait for the one before it counts from when it was due.
+            let wait = due.saturating_duration_since(Instant::now());
+            std::thread::sleep(wait);
+            let began = if wait.is_zero() { due } else { Instant::now() };
+            connection.ask(words)?;
+            latencies.push(began.elapsed());
+            due += REQUEST_EVERY;
+        }
+    }
+    latencies.sort_unstable();
+    Ok(latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6)
+}
+
+impl Row {
+    fn line(&self) -> String {
+        let rate = self.records as f64 / self.seconds;
+        format!(
+            "| {} | {} | {:.1} | {} | {} | **{:.2}** | {} | {:.1}, {:.1} |",
+            self.work,
+            grouped(self.records as f64),
+            self.seconds,
+            grouped(rate),
+            grouped(self.written_per_second),
+            rate / self.written_per_second,
+            self.aim,
+            self.quiet_p99_us / 1e3,
+            self.p99_us / 1e3
+        )
+    }
+}
+
+impl Upkeep {
+    pub fn append(&self, text: &mut String) {
+        text.push_str(
+            "\n## Upkeep, three nodes beside 200 requests a second\n\n| work | records | s | records/s | clients \
+             wrote, keys/s | ratio | aim | p99 ms alone, beside it |\n|---|--:|--:|--:|--:|--:|--:|--:|\n",
+        );
+        for row in &self.rows {
+            let _ = writeln!(text, "{}", row.line());
+        }
+    }
+}
