@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use torc_txn::kv::ListedPage;
-use torc_txn::{Job, Language, LanguageId, Languages};
+use torc_txn::{Job, Language, LanguageId, Languages, Trim};
 
-use crate::collection::field_expiry;
+use crate::collection::{field_expiry, trims};
 use crate::commands::collections::additions::Additions;
 use crate::commands::scans;
 use crate::interpreter::Interpreter;
@@ -79,6 +79,10 @@ impl Language for Redis {
         let is_more = field_expiry::sweep(&tx).await;
         notify_of_deletions(&tx);
         is_more
+    }
+
+    async fn sweep_trim(self: Rc<Self>, tx: Rc<torc_txn::Tx>, trim: Trim, work_max: usize) -> bool {
+        trims::sweep(&Tx::new(tx, self), trim, work_max).await
     }
 
     fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {

@@ -26,6 +26,8 @@ pub(crate) const LEAF_BYTES: usize = 1024;
 pub(crate) const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest instead, if that is no more than this.
 pub(crate) const REBUILD_BYTES_MAX: usize = 4 << 20;
+/// After a trim of one member in so many, the sweep goes through all members of a sorted set, and looks none up.
+pub(crate) const MEMBERS_PER_TRIMMED_MAX: u64 = if cfg!(test) { 4 } else { 16 };
 /// Expired fields that one command removes from a hash. Each may rewrite three nodes. If more are due, they last until
 /// the expiry sweep has come to them.
 pub(crate) const EXPIRED_FIELDS_MAX: usize = 2_000;

@@ -40,6 +40,7 @@ impl Bug {
             .map(Self::Available)
             .chain(consistent)
             .chain(commands::Mutant::ALL.map(Self::Command))
+            .chain(commands::Mutant::OF_TRIMS.map(Self::Command))
             .chain(commands::Mutant::OF_SPLIT_BUCKETS.map(Self::Command))
             .chain(
                 tables::Mutant::ALL
@@ -81,6 +82,17 @@ impl Bug {
                     of_scenario => of_run.or(of_scenario.filter(|_| !is_planted)),
                 }
             }
+            // A run finds them where records wait in lists, and a scenario where replicas prove their age.
+            Self::Available(
+                mutant @ (Mutant::GcEarly
+                | Mutant::GcWithHint
+                | Mutant::GcWithoutAReplica
+                | Mutant::ExpiryDecidedLocally),
+            ) => match judge_by_run(mutant, seed) {
+                None if is_planted => None,
+                Some(of_run) if !is_planted => Some(of_run),
+                _ => judge(mutant, seed),
+            },
             // Only their scenarios write more than a disk takes.
             Self::Available(mutant)
             | Self::Consistent(mutant @ (Mutant::IgnoresBackpressure | Mutant::DroppedLogUncounted)) => {
@@ -129,6 +141,9 @@ impl Bug {
             Self::Table(_) => run(consistent::tables::SEEDS_FROM + seed, 0).violation,
             Self::Command(mutant) if commands::Mutant::OF_SPLIT_BUCKETS.contains(&mutant) => {
                 run(consistent::split::SEEDS_FROM + seed, 0).violation
+            }
+            Self::Command(mutant) if commands::Mutant::OF_TRIMS.contains(&mutant) => {
+                scenarios::play(scenarios::OF_TRIMS, seed).err()
             }
             Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
         }
@@ -216,6 +231,10 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
     if let Some(scenario) = scenarios::catching(mutant) {
         return scenarios::play(scenario, seed).err();
     }
+    judge_by_run(mutant, seed)
+}
+
+fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
     match mutant {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => rules::check(seed).err(),
         Mutant::ClockFollowsClients => claims::check(seed).err(),
@@ -234,8 +253,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::TwoAtOnce
         | Mutant::EmptyNeverArrives
         | Mutant::ShrinkUnread
-        | Mutant::LostLeaderNamed
-        | Mutant::FormerTakesWrites => run(MOVING_SEEDS_FROM + seed, 0).violation,
+        | Mutant::LostLeaderNamed => run(MOVING_SEEDS_FROM + seed, 0).violation,
         Mutant::GcUnderGoal | Mutant::NewReplicaIsOld => run(GC_SEEDS.start + seed, 0).violation,
         Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::BatchCheckedOnce => {
             run(access::SEEDS_FROM + seed, 0).violation

@@ -43,8 +43,8 @@ impl Database {
     /// It reads the root with its first job.
     pub fn new(languages: Languages) -> Self {
         Self {
+            tx: Tx::new(languages.clone()),
             languages: languages.with_builtin(),
-            tx: Rc::new(Tx::new()),
             running: None,
             call: None,
             numbers: BTreeMap::new(),
@@ -164,6 +164,9 @@ impl Database {
         }
         state.update_size();
         let draft = std::mem::take(&mut state.draft);
+        if draft.may_write {
+            state.trims.writers_work = state.trims.writers_work.saturating_add(draft.work);
+        }
         let mut writes = draft.writes.finish();
         signals.extend(draft.plain_signals);
         let is_coordinated = state.scope.granted().is_some();

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::events::KeyChange;
 use crate::head::Head;
-use crate::limits::PAGE_RECORDS_MAX;
+use crate::limits::{PAGE_RECORDS_MAX, PIPELINE_WORK};
 use crate::names::{self, Name};
 use crate::slots::SLOTS;
 use crate::sweep::{follow_notes_now, has_notes};
@@ -171,14 +171,17 @@ pub(crate) async fn make_room(tx: &Tx) -> bool {
 async fn evict_to_fit(tx: &Tx) -> bool {
     let eviction = tx.moment().size.eviction;
     let bytes_max = tx.state().bytes_max();
+    let trims_work_max = tx.state().draft.trims_work + PIPELINE_WORK / 2;
     while let Some(bytes) = tx.size_bytes().filter(|bytes| *bytes > bytes_max) {
         tx.settle();
         if tx.should_yield() {
             tx.state().draft.is_out_of_room = eviction == Eviction::Never;
             return false;
         }
-        // The elements of deleted keys count until they are swept.
-        if has_notes(tx) {
+        // The sweep of a sorted set frees so little at a time that large writes would outrun it.
+        let is_sweep_slow = eviction != Eviction::Never && tx.state().draft.trims_work >= trims_work_max;
+        // The elements of deleted keys and trimmed ones count until they are swept.
+        if has_notes(tx) && !is_sweep_slow {
             if follow_notes_now(tx).await {
                 continue;
             }
@@ -197,6 +200,9 @@ async fn evict_to_fit(tx: &Tx) -> bool {
         }
         evict(tx, victims.keys, bytes - bytes_max);
         if tx.state().own_keys() == keys {
+            if is_sweep_slow {
+                return false;
+            }
             tx.state().draft.is_out_of_room = !victims.are_more_to_come;
             break;
         }

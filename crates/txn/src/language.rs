@@ -16,6 +16,7 @@ use crate::groups::{GROUP_LANGUAGE, GroupLanguage, Plan};
 use crate::job::Job;
 use crate::kv::ListedPage;
 use crate::names::Name;
+use crate::trims::Trim;
 use crate::tx::Tx;
 
 /// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
@@ -87,6 +88,12 @@ pub trait Language: 'static {
     fn sweep(self: Rc<Self>, _tx: Rc<Tx>) -> impl Future<Output = bool> {
         std::future::ready(false)
     }
+
+    /// Deletes some of the records that it has [noted](Tx::note_trim), and stops soon after [`Tx::work_done`] has
+    /// reached `work_max`. True if it must be called again. It may touch only the records under the trim's id.
+    fn sweep_trim(self: Rc<Self>, _tx: Rc<Tx>, _trim: Trim, _work_max: usize) -> impl Future<Output = bool> {
+        std::future::ready(false)
+    }
 }
 
 /// The languages of a node.
@@ -137,6 +144,14 @@ impl Languages {
         is_more
     }
 
+    pub(crate) async fn sweep_trim(&self, tx: &Rc<Tx>, trim: Trim, work_max: usize) -> bool {
+        let mut is_more = false;
+        for (_, language) in &self.0 {
+            is_more |= language.clone().sweep_trim(tx.clone(), trim, work_max).await;
+        }
+        is_more
+    }
+
     pub(crate) fn on_writes(&self, tx: &Rc<Tx>, writes: &[Write], are_adopted: bool) -> bool {
         let wakes = self.0.iter().map(|known| known.1.on_writes(tx, writes, are_adopted));
         wakes.filter(|wakes| *wakes).count() > 0
@@ -174,6 +189,7 @@ pub(crate) trait DynLanguage {
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
     fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
+    fn sweep_trim(self: Rc<Self>, tx: Rc<Tx>, trim: Trim, work_max: usize) -> Pin<Box<dyn Future<Output = bool>>>;
 }
 
 impl<L: Language> DynLanguage for L {
@@ -223,5 +239,9 @@ impl<L: Language> DynLanguage for L {
 
     fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>> {
         Box::pin(Language::sweep(self, tx))
+    }
+
+    fn sweep_trim(self: Rc<Self>, tx: Rc<Tx>, trim: Trim, work_max: usize) -> Pin<Box<dyn Future<Output = bool>>> {
+        Box::pin(Language::sweep_trim(self, tx, trim, work_max))
     }
 }

@@ -36,6 +36,7 @@ mod statistics;
 mod steady_calendar;
 mod step;
 mod sweep;
+mod trims;
 mod tx;
 mod watch;
 
@@ -52,6 +53,8 @@ pub use limits::JobLimits;
 pub use memory::Memory;
 pub use names::Name;
 pub use page::{Direction, Page, Range};
+pub use root::keys_in_root;
 pub use steady_calendar::SteadyDate;
 pub use step::{Done, Ending, Given, Moment, Split, Step};
+pub use trims::Trim;
 pub use tx::{Heads, Tx, Walk};

@@ -25,6 +25,12 @@ pub enum Mutant {
     BackupEndsAtFirstMark,
     /// A restore's batch is written again after later ones.
     LateLoadApplies,
+    /// A sorted set finds a member that was trimmed, until that is swept.
+    TrimmedMemberFound,
+    /// The sweep removes a trimmed member that was added again.
+    ReaddedMemberSwept,
+    /// A trim gets one piece of the sweep, however much is left.
+    TrimSweptOnce,
     /// A call that was sent on to another group can still run in the first.
     RedirectUnstored,
     /// A group sends a repeated call on to its slot's new group, although it has its answer.
@@ -153,6 +159,8 @@ impl Mutant {
         Self::BackupEndsAtFirstMark,
         Self::LateLoadApplies,
     ];
+    /// One scenario catches these.
+    pub const OF_TRIMS: [Self; 3] = [Self::TrimmedMemberFound, Self::ReaddedMemberSwept, Self::TrimSweptOnce];
     /// Those that need a rare order of events are staged in `groups/planted.rs` instead.
     pub const OF_SPLIT_BUCKETS: [Self; 42] = [
         Self::MovedBeforeAnswer,
@@ -206,12 +214,14 @@ thread_local! {
     pub static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
+/// True if this bug is turned on.
 #[cfg(any(test, feature = "mutants"))]
-pub(crate) fn active(mutant: Mutant) -> bool {
+pub fn active(mutant: Mutant) -> bool {
     ACTIVE.get() == Some(mutant)
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
-pub(crate) const fn active(_: Mutant) -> bool {
+#[inline]
+pub const fn active(_: Mutant) -> bool {
     false
 }

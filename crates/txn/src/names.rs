@@ -87,6 +87,11 @@ pub(crate) fn note_at(revision: u64, id: u64) -> Name {
     joined(&front(0, b'N', 0), &[&revision.to_be_bytes(), &id.to_be_bytes()])
 }
 
+/// The same for a trim. It must not replace the note of a key that was deleted at this revision.
+pub(crate) fn trim_note_at(revision: u64, id: u64) -> Name {
+    joined(&note_at(revision, id), &[b"t"])
+}
+
 pub(crate) fn ledger_entry(index: u32) -> Name {
     joined(&front(0, b'B', 0), &[&index.to_be_bytes()])
 }
@@ -293,6 +298,7 @@ mod tests {
             element(3, id, &[b"part"]),
             expiry(3, 9, key),
             note_at(78, id),
+            trim_note_at(78, id),
             request(5, key),
             lasting(TIMED_KEYS, b"12345678key"),
             topic_change(Some(slot), 1, 2),

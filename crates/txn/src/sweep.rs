@@ -9,6 +9,7 @@ use crate::limits::{ANSWER_KEPT_MS, PAGE_RECORDS_MAX};
 use crate::names::{self, Name};
 use crate::page::Range;
 use crate::root::GENERATIONS;
+use crate::trims::{self, Trim};
 use crate::tx::Tx;
 
 /// Each key costs a read, and clients wait meanwhile.
@@ -101,13 +102,14 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         is_more = next.0 < now_ms && (next != progress.expiries_from || !tx.is_split());
         progress.expiries_from = next;
     }
+    let trims_work = tx.state().trims.take_work();
     if tx.is_split() {
         // Expired keys may have added notes.
         progress.notes_from.clone_from(&tx.state().sweep.notes_from);
-        is_more |= follow_slotted_notes(tx, &mut progress.notes_from).await;
+        is_more |= follow_slotted_notes(tx, &mut progress.notes_from, trims_work).await;
         is_more |= empty_flushed(tx, &mut progress.flushed_from).await;
     } else {
-        follow_notes(tx).await;
+        follow_notes(tx, trims_work).await;
     }
     if progress.answers_due_ms <= now_ms {
         progress.answers_from = forget_answers(tx, &progress.answers_from, now_ms)
@@ -151,7 +153,7 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
     }
 }
 
-/// True if records of deleted keys may be left.
+/// True if records of deleted keys or of trims may be left.
 pub(crate) fn has_notes(tx: &Tx) -> bool {
     let state = tx.state();
     if state.root.is_split {
@@ -164,25 +166,31 @@ pub(crate) fn has_notes(tx: &Tx) -> bool {
 /// Deletes a piece of those records, apart from the sweep. False if a lock holds that up.
 pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
     if !tx.is_split() {
-        follow_notes(tx).await;
+        follow_notes(tx, trims::PIECE_WORK_MIN).await;
         return true;
     }
     let mut from = tx.state().sweep.notes_from.clone();
-    let goes_on = follow_slotted_notes(tx, &mut from).await || from.is_none();
+    let goes_on = follow_slotted_notes(tx, &mut from, trims::PIECE_WORK_MIN).await || from.is_none();
     tx.state().sweep.notes_from = from;
     tx.settle();
     goes_on
 }
 
-async fn follow_notes(tx: &Tx) {
-    let mut records_left = PAGE_RECORDS_MAX;
+async fn follow_notes(tx: &Tx, trims_work: usize) {
+    let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
     for _ in 0..NOTES_PER_PIECE {
         let root = tx.state().root;
         if root.notes_swept >= root.notes || records_left == 0 {
             return;
         }
         let name = names::note(root.notes_swept);
-        if let Some(note) = tx.get(&name).await.as_ref().and_then(Note::decode) {
+        let record = tx.get(&name).await.unwrap_or_default();
+        if let Some(trim) = Trim::decode(&record) {
+            trim.follow(tx, work_max).await;
+            if tx.work_done() >= work_max {
+                records_left = 0;
+            }
+        } else if let Some(note) = Note::decode(&record) {
             let page = tx.scan(note.rest(records_left)).await;
             records_left -= page.records.len() as u32;
             page.records.into_iter().for_each(|(name, _)| tx.delete(name));
@@ -197,16 +205,27 @@ async fn follow_notes(tx: &Tx) {
 }
 
 /// The notes of a split bucket move with their slots, so they have no numbers. True if more is due.
-async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>) -> bool {
+async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
     let Some(start) = from else { return false };
     let notes = tx.scan(rest_under(names::NOTES, start, NOTES_PER_PIECE as u32)).await;
-    let mut records_left = PAGE_RECORDS_MAX;
+    let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
     for (name, record) in notes.records {
         *from = Some(name.clone());
         if tx.has_left(&name) {
             continue;
         } else if records_left == 0 || !tx.may_clean(&name) {
             return records_left == 0;
+        }
+        if let Some(trim) = Trim::decode(&record) {
+            // The next note may have the same name.
+            tx.delete(name.clone());
+            if let Some(next) = trim.follow(tx, work_max).await {
+                *from = Some(name.min(next));
+                return true;
+            } else if tx.work_done() >= work_max {
+                return true;
+            }
+            continue;
         }
         if let Some(note) = Note::decode(&record) {
             let page = tx.scan(note.rest(records_left)).await;

@@ -6,6 +6,7 @@ use torc_txn::{Expiry, Head, Kind};
 
 use crate::backup::Element;
 use crate::collection::groups::{Group, List};
+use crate::collection::trims::has_body_apart;
 use crate::collection::{Collection, Entry, Side, score_of};
 use crate::commands::collections::streams::id::Id;
 use crate::error::Result;
@@ -39,12 +40,26 @@ pub(super) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
 
 /// All elements of a key that was just read.
 pub(crate) async fn all_elements(tx: &Tx, key: &Bytes, head: &Head) -> Result<Vec<Element>> {
+    if head.kind == Kind::SortedSet && has_body_apart(head) {
+        return by_score(&mut Collection::open(tx, key, head.kind).await?).await;
+    }
     let (mut all, mut next) = (Vec::new(), Some(Place::default()));
     while let Some(place) = next {
         let part;
         (part, next) = elements(tx, key, head, place).await?;
         tx.hold(size_of_val(&part[..]))?;
         all.extend(part);
+    }
+    Ok(all)
+}
+
+/// All members of a sorted set, however many trimmed ones lie between their hashes.
+async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
+    let mut all = Vec::new();
+    for rank in 0..set.len() {
+        set.tx.hold(size_of::<Element>())?;
+        let (member, score) = set.scored_at(rank).await?;
+        all.push(Element::Scored(member, score));
     }
     Ok(all)
 }
@@ -61,6 +76,10 @@ pub(super) async fn elements(tx: &Tx, key: &Bytes, head: &Head, from: Place) -> 
         Place::Row(list, name) => return rows(all, list, &name).await,
     };
     let (mut entries, rest) = entries(all, from).await?;
+    if from == 0 && entries.is_empty() && all.has_trimmed_members() {
+        // An import begins a key with its first piece. It does no harm that this member comes again.
+        entries.push(all.member_at(0).await?);
+    }
     // Small hashes and sets list their members in the order of insertion.
     entries.sort_by_key(|entry| entry.note);
     let mut elements = Vec::with_capacity(entries.len());
@@ -101,17 +120,20 @@ pub(super) async fn elements(tx: &Tx, key: &Bytes, head: &Head, from: Place) -> 
 async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Option<u128>)> {
     let is_scattered = all.kind == Kind::SortedSet || all.has_field_expiry();
     let count_max = if is_scattered { SCATTERED_MAX } else { ELEMENTS_MAX };
-    let (first, tree) = match all.kind {
-        Kind::List => (from as u64, &mut all.sequence),
-        Kind::Stream => (all.sequence.rank(&Id(from).before()).await?, &mut all.sequence),
-        _ => (
-            all.members.rank(&Side::Before.of_order(from as u64)).await?,
-            &mut all.members,
-        ),
+    if let Some(entries) = all.last_page(from as u64, count_max as u64, PIPELINE_BYTES).await? {
+        return Ok((entries, None));
+    }
+    let ranks = match all.kind {
+        Kind::List => from as u64..all.len(),
+        Kind::Stream => all.sequence.rank(&Id(from).before()).await?..all.len(),
+        _ => all.members.rank(&Side::Before.of_order(from as u64)).await?..all.members.len(),
     };
     let (mut entries, mut bytes, mut last) = (Vec::new(), 0, None);
-    for rank in first..tree.len() {
-        let entry = tree.at(rank).await?;
+    for (passed, rank) in ranks.enumerate() {
+        let entry = match all.kind {
+            Kind::List | Kind::Stream => all.sequence.at(rank).await?,
+            _ => all.members.at(rank).await?,
+        };
         let place = match all.kind {
             Kind::List => rank.into(),
             Kind::Stream => Id::of(&entry)?.0,
@@ -119,11 +141,13 @@ async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Op
         };
         bytes += entry.key.len() + entry.value.len();
         if last.replace(place).is_some_and(|last| last != place)
-            && (bytes > PIPELINE_BYTES || entries.len() >= count_max)
+            && (bytes > PIPELINE_BYTES || entries.len() >= count_max || passed >= ELEMENTS_MAX)
         {
             return Ok((entries, Some(place)));
         }
-        entries.push(entry);
+        if !all.is_trimmed(&entry).await? {
+            entries.push(entry);
+        }
     }
     Ok((entries, None))
 }

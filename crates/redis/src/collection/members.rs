@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 use torc_txn::Kind;
+use torc_txn::mutants::{Mutant, active};
 
 use crate::collection::{Collection, Entry, Side};
 use crate::error::{Error, Result};
@@ -16,6 +17,8 @@ pub(crate) struct Found {
     pub rank: u64,
     pub hash: u64,
     pub entry: Option<Entry>,
+    /// The member is absent, but an entry that it had before a trim has this rank.
+    pub is_trimmed: bool,
 }
 
 /// The order of a member. It is also a cursor, and has 48 bits because some clients keep cursors as floats.
@@ -26,6 +29,18 @@ pub(crate) fn hash_of(member: &[u8]) -> u64 {
 
 impl Collection<'_> {
     pub(crate) async fn find(&mut self, member: &[u8]) -> Result<Found> {
+        let mut found = self.locate(member).await?;
+        if let Some(entry) = &found.entry
+            && self.is_trimmed(entry).await?
+            && !active(Mutant::TrimmedMemberFound)
+        {
+            (found.entry, found.is_trimmed) = (None, true);
+        }
+        Ok(found)
+    }
+
+    /// Like [`Collection::find`], but it finds trimmed members too.
+    pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Found> {
         self.tx.work(member.len() / 1024).await;
         let hash = hash_of(member);
         let mut rank = self.members.rank(&Side::Before.of_order(hash)).await?;
@@ -39,6 +54,7 @@ impl Collection<'_> {
                     rank,
                     hash,
                     entry: Some(entry),
+                    is_trimmed: false,
                 });
             }
             rank += 1;
@@ -47,6 +63,7 @@ impl Collection<'_> {
             rank,
             hash,
             entry: None,
+            is_trimmed: false,
         })
     }
 
@@ -111,16 +128,16 @@ impl Collection<'_> {
         Ok(true)
     }
 
-    /// The ranks of all members. A small collection has the order that Redis's clients are used to: a sorted set by
-    /// score, a set of integers by value, any other by insertion.
+    /// The ranks of all members, for [`Collection::member_at`]. A small collection has the order that Redis's clients
+    /// are used to: a sorted set by score, a set of integers by value, any other by insertion.
     pub(crate) async fn listing(&mut self) -> Result<Box<dyn Iterator<Item = u64>>> {
-        let length = self.members.len();
+        let length = self.len();
         if length > ORDERED_MEMBERS_MAX {
             return Ok(Box::new(0..length));
         }
         let mut by_note = BTreeMap::new();
         for rank in 0..length {
-            let entry = self.members.at(rank).await?;
+            let entry = self.member_at(rank).await?;
             let key = if self.kind == Kind::Hash {
                 &[]
             } else {

@@ -18,6 +18,7 @@ mod scores;
 #[cfg(test)]
 mod tests;
 mod tree;
+pub(crate) mod trims;
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -35,6 +36,7 @@ pub(crate) use crate::collection::scores::order_of;
 pub(crate) use crate::collection::scores::score_of;
 pub(crate) use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
+use crate::collection::trims::{BODY_PART, has_body_apart};
 use crate::error::{Error, Result};
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
 use crate::tx::Tx;
@@ -50,6 +52,10 @@ pub(crate) struct Collection<'a> {
     pub serial: u128,
     /// Only a stream has one.
     pub history: History,
+    /// What trims have left to the sweep.
+    chores: Tree<'a>,
+    /// The number in the note of the last of them.
+    last_trim: u64,
     key: &'a Bytes,
     head: Option<Head>,
     length_before: u64,
@@ -76,6 +82,9 @@ struct Body {
     sequence: Node,
     members: Node,
     history: History,
+    /// Only a body that lies apart has these.
+    chores: Node,
+    last_trim: u64,
 }
 
 impl<'a> Collection<'a> {
@@ -102,7 +111,10 @@ impl<'a> Collection<'a> {
             return Err(Error::WRONG_TYPE);
         }
         tx.work(NODE_WORK).await;
-        let body = Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?;
+        let body = match head.id {
+            Some(id) if has_body_apart(&head) => Box::pin(Body::load(tx, id)).await?.1,
+            _ => Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?,
+        };
         let mut collection = Self::of(tx, key, head.kind, Some(head), body);
         if collection.has_field_expiry() {
             collection.indexed_ms = Box::pin(collection.first_expiry_ms()).await?;
@@ -136,6 +148,8 @@ impl<'a> Collection<'a> {
             members: Tree::new(parts.clone(), body.members, members_sorted),
             serial: body.serial,
             history: body.history,
+            chores: Tree::new(parts.clone(), body.chores, Sorted::ByOrder),
+            last_trim: body.last_trim,
             indexed_ms: None,
             tx,
             kind,
@@ -152,7 +166,7 @@ impl<'a> Collection<'a> {
 
     pub(crate) fn len(&self) -> u64 {
         match self.kind {
-            Kind::List | Kind::Stream => self.sequence.len(),
+            Kind::List | Kind::SortedSet | Kind::Stream => self.sequence.len(),
             _ => self.members.len(),
         }
     }
@@ -171,29 +185,24 @@ impl<'a> Collection<'a> {
         if self.has_field_expiry() || self.indexed_ms.is_some() {
             Box::pin(self.update_index()).await?;
         }
+        let was_apart = self.has_stored_parts() && self.head.as_ref().is_some_and(has_body_apart);
+        let has_chores = self.chores.len() > 0;
         if length == 0 && self.kind != Kind::Stream {
             match &self.head {
                 // Each part went with its element, so a queue that runs empty leaves nothing to sweep.
-                Some(head) if self.has_stored_parts() => self.tx.detach(self.key, head),
+                Some(head) if self.has_stored_parts() && !was_apart && !has_chores => self.tx.detach(self.key, head),
                 _ => _ = self.tx.remove(self.key).await?,
             }
             return Ok(0);
         }
         let mut body = Vec::with_capacity(LEAF_BYTES);
-        for number in [self.parts.last.get(), (self.serial >> 64) as u64, self.serial as u64] {
-            put_number(&mut body, number);
+        if has_chores {
+            self.store_apart();
+        } else {
+            self.store(&mut body);
         }
-        self.sequence.store(&mut body);
-        self.members.store(&mut body);
-        if self.has_history() {
-            let History {
-                added,
-                deleted_max,
-                last_number,
-            } = self.history;
-            for number in [added, (deleted_max >> 64) as u64, deleted_max as u64, last_number] {
-                put_number(&mut body, number);
-            }
+        if was_apart && !has_chores {
+            self.parts.delete(BODY_PART);
         }
         let head = self
             .head
@@ -204,6 +213,25 @@ impl<'a> Collection<'a> {
             self.tx.signal(self.kind, self.key);
         }
         Ok(length)
+    }
+
+    /// Writes the nodes that have changed, and appends the body.
+    fn store(&mut self, body: &mut Vec<u8>) {
+        for number in [self.parts.last.get(), (self.serial >> 64) as u64, self.serial as u64] {
+            put_number(body, number);
+        }
+        self.sequence.store(body);
+        self.members.store(body);
+        if self.has_history() {
+            let History {
+                added,
+                deleted_max,
+                last_number,
+            } = self.history;
+            for number in [added, (deleted_max >> 64) as u64, deleted_max as u64, last_number] {
+                put_number(body, number);
+            }
+        }
     }
 
     /// The ranks between two places of the sequence.
@@ -235,7 +263,7 @@ impl<'a> Collection<'a> {
     pub(crate) async fn remove_at(&mut self, rank: u64) -> Result<()> {
         let entry = self.sequence.remove(rank).await?;
         if self.kind == Kind::SortedSet {
-            let found = self.find(&self.parts.read(&entry.key).await?).await?;
+            let found = self.locate(&self.parts.read(&entry.key).await?).await?;
             found.entry.ok_or(Error::DAMAGED)?;
             self.members.remove(found.rank).await?;
         }
@@ -247,6 +275,8 @@ impl<'a> Collection<'a> {
     pub(crate) async fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
         if self.rebuild([0..ranks.start, ranks.end..self.len()]).await? {
             return Ok(());
+        } else if ranks.end - ranks.start > self.few() && self.has_stored_parts() {
+            return Box::pin(self.detach(ranks)).await;
         }
         for rank in ranks.rev() {
             self.remove_at(rank).await?;
@@ -265,13 +295,9 @@ impl<'a> Collection<'a> {
 
     /// If only a small share of the elements is kept, copies it to new trees. The old ones are swept away later.
     async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
-        let count: u64 = kept.iter().map(|ranks| ranks.end - ranks.start).sum();
-        let rows = if self.kind == Kind::Stream {
-            self.members.len()
-        } else {
-            0
-        };
-        if count + rows >= self.len() / 8 || !self.has_stored_parts() {
+        let rows = self.row_count();
+        let count = rows + kept.iter().map(|ranks| ranks.end - ranks.start).sum::<u64>();
+        if count >= self.len() / 8 || count > self.few() || !self.has_stored_parts() {
             return Ok(false);
         }
         let mut bytes = 0;
@@ -281,29 +307,57 @@ impl<'a> Collection<'a> {
                 return Ok(false);
             }
         }
-        let mut new = Self::replacing(self.tx, self.key, self.kind);
         for rank in 0..rows {
             bytes += size_of::<Entry>() + self.members.at(rank).await?.bytes();
         }
         if bytes > REBUILD_BYTES_MAX {
             return Ok(false);
         }
-        for rank in 0..rows {
+        let new = Box::pin(self.copy(kept, self.key)).await?;
+        (self.parts, self.sequence, self.members, self.chores) = (new.parts, new.sequence, new.members, new.chores);
+        Ok(true)
+    }
+
+    /// The id and the body of a copy for another key. It has none of the records that wait for the sweep.
+    pub(crate) async fn duplicate(&mut self, key: &Bytes) -> Result<(Option<u64>, Bytes)> {
+        let mut body = Vec::new();
+        let mut new = self.copy([0..self.len(), 0..0], key).await?;
+        new.store(&mut body);
+        Ok((new.parts.id.get(), body.into()))
+    }
+
+    /// A list, sorted set or stream under a new id, with the elements at these ranks.
+    async fn copy<'k>(&mut self, kept: [Range<u64>; 2], key: &'k Bytes) -> Result<Collection<'k>>
+    where
+        'a: 'k,
+    {
+        let mut new = Collection::replacing(self.tx, key, self.kind);
+        (new.serial, new.history) = (self.serial, self.history);
+        for rank in 0..self.row_count() {
             let row = self.members.row(rank).await?;
             new.members.set(row.order, &row.key, &row.value).await?;
         }
+        let mut scored = Vec::new();
         for rank in kept.into_iter().flatten() {
-            let entry = self.sequence.at(rank).await?;
             if self.kind == Kind::SortedSet {
-                new.put_score(&self.parts.read(&entry.key).await?, score_of(entry.order))
-                    .await?;
+                scored.push(self.scored_at(rank).await?);
             } else {
-                let value = new.parts.keep(&self.parts.read(&entry.value).await?)?;
+                let entry = self.sequence.at(rank).await?;
+                let value = new.parts.keep_any(&self.parts.read(&entry.value).await?);
                 new.sequence.insert(new.len(), Entry { value, ..entry }).await?;
             }
         }
-        (self.parts, self.sequence, self.members) = (new.parts, new.sequence, new.members);
-        Ok(true)
+        new.fill(scored).await?;
+        Ok(new)
+    }
+
+    /// The number of rows that a stream has for its groups.
+    fn row_count(&self) -> u64 {
+        if self.kind == Kind::Stream {
+            self.members.len()
+        } else {
+            0
+        }
     }
 
     /// Whether the stored head names the id of the parts. Only then does a new head have them swept away.
@@ -348,6 +402,7 @@ impl Body {
             sequence,
             members,
             history,
+            ..Body::default()
         })
     }
 }

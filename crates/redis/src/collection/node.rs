@@ -4,10 +4,13 @@
 //! height, number of entries, entries; above the leaves each entry is followed by: part, count
 //! ```
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number, take_number};
 
 use crate::collection::entry::Entry;
+use crate::collection::tree::Subtree;
 use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX};
 
 /// No tree reaches this height or count. A record that claims more is damaged.
@@ -67,6 +70,18 @@ impl Node {
 
     pub(crate) fn children(&self) -> &[Child] {
         &self.children
+    }
+
+    pub(super) fn subtrees(&self) -> impl Iterator<Item = Subtree> {
+        self.children
+            .iter()
+            .map(|&Child { part, count, .. }| Subtree { part, count })
+    }
+
+    /// The entries of a leaf, and none of any other node.
+    pub(super) fn elements(&self) -> Option<Vec<Entry>> {
+        let length = if self.height == 0 { self.len() } else { 0 };
+        (0..length).map(|at| self.entry(at)).collect()
     }
 
     /// The place of a child's node while that is loaded.
@@ -136,17 +151,23 @@ impl Node {
 
     /// Moves the entries from `at` on to a new node.
     pub(crate) fn split_off(&mut self, at: usize) -> Node {
+        self.cut_out(at..self.len())
+    }
+
+    /// Moves these entries to a new node.
+    pub(crate) fn cut_out(&mut self, entries: Range<usize>) -> Node {
         self.is_changed = true;
-        let mut right = Node {
+        let children = if self.height > 0 { entries.clone() } else { 0..0 };
+        let mut cut = Node {
             height: self.height,
             is_changed: true,
-            slots: self.slots.split_off(at),
-            children: self.children.split_off(at.min(self.children.len())),
+            slots: self.slots.drain(entries).collect(),
+            children: self.children.drain(children).collect(),
             record: self.record.clone(),
             added: Vec::new(),
         };
-        right.added = in_use(&self.added, &mut right.slots);
-        right
+        cut.added = in_use(&self.added, &mut cut.slots);
+        cut
     }
 
     /// No fewer bytes than its encoding has.

@@ -33,10 +33,16 @@ impl Found {
 impl Collection<'_> {
     /// The rank by score of a member that was found.
     pub(crate) async fn rank_of(&mut self, member: &Bytes, found: &Entry) -> Result<u64> {
+        self.rank_in_sequence(member, found).await?.ok_or(Error::DAMAGED)
+    }
+
+    /// The same for any entry of the tree of members; `None` if the sequence lacks it.
+    pub(super) async fn rank_in_sequence(&mut self, member: &Bytes, found: &Entry) -> Result<Option<u64>> {
         let after = self.sequence.rank(&Side::After.of(found.note, member.clone())).await?;
-        let rank = after.checked_sub(1).ok_or(Error::DAMAGED)?;
-        let is_there = self.sequence.at(rank).await?.key == found.key;
-        is_there.then_some(rank).ok_or(Error::DAMAGED)
+        let Some(rank) = after.checked_sub(1) else {
+            return Ok(None);
+        };
+        Ok((self.sequence.at(rank).await?.key == found.key).then_some(rank))
     }
 
     /// The member and score at a rank, for a reply.
@@ -105,7 +111,11 @@ impl Collection<'_> {
                     key: key.clone(),
                     ..Entry::default()
                 };
-                self.members.insert(found.rank, entry).await?;
+                if found.is_trimmed {
+                    self.members.replace(found.rank, entry).await?;
+                } else {
+                    self.members.insert(found.rank, entry).await?;
+                }
                 key
             }
         };

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any, proptest};
-use torc_txn::Head;
 use torc_txn::codec::Reader;
+use torc_txn::{Head, Kind};
 
 use crate::collection::node::Node;
+use crate::collection::trims::{BODY_PART, has_body_apart};
 use crate::collection::{Body, Text};
 use crate::{Memory, Reply};
 
@@ -44,6 +45,7 @@ struct Bucket {
 impl Bucket {
     fn new() -> Self {
         let mut memory = Memory::new(None);
+        memory.moment.has_split_recovery = true;
         memory.run(&["set", "k", "v"]);
         let mut names = memory.records.clone().into_keys();
         memory.run(&["del", "k"]);
@@ -65,17 +67,55 @@ impl Bucket {
         self.run(line)[0].parse().unwrap()
     }
 
+    /// Something that changes no element. Often it leaves trims unswept, or half swept.
+    fn interlude(&mut self, choice: usize) {
+        let exists = self.count("exists k".into()) > 0;
+        match choice % 16 {
+            0..3 => self.check_parts(),
+            3..6 => {
+                // A new leader's first piece is short.
+                self.memory.change_leader();
+                self.memory.sweep_once();
+            }
+            6 if exists => {
+                self.run("copy k other");
+                self.run("rename other k");
+            }
+            7 if exists => {
+                let Reply::Bulk(dump) = self.reply("dump k") else {
+                    panic!("no dump")
+                };
+                assert_eq!(
+                    self.memory.run(&[&b"restore"[..], b"k", b"0", &dump, b"replace"]),
+                    Reply::OK
+                );
+            }
+            _ => {}
+        }
+    }
+
     /// The parts that exist must be those that the trees name.
     fn check_parts(&mut self) {
         self.memory.sweep();
         let mut records = self.memory.records.clone();
         records.retain(|name, _| !self.others.contains(name));
-        let body = records.remove(&self.head).map_or_else(Body::default, |record| {
-            Body::decode(&mut Reader::new(&Head::decode(&record).unwrap().body)).unwrap()
-        });
+        let head = records.remove(&self.head).map(|record| Head::decode(&record).unwrap());
         let number = |name: &Bytes| u64::from_be_bytes(*name.last_chunk().unwrap());
         let parts: BTreeMap<_, _> = records.iter().map(|(name, record)| (number(name), record)).collect();
-        let (mut named, mut nodes) = (BTreeSet::new(), vec![body.sequence, body.members]);
+        let mut named = BTreeSet::new();
+        let body = match &head {
+            None => Body::default(),
+            Some(head) if has_body_apart(head) => {
+                named.insert(BODY_PART);
+                Body::decode_apart(parts[&BODY_PART]).unwrap().1
+            }
+            Some(head) => Body::decode(&mut Reader::new(&head.body)).unwrap(),
+        };
+        assert_eq!(body.chores.len(), 0);
+        if head.is_some_and(|head| head.kind == Kind::SortedSet) {
+            assert_eq!(body.members.count(), body.sequence.count());
+        }
+        let mut nodes = vec![body.sequence, body.members];
         while let Some(node) = nodes.pop() {
             let entries = (0..node.len()).map(|at| node.entry(at).unwrap());
             for text in entries.flat_map(|entry| [entry.key, entry.value]) {
@@ -204,7 +244,17 @@ fn sorted_set_step(bucket: &mut Bucket, set: &mut Vec<(i64, String)>, (choice, a
             let removed = set.extract_if(.., |(_, member)| members.contains(member)).count();
             assert_eq!(bucket.count(format!("zrem k {}", members.join(" "))), removed);
         }
-        7 => assert_eq!(bucket.count("zinterstore k 2 k k aggregate max".into()), set.len()),
+        7 if a.is_multiple_of(4) => assert_eq!(bucket.count("zinterstore k 2 k k aggregate max".into()), set.len()),
+        7 => {
+            let popped = set.drain(..(b % 12).min(set.len()));
+            let popped = Vec::from_iter(popped.flat_map(|(score, member)| [member, score.to_string()]));
+            assert_eq!(bucket.run(format!("zpopmin k {}", b % 12)), popped);
+        }
+        8 => {
+            let ranks = (a % 100).min(set.len())..(a % 100 + b % 20 + 1).min(set.len());
+            let line = format!("zremrangebyrank k {} {}", a % 100, a % 100 + b % 20);
+            assert_eq!(bucket.count(line), set.drain(ranks).count());
+        }
         _ => {
             let removed = set.extract_if(.., |(score, _)| low < *score && *score <= high).count();
             assert_eq!(bucket.count(format!("zremrangebyscore k ({low} {high}")), removed);
@@ -218,6 +268,30 @@ fn sorted_set_step(bucket: &mut Bucket, set: &mut Vec<(i64, String)>, (choice, a
     if let Some(rank) = b.checked_rem(set.len()) {
         assert_eq!(bucket.count(format!("zrank k {}", set[rank].1)), rank);
     }
+    check_members(bucket, set);
+}
+
+/// Asks the commands that go by the tree of members.
+fn check_members(bucket: &mut Bucket, set: &[(i64, String)]) {
+    let scores = BTreeMap::from_iter(set.iter().map(|(score, member)| (member.clone(), score.to_string())));
+    let pairs = |words: Vec<String>| {
+        let mut pairs = Vec::from_iter(words.chunks(2).map(|pair| (pair[0].clone(), pair[1].clone())));
+        pairs.sort();
+        pairs
+    };
+    let all = Vec::from_iter(scores.clone());
+    assert_eq!(pairs(bucket.run("zrandmember k 999 withscores")), all);
+    assert_eq!(pairs(bucket.run("zunion 1 k withscores")), all);
+    let (mut cursor, mut scanned) = (None, Vec::new());
+    while cursor.as_deref() != Some("0") {
+        let mut page = bucket.run(format!("zscan k {} count 40", cursor.as_deref().unwrap_or("0")));
+        cursor = Some(page.remove(0));
+        scanned.extend(page);
+    }
+    assert_eq!(pairs(scanned), all);
+    let members = Vec::from_iter((0..300).map(text));
+    let expected = Vec::from_iter(members.iter().filter_map(|member| scores.get(member).cloned()));
+    assert_eq!(bucket.run(format!("zmscore k {}", members.join(" "))), expected);
 }
 
 fn stream_step(bucket: &mut Bucket, stream: &mut Vec<[String; 3]>, (choice, a, b, values): Step) {
@@ -244,12 +318,26 @@ fn stream_step(bucket: &mut Bucket, stream: &mut Vec<[String; 3]>, (choice, a, b
     assert_eq!(bucket.run("xrange k - +"), stream.concat());
 }
 
-fn follow<Model: Default>(steps: Vec<Step>, take: fn(&mut Bucket, &mut Model, Step)) {
+fn follow<Model: Default>(steps: Vec<Step>, kind: Kind, take: fn(&mut Bucket, &mut Model, Step)) {
+    let has_trims = ![Kind::Hash, Kind::Set].contains(&kind);
     let (mut bucket, mut model) = (Bucket::new(), Model::default());
-    for step in steps {
+    // In some runs the last member is upgraded only half way.
+    let upgrade_at = if steps[0].1.is_multiple_of(3) {
+        steps.len() / 2
+    } else {
+        0
+    };
+    for (number, step) in steps.into_iter().enumerate() {
+        bucket.memory.moment.has_split_recovery = number >= upgrade_at;
+        let choice = step.1 + step.2;
         take(&mut bucket, &mut model, step);
-        bucket.check_parts();
+        if has_trims && number >= upgrade_at {
+            bucket.interlude(choice);
+        } else {
+            bucket.check_parts();
+        }
     }
+    bucket.check_parts();
     bucket.run("del k");
     bucket.check_parts();
 }
@@ -260,27 +348,27 @@ proptest! {
 
     #[test]
     fn a_list_follows_its_model(steps in steps()) {
-        follow(steps, list_step);
+        follow(steps, Kind::List, list_step);
     }
 
     #[test]
     fn a_hash_follows_its_model(steps in steps()) {
-        follow(steps, hash_step);
+        follow(steps, Kind::Hash, hash_step);
     }
 
     #[test]
     fn a_set_follows_its_model(steps in steps()) {
-        follow(steps, set_step);
+        follow(steps, Kind::Set, set_step);
     }
 
     #[test]
     fn a_sorted_set_follows_its_model(steps in steps()) {
-        follow(steps, sorted_set_step);
+        follow(steps, Kind::SortedSet, sorted_set_step);
     }
 
     #[test]
     fn a_stream_follows_its_model(steps in steps()) {
-        follow(steps, stream_step);
+        follow(steps, Kind::Stream, stream_step);
     }
 
     #[test]
@@ -290,6 +378,10 @@ proptest! {
                 .map(|number| if number < 3 { text(number) } else { number.to_string() })
                 .collect();
         bucket.run(format!("zadd k {}", each(&members, |member| format!("1 {member}"))));
+        if damages[0].2 < 128 {
+            bucket.run("zremrangebyrank k 2 7");
+            bucket.run("zremrangebyrank k 9 18");
+        }
         let sound = bucket.memory.records.clone();
         let names: Vec<&Bytes> = sound.keys().filter(|name| !bucket.others.contains(*name)).collect();
         for (which, at, byte) in damages {
@@ -302,10 +394,12 @@ proptest! {
             }
             bucket.memory.records = sound.clone();
             bucket.memory.records.insert(name.clone(), record.into());
-            for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9",
-                "zpopmax k 99"] {
+            bucket.memory.change_leader();
+            for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9"] {
                 bucket.reply(line);
             }
+            bucket.memory.sweep();
+            bucket.reply("zpopmax k 99");
         }
     }
 }

@@ -5,6 +5,7 @@
 //! "Deletion without rebalancing in multiway search trees").
 
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -24,6 +25,13 @@ pub(crate) struct Tree<'a> {
     nodes: Nodes<'a>,
     /// Whether an entry was added, changed or removed.
     pub is_changed: bool,
+}
+
+/// A stored node, and the number of elements in or below it.
+#[derive(Clone, Copy)]
+pub(super) struct Subtree {
+    pub part: u64,
+    pub count: u64,
 }
 
 /// What a tree can be searched by.
@@ -133,11 +141,26 @@ impl<'a> Tree<'a> {
         let entry = self
             .edit(rank, |leaf, at| leaf.entry(at).inspect(|_| _ = leaf.remove(at)))
             .await?;
-        while let [Child { part, .. }] = *self.root.children() {
-            self.root = std::mem::take(self.nodes.load(&mut self.root, 0).await?);
-            self.nodes.parts.delete(part);
-        }
+        self.lower_root().await?;
         Ok(entry)
+    }
+
+    /// Takes the entries at some ranks out, and reads only the paths to the first and the last. Returns at most two
+    /// subtrees for each level, which have these entries. The caller deletes them.
+    pub(super) async fn detach(&mut self, ranks: Range<u64>) -> Result<Vec<Subtree>> {
+        assert!(ranks.start < ranks.end && ranks.end <= self.len(), "the ranks exist");
+        self.make_room().await;
+        for rank in [ranks.start, ranks.end - 1] {
+            self.nodes.leaf(&mut self.root, rank).await?;
+        }
+        let mut subtrees = Vec::new();
+        self.nodes.detach(&mut self.root, ranks, &mut subtrees);
+        if self.root.len() == 0 {
+            self.root.height = 0;
+        }
+        self.is_changed = true;
+        self.lower_root().await?;
+        Ok(subtrees)
     }
 
     /// Writes the nodes that have changed, and adds the root to the body of a head.
@@ -147,15 +170,18 @@ impl<'a> Tree<'a> {
     }
 
     /// Loads the path to a rank. Returns the leaf and the rank within it.
-    async fn leaf(&mut self, mut rank: u64) -> Result<(&Node, usize)> {
+    async fn leaf(&mut self, rank: u64) -> Result<(&Node, usize)> {
         self.make_room().await;
-        let mut node = &mut self.root;
-        while node.height > 0 {
-            let at;
-            (at, rank) = node.child_at(rank);
-            node = self.nodes.load(node, at).await?;
+        self.nodes.leaf(&mut self.root, rank).await
+    }
+
+    /// An only child takes the place of the root.
+    async fn lower_root(&mut self) -> Result<()> {
+        while let [Child { part, .. }] = *self.root.children() {
+            self.root = std::mem::take(self.nodes.load(&mut self.root, 0).await?);
+            self.nodes.parts.delete(part);
         }
-        Ok((node, rank as usize))
+        Ok(())
     }
 
     async fn edit<T>(&mut self, rank: u64, change: impl FnOnce(&mut Node, usize) -> Option<T>) -> Result<T> {
@@ -212,17 +238,30 @@ impl Nodes<'_> {
         parent.loaded(at).as_deref_mut().ok_or(Error::DAMAGED)
     }
 
+    async fn leaf<'n>(&mut self, mut node: &'n mut Node, mut rank: u64) -> Result<(&'n Node, usize)> {
+        while node.height > 0 {
+            let at;
+            (at, rank) = node.child_at(rank);
+            node = self.load(node, at).await?;
+        }
+        Ok((node, rank as usize))
+    }
+
     fn unload_below(&self, parent: &mut Node) {
         for at in 0..parent.children().len() {
             let Some(mut node) = parent.loaded(at).take() else {
                 continue;
             };
-            self.unload_below(&mut node);
-            if node.is_changed {
-                let mut record = Vec::with_capacity(node.encoded_bytes());
-                node.encode(&mut record);
-                self.parts.put(parent.children()[at].part, record.into());
-            }
+            self.unload(parent.children()[at].part, &mut node);
+        }
+    }
+
+    fn unload(&self, part: u64, node: &mut Node) {
+        self.unload_below(node);
+        if node.is_changed {
+            let mut record = Vec::with_capacity(node.encoded_bytes());
+            node.encode(&mut record);
+            self.parts.put(part, record.into());
         }
     }
 
@@ -274,6 +313,44 @@ impl Nodes<'_> {
             self.adopt(node, at + 1, right);
         }
         Some(outcome)
+    }
+
+    /// Cuts ranks out of a node whose paths to the first and the last of them are loaded. The entries that go as a
+    /// whole become a new node.
+    fn detach(&self, node: &mut Node, ranks: Range<u64>, subtrees: &mut Vec<Subtree>) {
+        let whole = if node.height == 0 {
+            ranks.start as usize..ranks.end as usize
+        } else {
+            let (first, start) = node.child_at(ranks.start);
+            let (last, last_rank) = node.child_at(ranks.end - 1);
+            let first_end = if first == last {
+                last_rank + 1
+            } else {
+                node.children()[first].count
+            };
+            let first_stays = self.detach_part_of(node, first, start..first_end, subtrees);
+            let last_stays = first < last && self.detach_part_of(node, last, 0..last_rank + 1, subtrees);
+            first + usize::from(first_stays)..last + usize::from(!last_stays)
+        };
+        if !whole.is_empty() {
+            let mut cut = node.cut_out(whole);
+            let (part, count) = (self.parts.draw(), cut.count());
+            self.unload(part, &mut cut);
+            subtrees.push(Subtree { part, count });
+        }
+    }
+
+    /// Cuts ranks out of a child, unless they are all that it has. True if it did.
+    fn detach_part_of(&self, parent: &mut Node, at: usize, ranks: Range<u64>, subtrees: &mut Vec<Subtree>) -> bool {
+        if ranks == (0..parent.children()[at].count) {
+            return false;
+        }
+        let child = parent.loaded(at).as_deref_mut().expect("the paths were loaded");
+        self.detach(child, ranks, subtrees);
+        let (separator, count) = (self.separator(child), child.count());
+        parent.replace(at, &separator);
+        parent.set_count(at, count);
+        true
     }
 
     /// Makes a new node a child.

@@ -6,6 +6,7 @@ use torc_txn::names::ELEMENT_PREFIX_BYTES;
 use torc_txn::{Head, Kind, Walk};
 
 use crate::collection::Collection;
+use crate::collection::trims::has_body_apart;
 use crate::commands::subcommands::{help, subcommand};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
@@ -77,7 +78,7 @@ async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let head = tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
     if !tx.shares_ids(&words[1], &words[2]) {
-        let copy = duplicate(tx, head, &words[2]).await;
+        let copy = duplicate(tx, &words[1], head, &words[2]).await?;
         tx.remove(&words[1]).await?;
         arrive_from(tx, &words[1], &words[2], &copy).await?;
     } else if words[1] != words[2] {
@@ -115,23 +116,27 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if words.len() == 3 && tx.head(&words[2]).await?.is_some() {
         return Ok(Reply::flag(false));
     }
-    arrive_from(tx, &words[1], &words[2], &duplicate(tx, head, &words[2]).await).await?;
+    let copy = duplicate(tx, &words[1], head, &words[2]).await?;
+    arrive_from(tx, &words[1], &words[2], &copy).await?;
     Ok(Reply::flag(true))
 }
 
 /// A head for another key, with copies of the further records.
-async fn duplicate(tx: &Tx, mut head: Head, key: &[u8]) -> Head {
+async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Result<Head> {
     if let Some(expiry) = &mut head.expiry {
         expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
     }
-    if let Some(id) = &mut head.id {
+    if has_body_apart(&head) {
+        let mut collection = Collection::open(tx, source, head.kind).await?;
+        (head.id, head.body) = collection.duplicate(key).await?;
+    } else if let Some(id) = &mut head.id {
         let mut walk = Walk::under(tx.name(*id, &[]), PAGE_RECORDS_MAX);
         *id = tx.new_id(key);
         while let Some((name, record)) = walk.next(tx).await {
             tx.put(tx.name(*id, &[&name[ELEMENT_PREFIX_BYTES..]]), record);
         }
     }
-    head
+    Ok(head)
 }
 
 /// [`arrive`] for the copy of a key that may lie in another group.

@@ -47,8 +47,14 @@ async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Ok(Reply::unsigned(bytes + head.body.len() as u64));
     }
     let mut collection = Collection::open(tx, key, head.kind).await?;
+    // Trimmed members are left out, as trimmed elements are.
+    let length_max = if head.kind == Kind::SortedSet {
+        collection.len()
+    } else {
+        u64::MAX
+    };
     for tree in [&mut collection.sequence, &mut collection.members] {
-        let (length, mut sampled) = (tree.len(), 0);
+        let (length, mut sampled) = (tree.len().min(length_max), 0);
         let count = samples.min(length);
         for sample in 0..count {
             sampled += ENTRY_BYTES + tree.at(sample * (length / count)).await?.bytes() as u64;

@@ -19,3 +19,4 @@ mod split;
 mod stored;
 mod strings;
 mod sweep;
+mod trims;

@@ -5,6 +5,7 @@ use torc_redis::{Memory, Reply};
 use torc_txn::{Eviction, Size};
 
 use crate::lines::{ask, shown, tell, transaction};
+use crate::trims::zadd;
 
 const VALUE: &str =
     "0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789";
@@ -41,7 +42,7 @@ proptest! {
         steps in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..300),
     ) {
         let mut memory = cache(0, Eviction::Never);
-        memory.page_records_max = 3;
+        (memory.page_records_max, memory.moment.has_split_recovery) = (3, true);
         for (what, key, length) in steps {
             let (key, other, text) = (key % 3, key / 3 % 3, format!("{key}{}", VALUE.repeat(usize::from(length % 5))));
             let command = match what % 32 {
@@ -57,6 +58,7 @@ proptest! {
                                XGROUP DESTROY x{other} g"),
                 19 => format!("HPEXPIRE h{key} 9 FIELDS 1 {text}; LREM l{key} 0 {text}; ZUNIONSTORE z{key} 1 z{other}"),
                 20 if length < 40 => "FLUSHDB".to_owned(),
+                26 => format!("{}; ZREMRANGEBYRANK z{other} 9 {length}", zadd(&format!("z{key}"), 0..length.into())),
                 21 => { memory.change_leader(); continue }
                 22 => { memory.abort_after = Some(2 + usize::from(length % 8)); continue }
                 23..26 => {

@@ -62,6 +62,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     ),
     (Mutant::GcWithHint, tombstones::a_hint_outlasts_the_wait),
     (Mutant::AgeOutlastsMove, tombstones::a_former_replica_cleans_up_late),
+    (Mutant::FieldJudgedByPrimary, tombstones::the_primary_misses_a_persist),
     (Mutant::HeadGoesWithFields, tombstones::a_hash_is_deleted),
     (
         Mutant::DeathUnexpected,

@@ -56,7 +56,7 @@ impl Plan {
 impl Directory {
     pub(super) fn new() -> Self {
         Self {
-            tx: Rc::new(Tx::new()),
+            tx: Tx::new(crate::Languages::default()),
             copies: RefCell::default(),
         }
     }

@@ -13,12 +13,13 @@ mod writes;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::poll_fn;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::Poll;
 
 use bytes::Bytes;
 
 use crate::error::{Error, Result};
+use crate::language::Languages;
 use crate::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
 use crate::names::{Name, mixed};
 use crate::page::{Direction, Page, Range};
@@ -36,15 +37,25 @@ pub struct Tx {
     /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
     pub(crate) wanted: Cell<Option<Result<Step>>>,
     pub(crate) given: Cell<Given>,
+    /// Any job that makes room may have to sweep what these have trimmed.
+    pub(crate) languages: Languages,
+    own: Weak<Self>,
 }
 
 impl Tx {
-    pub(crate) fn new() -> Self {
-        Self {
+    pub(crate) fn new(languages: Languages) -> Rc<Self> {
+        Rc::new_cyclic(|own| Self {
             state: RefCell::default(),
             wanted: Cell::default(),
             given: Cell::default(),
-        }
+            languages,
+            own: own.clone(),
+        })
+    }
+
+    /// As a language takes it.
+    pub(crate) fn shared(&self) -> Rc<Self> {
+        self.own.upgrade().expect("it is borrowed")
     }
 
     /// Must not be held over an `await`.

@@ -20,6 +20,7 @@ use crate::size::Count;
 use crate::statistics::Expiring;
 use crate::step::Moment;
 use crate::sweep::{Note, Progress};
+use crate::trims::Trims;
 use crate::tx::last_page::LastPage;
 use crate::tx::writes::{Mark, Writes};
 use crate::watch::Deletions;
@@ -31,6 +32,7 @@ pub(crate) struct State {
     pub stored_root: Option<Root>,
     pub deletions: Deletions,
     pub sweep: Progress,
+    pub trims: Trims,
     pub expiring: Option<Expiring>,
     pub count: Option<Count>,
     pub estimated_bytes: u64,
@@ -80,6 +82,8 @@ pub(crate) struct Draft {
     pub held_bytes: usize,
     pub work: usize,
     pub work_at_pause: usize,
+    /// The share of `work` that went into the sweep of trims.
+    pub trims_work: usize,
     pub draws: u64,
     /// In a split bucket: why it can't go on.
     pub obstacle: Option<Obstacle>,

@@ -195,7 +195,7 @@ impl<'a> Combination<'a> {
         for &(_, index) in &self.inputs {
             let mut input = self.open(index).await?;
             for rank in 0..input.len() {
-                let entry = input.members.at(rank).await?;
+                let entry = input.member_at(rank).await?;
                 let score = or_zero(self.weights[index] * score_in(&input, &entry));
                 self.add(&mut scores, &input, &entry, score).await?;
             }
@@ -211,7 +211,7 @@ impl<'a> Combination<'a> {
         while !ranks.is_empty() && count < self.count_max {
             let mut batch = Vec::new();
             for rank in ranks.by_ref().take(BATCH_MEMBERS) {
-                let entry = first.members.at(rank).await?;
+                let entry = first.member_at(rank).await?;
                 batch.push((or_zero(self.weights[index] * score_in(&first, &entry)), entry));
             }
             for &(_, other) in self.inputs.iter().skip(1) {

@@ -109,10 +109,9 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
             _ => return Err(Error::SYNTAX),
         }
     }
-    let (ranks, next) = page(&mut collection, cursor, count).await?;
+    let (entries, next) = page(&mut collection, cursor, count).await?;
     let mut items = Vec::new();
-    for rank in ranks {
-        let entry = collection.members.at(rank).await?;
+    for entry in entries {
         let member = collection.parts.hold(&entry.key).await?;
         if let Some(pattern) = pattern
             && !tx.matches(pattern, &member).await
@@ -129,30 +128,43 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(items)]))
 }
 
-/// The ranks of a page, and the next cursor. A cursor is a hash, so a page never ends between equal hashes.
-async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Result<(Ranks<'static>, u64)> {
+/// The entries of a page, and the next cursor. A cursor is a hash, so a page never ends between equal hashes. Trimmed
+/// members count towards the page's size, so it may be empty.
+async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Result<(Vec<Entry>, u64)> {
+    if let Some(entries) = collection
+        .last_page(cursor, ONE_PAGE_MEMBERS_MAX, MEMBERS_PAGE_BYTES)
+        .await?
+    {
+        return Ok((entries, 0));
+    }
     let length = collection.members.len();
     let count = if length <= ONE_PAGE_MEMBERS_MAX { length } else { count };
     let start = collection.members.rank(&Side::Before.of_order(cursor)).await?;
-    let (mut bytes, mut last_hash) = (0, 0);
+    let (mut entries, mut bytes, mut last_hash) = (Vec::new(), 0, 0);
     for rank in start..length {
         let entry = collection.members.at(rank).await?;
         if (rank - start >= count || bytes >= MEMBERS_PAGE_BYTES) && entry.order != last_hash {
-            return Ok((Box::new(start..rank), entry.order));
+            return Ok((entries, entry.order));
         }
         bytes += ITEM_BYTES + entry.bytes();
         last_hash = entry.order;
+        if !collection.is_trimmed(&entry).await? {
+            entries.push(entry);
+        }
     }
-    match start {
-        0 => Ok((collection.listing().await?, 0)),
-        _ => Ok((Box::new(start..length), 0)),
+    if start == 0 {
+        entries.clear();
+        for rank in collection.listing().await? {
+            entries.push(collection.member_at(rank).await?);
+        }
     }
+    Ok((entries, 0))
 }
 
 async fn texts(collection: &mut Collection<'_>, ranks: Ranks<'_>, text: fn(Entry) -> Text) -> Result<Vec<Reply>> {
     let mut texts = Vec::new();
     for rank in ranks {
-        let entry = collection.members.at(rank).await?;
+        let entry = collection.member_at(rank).await?;
         texts.push(Reply::Bulk(collection.parts.hold(&text(entry)).await?));
     }
     Ok(texts)
@@ -162,7 +174,7 @@ async fn texts(collection: &mut Collection<'_>, ranks: Ranks<'_>, text: fn(Entry
 async fn pairs(collection: &mut Collection<'_>, ranks: Ranks<'_>) -> Result<Vec<(Reply, Reply)>> {
     let mut pairs = Vec::new();
     for rank in ranks {
-        let entry = collection.members.at(rank).await?;
+        let entry = collection.member_at(rank).await?;
         let key = Reply::Bulk(collection.parts.hold(&entry.key).await?);
         let value = Reply::Bulk(collection.parts.hold(&entry.value).await?);
         let score = Reply::Double(score_of(entry.note));

@@ -3,6 +3,7 @@
 mod fields;
 mod sizes;
 mod transactions;
+mod trims;
 
 use std::rc::Rc;
 

@@ -1,0 +1,280 @@
+//! Trims of any size. A command detaches the subtrees of a range from the sequence, and the sweep deletes them.
+//!
+//! The sweep knows a key only by its id, and must not seem to change it. So while it has chores, the head's body is
+//! empty, and part 0 takes its place. The first write after the last chore moves the body back.
+//!
+//! A sorted set's tree of members keeps the entries of trimmed members until they are swept: those that the sequence
+//! lacks. A long text belongs to its entry in the sequence, detached or not, so a member that returns gets a new one.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use torc_txn::codec::{Reader, put_number};
+use torc_txn::mutants::{Mutant, active};
+use torc_txn::{Head, Kind, Trim};
+
+use crate::collection::node::Node;
+use crate::collection::rows::packed;
+use crate::collection::tree::{NODE_WORK, Subtree};
+use crate::collection::{Body, Collection, Entry, Side, Text, hash_of};
+use crate::error::{Error, Result};
+use crate::limits::{MEMBERS_PER_TRIMMED_MAX, NODE_ENTRIES_MAX};
+use crate::tx::Tx;
+
+/// No node or text has this number. Its record is `kind | number of the last trim | root of the chores | body`.
+pub(super) const BODY_PART: u64 = 0;
+
+/// What trims have left to the sweep, which does it in order. It is stored as a tag and three numbers.
+#[derive(Clone, Copy)]
+enum Chore {
+    /// Delete its nodes and texts.
+    Subtree(Subtree),
+    /// The same, and look each of its members up to remove it from the tree of members.
+    SubtreeAndMembers(Subtree),
+    /// Go through the tree of members from a hash on, and remove the trimmed ones among those with these scores. This
+    /// writes each leaf once, where look-ups would write one for each member.
+    Members { from: u64, low: u64, high: u64 },
+}
+
+impl Chore {
+    fn entry(self) -> Entry {
+        let numbers = match self {
+            Self::Subtree(Subtree { part, count }) => [0, part, count, 0],
+            Self::SubtreeAndMembers(Subtree { part, count }) => [1, part, count, 0],
+            Self::Members { from, low, high } => [2, from, low, high],
+        };
+        Entry {
+            value: Text::Short(packed(&numbers, b"")),
+            ..Entry::default()
+        }
+    }
+
+    fn of(entry: &Entry) -> Option<Self> {
+        let Text::Short(value) = &entry.value else { return None };
+        let mut reader = Reader::new(value);
+        match [reader.number()?, reader.number()?, reader.number()?, reader.number()?] {
+            [0, part, count, _] => Some(Self::Subtree(Subtree { part, count })),
+            [1, part, count, _] => Some(Self::SubtreeAndMembers(Subtree { part, count })),
+            [2, from, low, high] => Some(Self::Members { from, low, high }),
+            _ => None,
+        }
+    }
+}
+
+impl Body {
+    /// The body of a head that [has it apart](has_body_apart).
+    pub(super) async fn load(tx: &Tx, id: u64) -> Result<(Kind, Self)> {
+        let record = tx.get(&tx.name(id, &[&BODY_PART.to_be_bytes()])).await;
+        record.as_ref().and_then(Self::decode_apart).ok_or(Error::DAMAGED)
+    }
+
+    pub(super) fn decode_apart(record: &Bytes) -> Option<(Kind, Self)> {
+        let mut reader = Reader::new(record);
+        let kind = *Kind::ALL.get(usize::from(reader.byte()?))?;
+        let (last_trim, chores) = (reader.number()?, Node::decode(&mut reader)?);
+        let body = Self {
+            last_trim,
+            chores,
+            ..Self::decode(&mut reader)?
+        };
+        Some((kind, body))
+    }
+}
+
+/// True for a collection whose id may have records that wait for the sweep.
+pub(crate) fn has_body_apart(head: &Head) -> bool {
+    head.id.is_some() && head.body.is_empty()
+}
+
+impl Collection<'_> {
+    /// So many elements are as cheap to remove or copy one by one. All are, while an older member may have to read the
+    /// key.
+    pub(super) fn few(&self) -> u64 {
+        match self.kind {
+            _ if !self.tx.moment().has_split_recovery => u64::MAX,
+            // Each member lies in another leaf of the tree of members.
+            Kind::SortedSet => NODE_ENTRIES_MAX as u64,
+            _ => 4 * NODE_ENTRIES_MAX as u64,
+        }
+    }
+
+    /// Removes the elements at some ranks of the sequence, and leaves their records to the sweep.
+    pub(super) async fn detach(&mut self, ranks: Range<u64>) -> Result<()> {
+        let is_sorted_set = self.kind == Kind::SortedSet;
+        let is_large_share = ranks.end - ranks.start >= self.members.len() / MEMBERS_PER_TRIMMED_MAX;
+        let mut chores = Vec::new();
+        if is_sorted_set && is_large_share {
+            let low = self.sequence.at(ranks.start).await?.order;
+            let high = self.sequence.at(ranks.end - 1).await?.order;
+            chores.push(Chore::Members { from: 0, low, high });
+        }
+        let subtrees = self.sequence.detach(ranks).await?.into_iter();
+        if is_sorted_set && !is_large_share {
+            chores.extend(subtrees.map(Chore::SubtreeAndMembers));
+        } else {
+            chores.extend(subtrees.map(Chore::Subtree));
+        }
+        for chore in chores {
+            self.chores.insert(self.chores.len(), chore.entry()).await?;
+        }
+        let id = self.parts.id.get().expect("a detached subtree is a part");
+        self.last_trim = self.parts.last.get();
+        let number = self.last_trim;
+        self.tx.note_trim(Trim { id, number });
+        Ok(())
+    }
+
+    pub(super) fn store_apart(&mut self) {
+        let mut record = vec![self.kind as u8];
+        put_number(&mut record, self.last_trim);
+        self.chores.store(&mut record);
+        self.store(&mut record);
+        self.parts.put(BODY_PART, record.into());
+    }
+
+    /// True if the tree of members has entries that no command may see.
+    pub(crate) fn has_trimmed_members(&self) -> bool {
+        self.chores.len() > 0 && self.kind == Kind::SortedSet && self.members.len() > self.sequence.len()
+    }
+
+    /// True for such an entry.
+    pub(crate) async fn is_trimmed(&mut self, entry: &Entry) -> Result<bool> {
+        if !self.has_trimmed_members() {
+            return Ok(false);
+        }
+        let member = self.parts.read(&entry.key).await?;
+        Ok(Box::pin(self.rank_in_sequence(&member, entry)).await?.is_none())
+    }
+
+    /// One of the members, as the tree of members has it. The ranks below the length give each once.
+    pub(crate) async fn member_at(&mut self, rank: u64) -> Result<Entry> {
+        if !self.has_trimmed_members() {
+            return self.members.at(rank).await;
+        }
+        let Entry { order, key, value, .. } = self.sequence.at(rank).await?;
+        Ok(Entry {
+            order: hash_of(&self.parts.read(&key).await?),
+            note: order,
+            key,
+            value,
+        })
+    }
+
+    /// For a listing by hash that would mostly pass trimmed members: all others from a hash on, if the set fits a page.
+    pub(crate) async fn last_page(
+        &mut self,
+        from: u64,
+        count_max: u64,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<Entry>>> {
+        if !self.has_trimmed_members() || self.len() > count_max {
+            return Ok(None);
+        }
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for rank in 0..self.len() {
+            let entry = self.member_at(rank).await?;
+            bytes += entry.bytes();
+            if bytes > bytes_max {
+                return Ok(None);
+            } else if entry.order >= from {
+                entries.push(entry);
+            }
+        }
+        Ok(Some(entries))
+    }
+
+    /// Does the first chore, or a part of it. What is left of it stays first.
+    async fn do_chore(&mut self, work_max: usize) -> Result<()> {
+        let chore = Chore::of(&self.chores.at(0).await?).ok_or(Error::DAMAGED)?;
+        let left = match chore {
+            Chore::Subtree(subtree) => {
+                let node = self.delete_root(subtree).await?;
+                for entry in node.elements().ok_or(Error::DAMAGED)? {
+                    self.release(&entry);
+                }
+                Vec::from_iter(node.subtrees().map(Chore::Subtree))
+            }
+            Chore::SubtreeAndMembers(subtree) => {
+                let node = self.delete_root(subtree).await?;
+                for entry in node.elements().ok_or(Error::DAMAGED)? {
+                    self.remove_if_trimmed(&entry.key).await?;
+                    self.release(&entry);
+                }
+                Vec::from_iter(node.subtrees().map(Chore::SubtreeAndMembers))
+            }
+            // The chore of an earlier trim may have removed this one's members too.
+            Chore::Members { .. } if !self.has_trimmed_members() => Vec::new(),
+            Chore::Members { from, low, high } => {
+                let next = self.remove_trimmed_from(from, low, high, work_max).await?;
+                Vec::from_iter(next.map(|from| Chore::Members { from, low, high }))
+            }
+        };
+        self.chores.remove(0).await?;
+        for (rank, chore) in (0..).zip(left) {
+            self.chores.insert(rank, chore.entry()).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_root(&self, subtree: Subtree) -> Result<Node> {
+        let record = self.parts.get(subtree.part).await?;
+        self.tx.work(NODE_WORK).await;
+        self.parts.delete(subtree.part);
+        let node = Node::decode(&mut Reader::new(&record));
+        node.filter(|node| node.count() == subtree.count).ok_or(Error::DAMAGED)
+    }
+
+    /// The member may have been added again since its trim, and even be gone again.
+    async fn remove_if_trimmed(&mut self, member: &Text) -> Result<()> {
+        let found = self.locate(&self.parts.read(member).await?).await?;
+        if let Some(entry) = &found.entry
+            && (self.is_trimmed(entry).await? || active(Mutant::ReaddedMemberSwept))
+        {
+            self.members.remove(found.rank).await?;
+        }
+        Ok(())
+    }
+
+    /// Answers the hash to go on from.
+    async fn remove_trimmed_from(&mut self, from: u64, low: u64, high: u64, work_max: usize) -> Result<Option<u64>> {
+        let mut rank = self.members.rank(&Side::Before.of_order(from)).await?;
+        let mut last_hash = None;
+        while rank < self.members.len() {
+            let entry = self.members.at(rank).await?;
+            let is_new_hash = last_hash.replace(entry.order).is_some_and(|last| last != entry.order);
+            if is_new_hash && self.tx.work_done() >= work_max {
+                return Ok(Some(entry.order));
+            }
+            if (low..=high).contains(&entry.note) && self.is_trimmed(&entry).await? {
+                self.members.remove(rank).await?;
+            } else {
+                rank += 1;
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// See [`Language::sweep_trim`](torc_txn::Language::sweep_trim). A key that is gone has no body, and a damaged one must
+/// not hold up the others: for both the answer is false.
+pub(crate) async fn sweep(tx: &Tx, trim: Trim, work_max: usize) -> bool {
+    tx.attempt(do_chores(tx, trim, work_max)).await.unwrap_or(false)
+}
+
+async fn do_chores(tx: &Tx, trim: Trim, work_max: usize) -> Result<bool> {
+    let (kind, body) = Body::load(tx, trim.id).await?;
+    let no_key = Bytes::new();
+    let mut collection = Collection::of(tx, &no_key, kind, None, body);
+    collection.parts.id.set(Some(trim.id));
+    while collection.chores.len() > 0 {
+        collection.do_chore(work_max).await?;
+        if tx.work_done() >= work_max {
+            break;
+        }
+    }
+    if collection.chores.is_changed {
+        collection.store_apart();
+    }
+    // A later trim has left a note of its own, and one is enough.
+    Ok(collection.chores.len() > 0 && collection.last_trim == trim.number)
+}

@@ -1,0 +1,107 @@
+//! Notes of trims. A language that cuts a large part off a key leaves those records under the key's id, and the sweep
+//! [calls it back](crate::Language::sweep_trim) until it has deleted them.
+//!
+//! These notes lie among those of deleted keys, so splits, backups and eviction treat both alike. One that is not
+//! finished in a piece goes to the end of the queue, and so holds up no other.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::codec::{Reader, put_number};
+use crate::mutants::{Mutant, active};
+use crate::names::{self, Name};
+use crate::tx::{State, Tx};
+
+/// The work of a piece while few clients write. They wait meanwhile.
+pub(crate) const PIECE_WORK_MIN: usize = 2_000;
+/// The work of a piece under any load. What it writes stays well within the limit of a job.
+const PIECE_WORK_MAX: usize = 20_000;
+/// A record that can't be read aborts the whole piece. After so many aborts its note is dropped, or nothing would
+/// expire any more. The key's next trim leaves another note.
+const ABORTS_MAX: u8 = 3;
+
+/// `0 | id | number`. A note of a deleted key begins with a generation, which is never 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Trim {
+    /// The records lie under it. The key may be gone, or have another name.
+    pub id: u64,
+    /// The language's own, to tell the trims of one id apart.
+    pub number: u64,
+}
+
+/// What a leader remembers of trims. No abort takes it back.
+#[derive(Default)]
+pub(crate) struct Trims {
+    /// Of the jobs that have written since the last piece.
+    pub writers_work: usize,
+    /// By id: how many attempts in a row have not come to their end.
+    aborts: BTreeMap<u64, u8>,
+}
+
+impl Trims {
+    /// How much work the next piece may do. It grows with that of the writers, so that they can't outrun it.
+    pub(crate) fn take_work(&mut self) -> usize {
+        let writers_work = std::mem::take(&mut self.writers_work);
+        writers_work.saturating_mul(2).clamp(PIECE_WORK_MIN, PIECE_WORK_MAX)
+    }
+}
+
+impl Trim {
+    pub(crate) fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        reader.byte().filter(|first| *first == 0)?;
+        let (id, number) = reader.number().zip(reader.number())?;
+        Some(Self { id, number })
+    }
+
+    fn encode(self) -> Bytes {
+        let mut out = vec![0];
+        put_number(&mut out, self.id);
+        put_number(&mut out, self.number);
+        out.into()
+    }
+
+    /// Deletes records until the job's work has reached `work_max`. If some are left, answers the name of a new note.
+    pub(crate) async fn follow(self, tx: &Tx, work_max: usize) -> Option<Name> {
+        let aborts = tx.state().trims.aborts.remove(&self.id).unwrap_or(0);
+        if aborts >= ABORTS_MAX {
+            return None;
+        }
+        tx.state().trims.aborts.insert(self.id, aborts + 1);
+        let work_before = tx.work_done();
+        let is_more = tx.languages.sweep_trim(&tx.shared(), self, work_max).await;
+        let mut state = tx.state();
+        state.trims.aborts.remove(&self.id);
+        state.draft.trims_work += state.draft.work - work_before;
+        (is_more && !active(Mutant::TrimSweptOnce)).then(|| state.note_trim(self))
+    }
+}
+
+impl Tx {
+    /// Leaves a note for the sweep. Only with [`Moment::has_split_recovery`](crate::Moment::has_split_recovery): an
+    /// older leader would drop it.
+    pub fn note_trim(&self, trim: Trim) {
+        self.state().note_trim(trim);
+    }
+
+    /// How much [work](Tx::work) the job has done.
+    pub fn work_done(&self) -> usize {
+        self.state().draft.work
+    }
+}
+
+impl State {
+    fn note_trim(&mut self, trim: Trim) -> Name {
+        let name = if self.root.is_split {
+            let name = names::trim_note_at(self.root.revision, trim.id);
+            self.sweep.on_note(&name);
+            name
+        } else {
+            self.root.notes += 1;
+            names::note(self.root.notes - 1)
+        };
+        self.draft.write(name.clone(), Some(trim.encode()));
+        name
+    }
+}
