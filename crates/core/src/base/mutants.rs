@@ -93,6 +93,8 @@ pub enum Mutant {
     AgeOutlastsMove,
     /// The head of a hash is collected as soon as its fields are.
     HeadGoesWithFields,
+    /// Only the primary replica looks whether the head of a hash hides a field.
+    FieldJudgedByPrimary,
     /// Writes don't tell tombstone GC where to scan.
     DeathUnexpected,
     /// A node collects expired records by its own clock alone.
@@ -385,7 +387,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 126] = [
+    pub const ALL: [Self; 127] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -430,6 +432,7 @@ impl Mutant {
         Self::AgeAtPrimaryAlone,
         Self::AgeOutlastsMove,
         Self::HeadGoesWithFields,
+        Self::FieldJudgedByPrimary,
         Self::DeathUnexpected,
         Self::ExpiryDecidedLocally,
         Self::NoQuarantine,

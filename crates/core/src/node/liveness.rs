@@ -31,12 +31,12 @@ impl Node {
         self.gossip_to_world();
         if up {
             self.boots.greet(node, &mut self.site);
-            self.anti_entropy.on_peer_up(self.site.now.time);
+            self.anti_entropy.on_peer_up(node, &mut self.site);
         } else {
             self.anti_entropy.on_peer_down(node, &mut self.site);
             self.hints.on_peer_down(node, &mut self.site);
             self.rebuild.on_peer_down(node);
-            self.tombstone_gc.on_peer_down(node);
+            self.tombstone_gc.on_peer_down(node, &mut self.site);
             self.group.on_broken(node, &mut self.site);
             self.consistent.on_broken(node, &mut self.site);
             for id in self.operations.ids() {
@@ -158,7 +158,7 @@ impl Node {
                 Output::Reachable { node, is_reachable } => {
                     self.site.peers.set_reachable(node, is_reachable);
                     if is_reachable {
-                        self.anti_entropy.on_peer_up(self.site.now.time);
+                        self.anti_entropy.on_peer_up(node, &mut self.site);
                     }
                     self.site.notice(Notice::Reachable { node, is_reachable });
                 }

@@ -17,7 +17,10 @@ pub enum GcMessage {
         /// Above 0: the receiver is to pin them under this generation, and make the generation durable before it
         /// replies.
         generation: u64,
-        /// Names and hashes.
+        /// The receiver is to confirm only records that it has held for the whole wait. Needs
+        /// [`UPKEEP`](crate::base::features::UPKEEP).
+        is_aged: bool,
+        /// Names and hashes, sorted.
         entries: Vec<(RecordKey, u128)>,
     },
     /// The sender holds them, except for some.

@@ -262,13 +262,13 @@ fn a_walk_stands_still_while_tombstone_gc_is_paused() {
 fn paused_tombstone_gc_collects_more_than_fits_in_flight() {
     let mut cluster = Cluster::with_partitions(1, 1_024);
     let node = cluster.names[0];
-    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(20_000);
     pause(&mut cluster, Work::TombstoneGc);
     for number in 0..KEYS {
         write_and_delete(&mut cluster, &format!("k{number}"));
     }
     cluster.control(node, Work::TombstoneGc, RUN);
-    cluster.run_for_ms(60_000);
+    cluster.run_for_ms(300_000);
     assert_eq!(cluster.disks[&node].records.len(), 0);
     assert!(cluster.nodes[&node].tombstone_gc().walks > 1, "they had room");
 }

@@ -3,9 +3,7 @@
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
-
-/// An expired head hides its fields, but an earlier PERSIST may still be in flight for this long, in milliseconds.
-const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
+use crate::site::deaths::EXPIRED_HEAD_MS;
 
 /// True if a record is invisible for good, given its key's head and its partition's clear. A head is dead only if it
 /// has no fields, which its replicas check. A record stays while a request that it answered may be retried.

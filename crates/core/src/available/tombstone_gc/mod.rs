@@ -2,31 +2,42 @@
 //! is outstanding anywhere. The same proof lets a live record drop the context entries of ended actor epochs (folding).
 //! Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`.
 
+mod batch;
+mod check;
 mod dead;
 mod lead;
 mod local_data;
 pub(crate) mod quarantine;
+mod removals;
 mod replica;
+mod scan;
 mod walk;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::base::id::{ActorEpoch, NodeId, Place, Token};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::ActorEpochs;
 use crate::model::storage::{StoreError, StoreReply};
+use crate::protocol::message::Message;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::protocol::work::Work;
 use crate::site::Site;
-use crate::site::background::Runs;
+use crate::site::background::{Pace, Runs};
+use crate::site::deaths::bytes_in;
 
 pub use lead::Block;
 pub use local_data::Copies;
 
+use batch::{Batch, Candidate, Kind, LISTED_ENTRIES_MAX, leave_for_later, retry_ms};
+use check::Question;
 use lead::{Lead, Questions};
-use replica::{Ending, ReplicaSide, say};
-use walk::{Candidate, Walk};
+use removals::Removals;
+use replica::ReplicaSide;
+use scan::{Scan, proves_age};
+use walk::Walk;
 
 /// Tombstone GC has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x7265_6170_696e_6731;
@@ -38,6 +49,8 @@ const AGAIN_MS: u64 = 10_000;
 const AGAIN_MAX: u8 = 4;
 /// How soon a walk that may not go on asks again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
+/// How often the backlog is estimated, in milliseconds.
+const ESTIMATE_MS: u64 = 5_000;
 
 /// Tombstone GC's progress, for operators.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,15 +66,19 @@ pub struct GcProgress {
 #[derive(Debug)]
 pub struct TombstoneGc {
     replica: ReplicaSide,
+    removals: Removals,
     lead: Lead,
     walk: Walk,
     /// Messages from this node to itself.
     own: VecDeque<GcMessage>,
     runs: Runs,
+    /// A run was asked for, and its first walk has not begun.
+    is_asked: bool,
     /// How often the current run has walked again, other than because of the batch limit.
     again: u8,
     /// The run does not walk before this time.
     again_at: Time,
+    estimate_at: Time,
 }
 
 impl TombstoneGc {
@@ -69,18 +86,21 @@ impl TombstoneGc {
     pub fn new(seed: u64, now: Time) -> Self {
         Self {
             replica: ReplicaSide::default(),
+            removals: Removals::default(),
             lead: Lead::new(seed ^ SEED),
             walk: Walk::new(now),
             own: VecDeque::new(),
             runs: Runs::default(),
+            is_asked: false,
             again: 0,
             again_at: now,
+            estimate_at: now,
         }
     }
 
     #[must_use]
     pub fn due(&self) -> Time {
-        self.lead.due().min(self.walk.due())
+        self.lead.due().min(self.walk.due()).min(self.removals.due())
     }
 
     #[must_use]
@@ -108,44 +128,59 @@ impl TombstoneGc {
     pub fn go_on(&mut self, copies: &mut impl Copies, site: &mut Site) {
         let now = site.now.time;
         let pace = *site.background.pace(Work::TombstoneGc);
-        if !self.walk.is_walking() && self.lead.is_idle() {
-            if std::mem::take(&mut self.lead.has_left_some) && self.again < AGAIN_MAX {
+        self.removals.go_on(copies, site);
+        self.begin_checks(site);
+        if self.lead.due() <= now {
+            let questions = self.lead.go_on(self.runs.is_paused(&pace), site);
+            self.ask(questions, copies, site);
+        }
+        self.begin_walk_if_due(&pace, site);
+        if self.runs.ends_pause(&pace) {
+            self.walk.end_pause(now);
+        }
+        if self.walk.due() > now {
+            return;
+        }
+        if self.runs.is_paused(&pace) || site.out_of_service {
+            self.walk.wait(now.plus_ms(RETRY_MS));
+        } else {
+            self.walk.go_on(&mut self.lead, site);
+        }
+    }
+
+    /// An operator's run walks through everything, and again for what it had to leave. Other walks follow the deaths.
+    fn begin_walk_if_due(&mut self, pace: &Pace, site: &mut Site) {
+        let now = site.now.time;
+        let is_idle = !self.walk.is_walking() && self.lead.is_idle() && self.removals.is_idle();
+        if is_idle {
+            let has_left_young = std::mem::take(&mut self.lead.has_left_young);
+            if (std::mem::take(&mut self.lead.has_left_some) || has_left_young) && self.again < AGAIN_MAX {
                 self.again += 1;
-                self.again_at = now.plus_ms(AGAIN_MS);
+                self.again_at = now.plus_ms(if has_left_young { site.aged_after_ms() } else { AGAIN_MS });
                 self.runs.miss();
             }
             self.runs.end_pass();
         }
-        let is_asked = self.runs.begins(&pace);
-        if is_asked {
-            self.again = 0;
-            self.again_at = now;
-        }
-        let is_next = self.runs.needs_pass() && !self.walk.is_walking() && self.lead.is_idle();
-        if is_asked || is_next {
-            self.walk.begin_at(now.max(self.again_at));
-        }
-        if self.runs.ends_pause(&pace) {
-            self.walk.end_pause(now);
-        }
-        if self.due() > now {
+        self.is_asked |= self.runs.begins(pace);
+        if self.walk.is_walking() {
             return;
         }
-        let is_paused = self.runs.is_paused(&pace);
-        let lead = &mut self.lead;
-        let may_walk = if self.walk.is_walking() {
-            !is_paused
-        } else {
-            (!pace.paused || self.runs.needs_pass()) && lead.has_room()
-        };
-        if !may_walk || site.out_of_service {
-            self.walk.wait(now.plus_ms(RETRY_MS));
-        }
-        if self.walk.go_on(site, |node| lead.block(node, Block::Away, now)) {
+        if self.runs.needs_pass() && (self.is_asked || (is_idle && self.again_at <= now)) {
+            if std::mem::take(&mut self.is_asked) {
+                (self.again, self.again_at) = (0, now);
+            }
             self.runs.begin_pass();
+            self.walk.begin(true, site);
+        } else if !pace.paused && self.walk.begin_at <= now && (is_idle || !self.runs.is_going()) {
+            // A run ends only when no batch is left, so other walks must not keep adding some.
+            self.walk.begin(false, site);
         }
-        let questions = self.lead.go_on(is_paused, site);
-        self.ask(questions, copies, site);
+    }
+
+    fn begin_checks(&mut self, site: &mut Site) {
+        if !self.removals.is_behind() {
+            self.replica.begin_checks(site);
+        }
     }
 
     pub fn on_message(&mut self, from: NodeId, message: GcMessage, copies: &mut impl Copies, site: &mut Site) {
@@ -161,8 +196,8 @@ impl TombstoneGc {
         copies: &mut impl Copies,
         site: &mut Site,
     ) -> Option<StoreReply> {
-        if self.walk.is_reading(token) {
-            self.on_page(reply, copies, site);
+        if let Some(scan) = self.walk.take_reading(token) {
+            self.on_page(scan, reply, copies, site);
             return None;
         }
         match self.replica.on_stored(token, reply, copies, site) {
@@ -173,52 +208,83 @@ impl TombstoneGc {
                 self.hear_own(copies, site);
             }
         }
+        self.begin_checks(site);
         None
     }
 
-    pub(crate) fn on_peer_down(&mut self, node: NodeId) {
-        self.lead.on_peer_down(node);
+    pub(crate) fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
+        self.lead.on_peer_down(node, site);
+        self.walk.resume();
     }
 
     /// Runs every half second.
     pub fn on_tick(&mut self, site: &mut Site) {
-        self.replica.on_tick(site.now.time);
+        let now = site.now.time;
+        self.replica.on_tick(now);
         self.lead.on_tick(site);
         if site.stamper.is_worn() {
             site.new_actor_epoch("too many key epochs were collected to keep track of them");
         }
+        if site.has_just_jumped() {
+            site.deaths.distrust();
+        }
+        if self.estimate_at <= now {
+            self.estimate_at = now.plus_ms(ESTIMATE_MS);
+            let records = site.deaths.look(now) + self.lead.records() as u64;
+            site.background.set_backlog(Work::TombstoneGc, records);
+        }
     }
 
-    fn on_page(&mut self, reply: StoreReply, copies: &mut impl Copies, site: &mut Site) {
-        let page = match reply {
-            StoreReply::Page(page) => Some(page),
-            StoreReply::Failed(StoreError::Damaged) => {
-                site.damage.note_somewhere();
-                None
-            }
-            StoreReply::Record(_)
-            | StoreReply::Done
-            | StoreReply::Entries(_)
-            | StoreReply::Scrubbed(_)
-            | StoreReply::Failed(_) => None,
-        };
-        self.lead.has_left_some |= page.is_none();
-        for (place, goal, mut found) in self.walk.on_page(page, copies, site) {
-            self.lead.leave_out_known(place, &mut found);
-            if found.is_empty() {
-                continue;
-            }
-            if replica::decides_alone(goal) {
-                carry_out_alone(goal, found, copies, site);
-            } else if self.lead.has_room() {
-                self.lead.add(place, goal, found, site);
-            } else {
-                // The next walk finds them again.
-                self.runs.miss();
-                self.walk.wait(site.now.time.plus_ms(FULL_MS));
-            }
+    fn on_page(&mut self, mut scan: Scan, reply: StoreReply, copies: &mut impl Copies, site: &mut Site) {
+        if reply == StoreReply::Failed(StoreError::Damaged) {
+            site.damage.note_somewhere();
+        }
+        if let StoreReply::Page(page) = reply {
+            let bytes = page.records.iter().map(|(key, record)| bytes_in(key, record)).sum();
+            let pause_us = site.background.tombstone_gc.microseconds_for(bytes);
+            self.walk.wait(Time(site.now.time.0.saturating_add(pause_us)));
+            let finds = scan.on_page(&page, copies, site);
+            self.lead.has_left_young |= finds.has_young;
+            self.add(&scan, Kind::Aged, finds.aged, copies, site);
+            self.add(&scan, Kind::Listed, finds.listed, copies, site);
+            self.add(&scan, Kind::Long, finds.long, copies, site);
+            self.walk.after_page(Some(scan));
+        } else {
+            // What can't be read is for the scrub to find; the walk goes on with the next place.
+            self.lead.has_left_some = true;
+            site.deaths.rest(scan.place, site.now.time.plus_ms(retry_ms(site)));
+            scan.abandon(site);
+            self.walk.after_page(None);
         }
         self.go_on(copies, site);
+    }
+
+    /// Makes batches of what a scan has found.
+    fn add(&mut self, scan: &Scan, kind: Kind, mut found: Vec<Candidate>, copies: &mut impl Copies, site: &mut Site) {
+        self.lead.leave_out_known(scan.place, &mut found);
+        if !found.is_empty() && decides_alone(kind) {
+            return carry_out_alone(kind, found, copies, site);
+        }
+        while !found.is_empty() && (kind == Kind::Aged || self.lead.has_room()) {
+            let rest = match kind {
+                Kind::Aged => Vec::new(),
+                Kind::Listed | Kind::Long => found.split_off(found.len().min(LISTED_ENTRIES_MAX)),
+            };
+            let mut records = std::mem::replace(&mut found, rest);
+            records.shrink_to_fit();
+            self.lead
+                .add(Batch::new(scan.place, kind, records, scan.found_at, site));
+        }
+        if found.is_empty() {
+            return;
+        }
+        leave_for_later(kind, &found, site);
+        if proves_age(site) {
+            self.lead.has_left_young = true;
+        } else {
+            self.runs.miss();
+            self.walk.wait(site.now.time.plus_ms(FULL_MS));
+        }
     }
 
     fn hear(&mut self, from: NodeId, message: GcMessage, copies: &mut impl Copies, site: &mut Site) {
@@ -228,16 +294,26 @@ impl TombstoneGc {
                 partition,
                 bucket,
                 generation,
+                is_aged,
                 entries,
             } => {
                 let place = (partition, bucket);
                 // A replica may have been a fallback, and still have hints for another replica.
                 let keeps_hints = generation > 0 && !copies.is_clear_of_hints(place, site);
+                let question = Question {
+                    asker: from,
+                    op,
+                    place,
+                    generation,
+                    is_aged,
+                    entries,
+                };
                 if keeps_hints || !is_of_this_epoch(from, place, site) {
                     self.answer(from, replica::unable(op, place, site), site);
-                } else if let Some(answer) = self.replica.on_ask(from, op, place, generation, entries, site) {
+                } else if let Some(answer) = self.replica.on_ask(question, site) {
                     self.answer(from, answer, site);
                 }
+                self.begin_checks(site);
             }
             GcMessage::Answer {
                 op,
@@ -288,9 +364,8 @@ impl TombstoneGc {
             } => {
                 let place = (partition, bucket);
                 let dead = self.replica.on_agreed(from, place, generation, &spared, site);
-                if !dead.is_empty() {
-                    copies.gc(dead, site);
-                }
+                self.removals.add(place, &dead, site);
+                self.removals.go_on(copies, site);
             }
             GcMessage::Fold {
                 partition,
@@ -309,6 +384,7 @@ impl TombstoneGc {
     }
 
     fn ask(&mut self, questions: Questions, copies: &mut impl Copies, site: &mut Site) {
+        self.walk.resume();
         for (to, message) in questions {
             self.answer(to, message, site);
         }
@@ -319,7 +395,7 @@ impl TombstoneGc {
         if to == site.id {
             self.own.push_back(message);
         } else {
-            say(to, message, site);
+            site.send(&[to], Message::TombstoneGc(message));
         }
     }
 
@@ -338,15 +414,23 @@ fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)
 }
 
+/// True if a planted bug lets a node collect what has expired by its own clock alone, or fold what it alone holds.
+fn decides_alone(kind: Kind) -> bool {
+    match kind {
+        Kind::Aged | Kind::Listed => active(Mutant::ExpiryDecidedLocally),
+        Kind::Long => active(Mutant::FoldAlone),
+    }
+}
+
 /// A planted bug: nobody else is asked. Every actor without a sibling is taken for dead.
-fn carry_out_alone(goal: Ending, found: Vec<Candidate>, copies: &mut impl Copies, site: &mut Site) {
+fn carry_out_alone(kind: Kind, found: Vec<Candidate>, copies: &mut impl Copies, site: &mut Site) {
     let nobody = ActorEpoch(0);
     let actors = found.iter().flat_map(|found| &found.idle);
     let actor_epochs: ActorEpochs = actors.map(|actor| (actor.node, nobody)).collect();
     let entries = found.into_iter().map(|found| (found.key, found.hash)).collect();
-    match goal {
-        Ending::Gc => copies.gc(entries, site),
-        Ending::Fold => copies.fold(entries, &Arc::new(actor_epochs), site),
+    match kind {
+        Kind::Aged | Kind::Listed => copies.gc(entries, site),
+        Kind::Long => copies.fold(entries, &Arc::new(actor_epochs), site),
     }
 }
 

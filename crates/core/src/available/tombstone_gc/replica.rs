@@ -2,58 +2,29 @@
 //! and removes them once all replicas have pinned. Its GC generations are durable, so a node whose generation is below
 //! one under which another replica has collected must be running on an older disk.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
-
+use crate::available::tombstone_gc::batch::{AGED_BYTES_MAX, AGED_ENTRIES_MAX, ANSWER_MS};
+use crate::available::tombstone_gc::check::{Check, Question};
 use crate::available::tombstone_gc::local_data::Copies;
+use crate::available::tombstone_gc::walk::read_page;
 use crate::base::id::{Epoch, NodeId, OpId, Place, Token};
-use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::model::bucket::StorageClass;
-use crate::model::causality::codec::record_hash;
-use crate::model::key::{FIELD_PREFIX, RecordKey};
-use crate::model::storage::{Direction, Generation, Range, ScanPage, StoreOp, StoreReply};
-use crate::protocol::message::Message;
+use crate::model::key::RecordKey;
+use crate::model::storage::{Generation, StoreReply};
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
-/// Most entries in one request.
-pub(crate) const ENTRIES_MAX: usize = 256;
-/// Most requests checked at a time; further ones are dropped, and retried.
-const CHECKS_MAX: usize = 64;
+/// Most bytes of names in a question.
+const NAME_BYTES_MAX: usize = 4 * AGED_BYTES_MAX;
+/// Most questions that wait for their check; further ones are refused.
+const WAITING_MAX: usize = 64;
+/// Most checks that read at a time.
+const READING_MAX: usize = 4;
+/// Most pins. Beyond them the oldest is dropped: its batch has most likely failed at another replica.
+const PINS_MAX: usize = 64;
 /// How long a pin lasts, in milliseconds.
 const PIN_MS: u64 = 30_000;
-
-/// What becomes of records of which all replicas hold the same.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Ending {
-    /// They are dead, and are removed.
-    Gc,
-    /// They are live, and their contexts drop the entries of ended actor epochs.
-    Fold,
-}
-
-#[derive(Debug)]
-struct Check {
-    asker: NodeId,
-    op: OpId,
-    place: Place,
-    /// The place's epoch when the request came.
-    epoch: Epoch,
-    generation: u64,
-    entries: Vec<(RecordKey, u128)>,
-    waiting: usize,
-    differing: BTreeSet<u16>,
-}
-
-/// What a read of a check is for: the record itself, or the fields under a head.
-#[derive(Clone, Copy, Debug)]
-struct Looking {
-    check: u64,
-    entry: u16,
-    is_for_fields: bool,
-}
 
 #[derive(Debug)]
 struct Pin {
@@ -67,85 +38,49 @@ struct Pin {
 
 #[derive(Debug, Default)]
 pub(super) struct ReplicaSide {
-    checks: BTreeMap<u64, Check>,
-    looking: BTreeMap<Token, Looking>,
-    saving: BTreeMap<Token, Check>,
+    waiting: VecDeque<Check>,
+    reading: BTreeMap<Token, Check>,
+    /// Checks whose generation is being made durable, with the entries that differ.
+    saving: BTreeMap<Token, (Check, Vec<u16>)>,
     /// The nodes to tell, once a generation is durable, that there are no hints here.
     clearing: BTreeMap<Token, (NodeId, OpId)>,
     /// Places whose generation is not known to be durable, with the last attempt to make it so.
     unsaved: BTreeMap<Place, Token>,
     pins: BTreeMap<Place, Pin>,
-    next: u64,
 }
 
 impl ReplicaSide {
-    /// Checks a request against the local records, and answers the asker.
-    pub(super) fn on_ask(
-        &mut self,
-        asker: NodeId,
-        op: OpId,
-        place: Place,
-        generation: u64,
-        entries: Vec<(RecordKey, u128)>,
-        site: &mut Site,
-    ) -> Option<GcMessage> {
-        let (partition, bucket) = place;
-        let is_sound = entries.len() <= ENTRIES_MAX
-            && entries.iter().all(|entry| {
-                let key = &entry.0;
-                site.routing.place_of(key) == place && !key.is_partition_head()
-            });
-        let found = site.bucket(bucket);
-        let is_replica = site.routing.is_replica(site.id, place);
-        let is_able = site.replica_states.is_complete(place) && site.routing.is_at_rest(place) && !site.out_of_service;
-        let is_new = generation == 0 || generation > site.generation(partition, bucket).pinned;
-        if !is_sound || !is_replica || !is_able || !is_new || self.checks.len() >= CHECKS_MAX {
-            return Some(unable(op, place, site));
+    /// Queues a question for its check, or returns the refusal.
+    pub(super) fn on_ask(&mut self, question: Question, site: &Site) -> Option<GcMessage> {
+        let (place, entries) = (question.place, &question.entries);
+        let names = || entries.iter().map(|entry| &entry.0);
+        let is_sound = (1..=AGED_ENTRIES_MAX).contains(&entries.len())
+            && names().map(|name| name.as_bytes().len()).sum::<usize>() <= NAME_BYTES_MAX
+            && names().is_sorted_by(|before, after| before < after)
+            && names().all(|name| site.routing.place_of(name) == place && !name.is_partition_head());
+        let is_new = question.generation == 0 || question.generation > site.generation(place.0, place.1).pinned;
+        if !is_sound || !is_able(place, site) || !is_new || self.waiting.len() >= WAITING_MAX {
+            return Some(unable(question.op, place, site));
         }
-        self.next += 1;
-        let class = found.map_or(StorageClass::Disk, |bucket| bucket.storage);
-        let mut waiting = 0;
-        for (at, (key, _)) in entries.iter().enumerate() {
-            let is_head = key.sort_key().is_empty();
-            let ranges = [Some((exactly(key), false)), is_head.then(|| (fields_of(key), true))];
-            for ((start, end), is_for_fields) in ranges.into_iter().flatten() {
-                let range = Range {
-                    bucket,
-                    start,
-                    end: Some(end),
-                };
-                let token = site.ask_store(StoreOp::Scan {
-                    range,
-                    direction: Direction::Forwards,
-                    class,
-                    records_max: 1,
-                    bytes_max: 1,
-                    is_background: false,
-                });
-                let looking = Looking {
-                    check: self.next,
-                    entry: at as u16,
-                    is_for_fields,
-                };
-                self.looking.insert(token, looking);
-                waiting += 1;
-            }
-        }
-        let check = Check {
-            asker,
-            op,
-            place,
-            epoch: site.routing.epoch_at(place),
-            generation,
-            entries,
-            waiting,
-            differing: BTreeSet::new(),
-        };
-        if waiting == 0 {
-            return self.looked(check, site);
-        }
-        self.checks.insert(self.next, check);
+        self.waiting.push_back(Check::new(question, site));
         None
+    }
+
+    /// Begins the checks that wait, unless their askers have given up.
+    pub(super) fn begin_checks(&mut self, site: &mut Site) {
+        while self.reading.len() < READING_MAX
+            && let Some(check) = self.waiting.pop_front()
+        {
+            self.read(check, site);
+        }
+    }
+
+    fn read(&mut self, check: Check, site: &mut Site) {
+        if let Some(range) = check.range.clone()
+            && site.now.time < check.asked_at.plus_ms(ANSWER_MS)
+        {
+            self.reading.insert(read_page(range, site), check);
+        }
     }
 
     /// Handles a store reply, or returns it if it is not for this. Also returns an answer that is now due, with its
@@ -173,77 +108,76 @@ impl ReplicaSide {
                 },
             )));
         }
-        if let Some(check) = self.saving.remove(&token) {
-            let is_durable = reply == StoreReply::Done;
-            return Ok(Some((check.asker, self.pin(check, is_durable, site))));
+        if let Some((check, differing)) = self.saving.remove(&token) {
+            let (asker, is_durable) = (check.question.asker, reply == StoreReply::Done);
+            return Ok(Some((asker, self.pin(check, differing, is_durable, site))));
         }
-        let Some(looking) = self.looking.remove(&token) else {
+        let Some(mut check) = self.reading.remove(&token) else {
             return Err(reply);
         };
-        let Some(check) = self.checks.get_mut(&looking.check) else {
-            return Ok(None);
+        let Question { asker, op, place, .. } = check.question;
+        let StoreReply::Page(page) = reply else {
+            return Ok(Some((asker, unable(op, place, site))));
         };
-        check.waiting -= 1;
-        let (key, hash) = &check.entries[usize::from(looking.entry)];
-        let page = match reply {
-            StoreReply::Page(page) if page.damaged.is_empty() => Some(page),
-            StoreReply::Page(_)
-            | StoreReply::Record(_)
-            | StoreReply::Done
-            | StoreReply::Entries(_)
-            | StoreReply::Scrubbed(_)
-            | StoreReply::Failed(_) => None,
-        };
-        // What is being written is not durable, and may be something else in a moment.
-        let is_held = page.is_some_and(|page| !copies.is_busy_with(key) && shows(&page, looking, key, *hash));
-        if !is_held {
-            check.differing.insert(looking.entry);
-        }
-        if check.waiting > 0 {
+        check.on_page(&page, copies, site.expiry_wall());
+        if check.range.is_some() {
+            self.read(check, site);
             return Ok(None);
         }
-        let Some(check) = self.checks.remove(&looking.check) else {
-            return Ok(None);
-        };
-        let asker = check.asker;
-        Ok(self.looked(check, site).map(|answer| (asker, answer)))
+        Ok(self.on_checked(check, site).map(|answer| (asker, answer)))
     }
 
     /// All records are checked: answers, or first makes the generation durable.
-    fn looked(&mut self, check: Check, site: &mut Site) -> Option<GcMessage> {
-        let (partition, bucket) = check.place;
-        let own = site.generation(partition, bucket);
-        if check.generation == 0 {
-            return Some(answer_to(&check, false, own.pinned, site));
+    fn on_checked(&mut self, check: Check, site: &mut Site) -> Option<GcMessage> {
+        let Question {
+            op, place, generation, ..
+        } = check.question;
+        if !is_able(place, site) || !site.routing.is_in_time(check.epoch, place) {
+            return Some(unable(op, place, site));
         }
-        if check.generation <= own.pinned || !site.routing.is_in_time(check.epoch, check.place) {
-            return Some(answer_to(&check, true, own.pinned, site));
+        let (own, differing) = (site.generation(place.0, place.1), check.differing(site));
+        if generation == 0 {
+            return Some(answer(op, place, Some(differing), site));
+        }
+        if generation <= own.pinned {
+            return Some(unable(op, place, site));
         }
         let pinned = Generation {
-            pinned: check.generation,
+            pinned: generation,
             ..own
         };
-        let token = site.keep_generation(partition, bucket, pinned);
-        self.unsaved.insert(check.place, token);
-        self.saving.insert(token, check);
+        let token = site.keep_generation(place.0, place.1, pinned);
+        self.unsaved.insert(place, token);
+        self.saving.insert(token, (check, differing));
         None
     }
 
-    fn pin(&mut self, check: Check, is_durable: bool, site: &Site) -> GcMessage {
-        let own = site.generation(check.place.0, check.place.1).pinned;
-        if !is_durable || own != check.generation {
-            return answer_to(&check, true, own, site);
+    fn pin(&mut self, check: Check, differing: Vec<u16>, is_durable: bool, site: &Site) -> GcMessage {
+        let Question {
+            asker,
+            op,
+            place,
+            generation,
+            entries,
+            ..
+        } = check.question;
+        if !is_durable || site.generation(place.0, place.1).pinned != generation {
+            return unable(op, place, site);
         }
-        let answer = answer_to(&check, false, own, site);
         let pin = Pin {
-            lead: check.asker,
+            lead: asker,
             epoch: check.epoch,
-            generation: check.generation,
-            entries: check.entries,
+            generation,
+            entries,
             until: site.now.time.plus_ms(PIN_MS),
         };
-        self.pins.insert(check.place, pin);
-        answer
+        self.pins.insert(place, pin);
+        if self.pins.len() > PINS_MAX
+            && let Some((&oldest, _)) = self.pins.iter().min_by_key(|(_, pin)| pin.until)
+        {
+            self.pins.remove(&oldest);
+        }
+        answer(op, place, Some(differing), site)
     }
 
     /// Reports that there are no hints for a place, but only once the generation is durable: a disk without that
@@ -299,6 +233,7 @@ impl ReplicaSide {
         };
         // Metadata writes and commits become durable in order, so nothing is removed before the generation is on disk.
         site.keep_generation(place.0, place.1, collected);
+        let spared = BTreeSet::from_iter(spared);
         let is_spared = |at: usize| spared.contains(&(at as u16));
         let agreed = pin.entries.into_iter().enumerate().filter(|(at, _)| !is_spared(*at));
         agreed.map(|entry| entry.1).collect()
@@ -311,64 +246,27 @@ impl ReplicaSide {
 
     /// Requests that are being checked.
     pub(super) fn in_flight(&self) -> usize {
-        self.checks.len() + self.saving.len() + self.clearing.len()
+        self.waiting.len() + self.reading.len() + self.saving.len() + self.clearing.len()
     }
+}
+
+fn is_able(place: Place, site: &Site) -> bool {
+    let is_complete = site.routing.is_replica(site.id, place) && site.replica_states.is_complete(place);
+    is_complete && site.routing.is_at_rest(place) && !site.out_of_service
 }
 
 /// The answer of a replica that can't take part now.
-pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> GcMessage {
+pub(super) fn unable(op: OpId, place: Place, site: &Site) -> GcMessage {
+    answer(op, place, None, site)
+}
+
+fn answer(op: OpId, (partition, bucket): Place, differing: Option<Vec<u16>>, site: &Site) -> GcMessage {
     GcMessage::Answer {
         op,
-        differing: Vec::new(),
-        unable: true,
+        unable: differing.is_none(),
+        differing: differing.unwrap_or_default(),
         generation: site.generation(partition, bucket).pinned,
         actor_epoch: site.stamper.settled_actor_epoch(),
-    }
-}
-
-fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> GcMessage {
-    GcMessage::Answer {
-        op: check.op,
-        differing: check.differing.iter().copied().collect(),
-        unable,
-        generation,
-        actor_epoch: site.stamper.settled_actor_epoch(),
-    }
-}
-
-fn shows(page: &ScanPage, looking: Looking, key: &RecordKey, hash: u128) -> bool {
-    if looking.is_for_fields {
-        return page.records.is_empty() && page.next.is_none();
-    }
-    match page.records.first() {
-        Some((found, record)) => found == key && record_hash(key, record) == hash,
-        None => false,
-    }
-}
-
-/// The names from this one up to the next.
-fn exactly(key: &RecordKey) -> (Bytes, Bytes) {
-    let mut after = key.as_bytes().to_vec();
-    after.push(0);
-    (key.to_bytes(), Bytes::from(after))
-}
-
-/// The names of all fields under a head.
-fn fields_of(head: &RecordKey) -> (Bytes, Bytes) {
-    let start = head.with_sort_key(&[FIELD_PREFIX]);
-    (start.to_bytes(), head.with_sort_key(&[FIELD_PREFIX + 1]).to_bytes())
-}
-
-/// Sends a message to another node.
-pub(super) fn say(to: NodeId, message: GcMessage, site: &mut Site) {
-    site.send(&[to], Message::TombstoneGc(message));
-}
-
-/// True if a planted bug lets a node collect what has expired by its own clock alone, or fold what it alone holds.
-pub(super) fn decides_alone(goal: Ending) -> bool {
-    match goal {
-        Ending::Gc => active(Mutant::ExpiryDecidedLocally),
-        Ending::Fold => active(Mutant::FoldAlone),
     }
 }
 

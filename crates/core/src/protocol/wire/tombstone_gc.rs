@@ -15,6 +15,8 @@ const OUTSTANDING: u32 = 3;
 const CLEAR: u32 = 4;
 const GC: u32 = 5;
 const FOLD: u32 = 6;
+/// A kind of its own: an older node would ignore a new field, and confirm young records.
+const ASK_AGED: u32 = 7;
 
 /// Node and actor epoch.
 const ACTOR_EPOCH_BYTES: usize = 12;
@@ -27,9 +29,10 @@ pub(super) fn pack(message: &GcMessage) -> v1::TombstoneGc {
             partition,
             bucket,
             generation,
+            is_aged,
             entries,
         } => {
-            packed.kind = ASK;
+            packed.kind = if *is_aged { ASK_AGED } else { ASK };
             packed.op = op.0;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
@@ -112,7 +115,7 @@ pub(super) fn unpack(packed: &v1::TombstoneGc) -> Result<GcMessage, WireError> {
     let bucket = BucketId(packed.bucket);
     let generation = counted(packed.generation)?;
     Ok(match packed.kind {
-        ASK => {
+        ASK | ASK_AGED => {
             let keys = lists::keys(&packed.key_list)?;
             if packed.digest_list.len() != keys.len() * 16 {
                 return Err(WireError::Malformed);
@@ -127,6 +130,7 @@ pub(super) fn unpack(packed: &v1::TombstoneGc) -> Result<GcMessage, WireError> {
                 partition,
                 bucket,
                 generation,
+                is_aged: packed.kind == ASK_AGED,
                 entries,
             }
         }

@@ -18,15 +18,18 @@ pub(crate) fn tombstone_gc() -> impl Strategy<Value = GcMessage> {
         0..4,
     );
     prop_oneof![
-        (op(), partition(), bucket(), counted(), entries).prop_map(|(op, partition, bucket, generation, entries)| {
-            GcMessage::Ask {
-                op,
-                partition,
-                bucket,
-                generation,
-                entries,
+        (op(), partition(), bucket(), (counted(), any::<bool>()), entries).prop_map(
+            |(op, partition, bucket, (generation, is_aged), entries)| {
+                GcMessage::Ask {
+                    op,
+                    partition,
+                    bucket,
+                    generation,
+                    is_aged,
+                    entries,
+                }
             }
-        }),
+        ),
         (op(), numbers(), (any::<bool>(), counted()), actor_epoch()).prop_map(
             |(op, differing, (unable, generation), actor_epoch)| {
                 GcMessage::Answer {
