@@ -134,6 +134,20 @@ impl Operation<'_> {
     }
 }
 
+/// A pipeline with an [`Operation::Import`] of each key and piece. See [`results`].
+pub fn import_job<'a>(pieces: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Job {
+    let mut builder = JobBuilder::pipeline();
+    for (key, piece) in pieces {
+        builder.push([&b"TORC.IMPORT"[..], key, piece]);
+    }
+    builder.finish()
+}
+
+/// What came of the operations of a pipeline, each as by [`result`]. A job that has ended early has fewer.
+pub fn results<T: Output>(replies: &Replies) -> Vec<Option<Result<T, Refusal>>> {
+    replies.decode().into_iter().flatten().map(result_of).collect()
+}
+
 /// What came of an operation. The replies may come from another node: `None` if they have an unknown form.
 pub fn result<T: Output>(replies: &Replies) -> Option<Result<T, Refusal>> {
     result_of(replies.decode()?.into_iter().next()?)

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use torc_core::base::time::Wall;
+use torc_core::cluster::ring::placement_hash;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::command::{Command, Import, Options, Target};
@@ -11,14 +12,19 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::quorum::QuorumSize;
 use torc_txn::feed::Write;
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::files::Reader;
 use crate::manifest::SavedRange;
 use crate::worker::{Worker, options};
 
-/// The records of a round share their syncs.
-const ROUND_RECORDS: usize = 512;
+/// A round is sorted into the bucket's order, which differs from the backup's under a new name. It then has enough
+/// records of each partition to share a write.
+const ROUND_RECORDS: usize = 32_768;
 const ROUND_BYTES: usize = 4 << 20;
+/// The records of one command: a node's thread merges so many in about a millisecond.
+const BATCH_RECORDS: usize = 250;
+/// Keeps the replicas busy while their syncs and answers take time.
+const BATCHES_AT_ONCE: usize = 4;
 
 struct Merged<'a> {
     records: Reader<'a>,
@@ -51,15 +57,21 @@ pub(super) async fn load(
                 // A copy, or the store's cache would keep the whole file alive.
                 let decoded = decode(bucket, &name, &Bytes::copy_from_slice(&value));
                 let (target, record) = decoded.ok_or_else(|| merged.records.unreadable())?;
-                round.push(import(target, record.no_later_than(latest)));
+                round.push((target, record.no_later_than(latest)));
             }
         }
         if round.is_empty() {
             return Ok(());
         }
-        let imports = stream::iter(round.iter().map(Ok));
-        (imports.try_for_each_concurrent(None, async |import| worker.run(import).await.map(drop))).await?;
-        worker.count(round.len(), bytes).await;
+        round.sort_by_cached_key(|(target, _)| placement_hash(&bucket.name, &target.key));
+        let records = round.len();
+        let batches = stream::iter(round.chunks(BATCH_RECORDS).map(Ok));
+        let load = async |batch: &[(Target, Record)]| {
+            worker.run(&import(batch.to_vec())).await?;
+            worker.count(batch.len(), bytes * batch.len() / records).await;
+            Ok::<(), Error>(())
+        };
+        batches.try_for_each_concurrent(BATCHES_AT_ONCE, &load).await?;
     }
 }
 
@@ -92,12 +104,10 @@ pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Ta
     (is_key && record.as_lww().is_some() == (bucket.conflict == Conflict::Lww)).then_some((target, record))
 }
 
-fn import(target: Target, record: Record) -> Command {
+fn import(records: Vec<(Target, Record)>) -> Command {
     Command::Import(Import {
-        target,
-        record: Box::new(record),
+        records,
         options: Options {
-            read: Some(QuorumSize::One),
             write: Some(QuorumSize::Quorum),
             strict: true,
             ..options()

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use torc_txn::Job;
 
 use crate::base::id::{BucketId, ClientRequestId, RequestId};
+use crate::base::limits::PAGE_ITEMS_MAX;
 use crate::base::time::Wall;
 use crate::model::causality::{Context, Record, Value};
 use crate::model::keyspace::{Update, Want};
@@ -228,14 +229,30 @@ pub enum KeysWant {
     /// Every record with something to show, whole, about this many. The head of a Redis hash comes before those of its
     /// fields that the page has.
     Whole(u32),
+    /// The number of keys that `Keys` would give, as far as one page reads.
+    Count {
+        /// The walk ends before this placement hash.
+        end: Option<u64>,
+    },
 }
 
 impl KeysWant {
     /// How many items a page may have.
     #[must_use]
     pub fn limit(self) -> u32 {
-        let (Self::Records(limit) | Self::Keys(limit) | Self::Whole(limit)) = self;
-        limit
+        match self {
+            Self::Records(limit) | Self::Keys(limit) | Self::Whole(limit) => limit,
+            Self::Count { .. } => PAGE_ITEMS_MAX,
+        }
+    }
+
+    /// The placement hash before which the walk ends, unless it goes to the end of the ring.
+    #[must_use]
+    pub(crate) fn end(self) -> Option<u64> {
+        match self {
+            Self::Count { end } => end,
+            Self::Records(_) | Self::Keys(_) | Self::Whole(_) => None,
+        }
     }
 }
 
@@ -284,12 +301,11 @@ pub struct Inspect {
     pub options: Options,
 }
 
-/// Merge a whole record, as an export gave it, at its replicas.
+/// Merge whole records, as an export gave them, at their replicas. They have one outcome, but no atomicity.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Import {
-    pub target: Target,
-    /// Of the bucket's kind.
-    pub record: Box<Record>,
+    /// Of one bucket, and of its kind.
+    pub records: Vec<(Target, Record)>,
     /// `w` and deadline.
     pub options: Options,
 }
@@ -334,7 +350,10 @@ impl Command {
             Self::View(view) => Some(&view.target.key),
             Self::List(list) => Some(&list.key),
             Self::Inspect(inspect) => Some(&inspect.target.key),
-            Self::Import(import) => Some(&import.target.key),
+            Self::Import(import) => match &import.records[..] {
+                [(target, _)] => Some(&target.key),
+                _ => None,
+            },
             Self::Keys(_) | Self::Clear(_) | Self::Batch(_) | Self::Call(_) => None,
         }
     }
@@ -370,7 +389,7 @@ impl Command {
             Self::Keys(keys) => Some(keys.bucket),
             Self::Clear(clear) => Some(clear.bucket),
             Self::Inspect(inspect) => Some(inspect.target.bucket),
-            Self::Import(import) => Some(import.target.bucket),
+            Self::Import(import) => import.records.first().map(|first| first.0.bucket),
             Self::Call(call) => Some(call.bucket),
             Self::Batch(_) => None,
         }

@@ -25,8 +25,7 @@ fn exported(cluster: &Cluster) -> Record {
 
 fn import(cluster: &mut Cluster, bucket: BucketId, record: Record) -> Outcome {
     let command = Import {
-        target: target(bucket, "k"),
-        record: Box::new(record),
+        records: vec![(target(bucket, "k"), record)],
         options: Options::default(),
     };
     cluster.ask(cluster.names[0], Command::Import(command))

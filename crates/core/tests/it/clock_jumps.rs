@@ -238,9 +238,9 @@ fn a_node_whose_clock_is_off_imports_nothing() {
     let mut cluster = Cluster::new(3);
     let off = cluster.names[0];
     context_of(cluster.ask(off, put_for_ten_minutes()));
+    let record = Record::clone(&cluster.disks[&off].records[&cluster.name(REDIS, "k")]);
     let import = Command::Import(Import {
-        target: target(REDIS, "k"),
-        record: Box::new(Record::clone(&cluster.disks[&off].records[&cluster.name(REDIS, "k")])),
+        records: vec![(target(REDIS, "k"), record)],
         options: Options::default(),
     });
     context_of(cluster.ask(off, delete(REDIS, "k", PutContext::Blind)));

@@ -7,7 +7,7 @@ use http::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, IF_MATCH, IF_N
 use torc_core::base::id::ClientRequestId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::causality::{Value, codec, token};
+use torc_core::model::causality::{Record, Value, codec, token};
 use torc_core::model::command::{
     Command, Get, Import, Inspect, Keys, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Target, Ttl,
 };
@@ -173,10 +173,25 @@ pub(crate) fn export(bucket: &str, key: &str, query: Query, request: &Request<'_
 pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
     let bucket = request.bucket(bucket)?;
     let options = query.options()?;
+    let record = imported_record(&request.body, &bucket)?;
+    let target = target(&bucket, key, query.sort)?;
+    let seal = request.seal(&bucket, &target);
+    let command = Command::Import(Import {
+        records: vec![(target, record)],
+        options,
+    });
+    Ok(Planned {
+        command,
+        rendering: Rendering::new(Kind::Written(seal), None, request.is_head),
+    })
+}
+
+/// Decodes a record that a client brings to an available bucket.
+pub(crate) fn imported_record(stored: &Bytes, bucket: &Bucket) -> Result<Record, Problem> {
     // More than the core will take, so that it can say what is wrong with a record that is only a little too large.
     let items_max = 2 * bucket.siblings_max as usize + 500;
-    let record = codec::read_within(&request.body, items_max).map_err(|error| {
-        if Piece::decode(&request.body).is_some() {
+    codec::read_within(stored, items_max).map_err(|error| {
+        if Piece::decode(stored).is_some() {
             let text = format!(
                 "the record is of a consistent bucket, and '{}' is none; import it into one of its own \
                 kind",
@@ -188,17 +203,6 @@ pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_
             "the body is no record in its stored form with at most {items_max} siblings, entries and requests: \
              {error}; send one exactly as GET gave it"
         ))
-    })?;
-    let target = target(&bucket, key, query.sort)?;
-    let seal = request.seal(&bucket, &target);
-    let command = Command::Import(Import {
-        target,
-        record: Box::new(record),
-        options,
-    });
-    Ok(Planned {
-        command,
-        rendering: Rendering::new(Kind::Written(seal), None, request.is_head),
     })
 }
 

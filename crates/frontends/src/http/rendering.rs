@@ -20,7 +20,7 @@ use crate::http::consistent::Awaited;
 use crate::http::names::NodeNames;
 use crate::http::problem::{Code, Problem};
 use crate::http::reply::{HttpReply, names};
-use crate::http::{dates, inspect, json};
+use crate::http::{dates, import, inspect, json};
 
 /// What a client is waiting for.
 #[derive(Debug)]
@@ -45,6 +45,8 @@ pub(crate) enum Kind {
     /// Anything in a consistent bucket.
     Call(Awaited),
     Export,
+    /// So many records.
+    Imported(usize),
     Inspect {
         bucket: Arc<Bucket>,
         key: Bytes,
@@ -84,6 +86,7 @@ impl Rendering {
             (Kind::Written(seal), Outcome::Written(written)) => acknowledged(&written, &seal),
             (Kind::SortKeys(seal), Outcome::Listed(listed)) => sort_keys(&listed, &seal, nodes),
             (Kind::Keys(seal), Outcome::Keys(page)) => keys(&page, &seal),
+            (Kind::Imported(count), outcome) => import::reply(outcome, count),
             (Kind::Export, Outcome::Inspected(inspected)) => exported(&inspected),
             (
                 Kind::Inspect {
@@ -109,7 +112,7 @@ impl Rendering {
 /// A read's outcome is never unknown: it changed nothing.
 fn failed(kind: &Kind, failure: Failure) -> Problem {
     let certainty = match kind {
-        Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) => failure.certainty,
+        Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) | Kind::Imported(_) => failure.certainty,
         Kind::Value { .. } | Kind::SortKeys(_) | Kind::Keys(_) | Kind::Export | Kind::Inspect { .. } => {
             Certainty::NotApplied
         }

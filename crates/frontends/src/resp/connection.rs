@@ -497,8 +497,9 @@ fn order_of(command: &Command) -> Order {
         Command::View(view) => Order::of_key(view.target.bucket, &view.target.key),
         Command::List(list) => Order::of_key(list.bucket, &list.key),
         Command::Inspect(inspect) => Order::of_key(inspect.target.bucket, &inspect.target.key),
-        Command::Import(import) => Order::of_key(import.target.bucket, &import.target.key),
-        Command::Keys(_) | Command::Clear(_) | Command::Batch(_) | Command::Call(_) => Order::BARRIER,
+        Command::Keys(_) | Command::Clear(_) | Command::Batch(_) | Command::Call(_) | Command::Import(_) => {
+            Order::BARRIER
+        }
     }
 }
 

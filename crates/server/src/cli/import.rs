@@ -1,10 +1,19 @@
 //! `torc import`: merges what an export wrote into a bucket. Run again, it changes nothing.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use clap::{ArgGroup, Args};
 use http::Method;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
+use torc_core::base::limits::BATCH_BYTES_MAX;
+use torc_core::cluster::ring::placement_hash;
+use torc_frontends::http::api::BucketMode;
 use torc_frontends::http::percent_decode;
 use torc_txn::slots::slot_of;
 
@@ -55,8 +64,9 @@ struct Target {
     bucket: String,
     /// The file and its bucket, for errors.
     origin: String,
-    /// `&w=…`, or nothing.
-    w: String,
+    w: Option<String>,
+    /// The node is of release 0.3.0, and takes one line at a time.
+    is_old: Arc<AtomicBool>,
 }
 
 /// What was merged.
@@ -65,6 +75,26 @@ pub struct Merged {
     pub records: u64,
     /// Records that a consistent bucket or a table did not use.
     pub skipped: u64,
+}
+
+/// The body of `POST /v1/records/{bucket}`.
+#[derive(Serialize)]
+struct Items<'a> {
+    items: Vec<Item<'a>>,
+}
+
+#[derive(Serialize)]
+struct Item<'a> {
+    key: &'a str,
+    sort: &'a str,
+    record: String,
+}
+
+/// Its answer.
+#[derive(Deserialize)]
+struct Answered {
+    skipped: u64,
+    failed: BTreeSet<usize>,
 }
 
 /// An import under way.
@@ -110,7 +140,8 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         let target = Target {
             bucket: percent::encode(source.bucket.as_bytes()),
             origin: source.origin.clone(),
-            w: percent::query(&[("w", args.w.clone())]).replace('?', "&"),
+            w: args.w.clone(),
+            is_old: Arc::default(),
         };
         import.send(source, &target, session)?;
     }
@@ -134,8 +165,9 @@ impl Import {
     fn send(&mut self, source: &Source, target: &Target, session: &mut Session) -> Result<(), Failure> {
         let mut reader = source.reader(&self.doubts);
         // If the bucket can't be read, the first line says what is wrong.
-        let is_split = bucket::read(&source.bucket, session).is_ok_and(|bucket| bucket.groups.is_some());
-        let mut order = SlotOrder::new(is_split);
+        let view = bucket::read(&source.bucket, session).ok();
+        let is_available = view.as_ref().is_some_and(|view| view.mode == BucketMode::Available);
+        let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
         // A large key that existed at its first piece gets no others.
         let (mut pieces, mut existing) = (Pieces::default(), None);
         while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
@@ -154,7 +186,12 @@ impl Import {
                 self.count(Some(merged));
                 continue;
             }
-            order.push(slot_in(&entry), entry.key.len() + entry.record.len(), entry);
+            let slot = if is_available {
+                ring_position_of(&entry, &source.bucket)
+            } else {
+                slot_in(&entry)
+            };
+            order.push(slot, entry.key.len() + entry.record.len(), entry);
             std::iter::from_fn(|| order.overflow()).try_for_each(|entry| self.add(entry, target))?;
         }
         if source.records.is_none() {
@@ -211,7 +248,7 @@ impl Import {
 }
 
 /// Batches run side by side, and sorting has put the lines of a key together. The first must win, so a full batch takes
-/// the rest of its last slot, up to twice its size.
+/// the lines that follow in its last key's slot, up to twice its size.
 fn ends_before(batch: &[Entry], bytes: usize, next: &Entry) -> bool {
     let is_full = |times| batch.len() >= times * LINES_MAX || bytes >= times * BYTES_MAX;
     is_full(2) || (is_full(1) && batch.last().map(slot_in) != Some(slot_in(next)))
@@ -219,6 +256,11 @@ fn ends_before(batch: &[Entry], bytes: usize, next: &Entry) -> bool {
 
 fn slot_in(entry: &Entry) -> u16 {
     percent_decode(&entry.key).map_or(0, |key| slot_of(&key))
+}
+
+/// Records of one partition share their reads and writes. An export is in that order only for a bucket of its own name.
+fn ring_position_of(entry: &Entry, bucket: &str) -> u16 {
+    percent_decode(&entry.key).map_or(0, |key| (placement_hash(bucket, &key) >> 48) as u16)
 }
 
 impl Merged {
@@ -230,17 +272,51 @@ impl Merged {
     }
 }
 
+/// What one request for all lines leaves is sent line by line, which retries and names the line that fails.
 fn merge_all(session: &mut Session, (target, entries): (Target, Vec<Entry>)) -> Result<Merged, Failure> {
-    let mut records = 0;
-    for entry in &entries {
-        records += merge(session, &target, entry)?.records;
+    let answered = merge_together(session, &target, &entries);
+    let mut skipped = answered.as_ref().map_or(0, |answered| answered.skipped);
+    for (index, entry) in entries.iter().enumerate() {
+        if answered
+            .as_ref()
+            .is_none_or(|answered| answered.failed.contains(&index))
+        {
+            skipped += merge(session, &target, entry)?.skipped;
+        }
     }
-    let skipped = entries.len() as u64 - records;
+    let records = (entries.len() as u64).saturating_sub(skipped);
     Ok(Merged { records, skipped })
 }
 
+/// `None` if it is not known what became of the lines.
+fn merge_together(session: &mut Session, target: &Target, entries: &[Entry]) -> Option<Answered> {
+    // Of two lines with one key the first must win, even if it fails at its first try.
+    let names = BTreeSet::from_iter(entries.iter().map(|entry| (&entry.key, &entry.sort)));
+    let bytes: usize = entries.iter().map(|entry| entry.record.len()).sum();
+    if entries.is_empty()
+        || target.is_old.load(Ordering::Relaxed)
+        || names.len() < entries.len()
+        || bytes > BATCH_BYTES_MAX / 2
+    {
+        return None;
+    }
+    let items = entries.iter().map(|entry| Item {
+        key: &entry.key,
+        sort: &entry.sort,
+        record: STANDARD.encode(&entry.record),
+    });
+    let body = serde_json::to_vec(&Items { items: items.collect() }).ok()?;
+    let query = percent::query(&[("w", target.w.clone())]);
+    let path = format!("/v1/records/{}{query}", target.bucket);
+    let answer = session
+        .call(Intent::Write, Method::POST, &path, &[], body.into(), &[200, 405])
+        .ok()?;
+    target.is_old.fetch_or(answer.status == 405, Ordering::Relaxed);
+    serde_json::from_slice(&answer.body).ok()
+}
+
 /// A failure names the line. Some after it may be merged, and some before it not.
-fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &Entry) -> Result<Merged, Failure> {
+fn merge(session: &mut Session, Target { bucket, origin, w, .. }: &Target, entry: &Entry) -> Result<Merged, Failure> {
     let Entry {
         number,
         key,
@@ -248,6 +324,7 @@ fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &E
         record,
         ..
     } = entry;
+    let w = percent::query(&[("w", w.clone())]).replace('?', "&");
     let path = format!("/v1/records/{bucket}/{key}?sort={sort}{w}");
     match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
         Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),

@@ -1,5 +1,6 @@
 //! Sorts a stream of records by slot, as far as a bounded window allows. A split bucket takes a commit for each group
-//! that a batch touches, so sorted batches load as fast as into a whole one.
+//! that a batch touches, so sorted batches load as fast as into a whole one. For an available bucket, a position
+//! on the ring serves as the slot.
 //!
 //! This is replacement selection, also known as the elevator: a full window gives up the record with the next slot, and
 //! begins again after the last. Records of one slot, and so of one key, keep their order.
@@ -22,11 +23,11 @@ pub struct SlotOrder<T> {
 }
 
 impl<T> SlotOrder<T> {
-    /// Unless the bucket may be split, records pass as they come.
-    pub fn new(may_be_split: bool) -> Self {
+    /// Where the order does not matter, records pass as they come.
+    pub fn new(order_matters: bool) -> Self {
         Self {
             window: BTreeMap::new(),
-            records_max: if may_be_split { RECORDS_MAX } else { 0 },
+            records_max: if order_matters { RECORDS_MAX } else { 0 },
             bytes: 0,
             arrivals: 0,
             slot: 0,

@@ -71,6 +71,17 @@ impl Set {
         set
     }
 
+    /// The same with members that have the feature `UPKEEP`.
+    pub(crate) fn upgraded(seed: u64, replicas: &[usize]) -> Self {
+        let bucket = Bucket {
+            n: replicas.len() as u8,
+            ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
+        };
+        let mut set = Self::with_setup(seed, TARGET + 1, bucket, |setup| setup.has_upkeep = true);
+        set.move_to(replicas);
+        set
+    }
+
     /// So many nodes, and two spare hosts.
     pub(crate) fn founded(seed: u64, nodes: usize, n: u8) -> Self {
         let bucket = Bucket {
@@ -87,10 +98,14 @@ impl Set {
 
     /// The same with several partitions, of which [`Set::part`] is the first.
     pub(crate) fn with_partitions(seed: u64, nodes: usize, only: Bucket, partitions: u32) -> Self {
+        Self::with_setup(seed, nodes, only, |setup| setup.partitions = partitions)
+    }
+
+    fn with_setup(seed: u64, nodes: usize, only: Bucket, change: impl FnOnce(&mut Setup)) -> Self {
         let bucket = only.id;
         let mut setup = Setup {
             nodes,
-            partitions,
+            partitions: 1,
             buckets: vec![only],
             compares_late: true,
             hostile_us: EVER_US,
@@ -99,6 +114,7 @@ impl Set {
         setup.ring.iter_mut().for_each(|plan| plan.spares = 2);
         setup.network.delay_us = (50, 1_000);
         (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
+        change(&mut setup);
         let mut set = Self {
             world: World::new(setup, 0),
             bucket,
@@ -276,15 +292,10 @@ impl Set {
     pub(crate) fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
         let mut other = Self::founded(0, 1, 1);
         other.put(0, value, w, &[]);
-        let record = Box::new(Record::clone(
-            other.world.current(0, &other.name()).expect("it was put"),
-        ));
+        let record = Record::clone(other.world.current(0, &other.name()).expect("it was put"));
         let (target, options) = self.about(w);
-        Command::Import(Import {
-            target,
-            record,
-            options,
-        })
+        let records = vec![(target, record)];
+        Command::Import(Import { records, options })
     }
 
     pub(crate) fn to_read(&self, r: QuorumSize) -> Command {

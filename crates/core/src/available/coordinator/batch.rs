@@ -25,6 +25,17 @@ const ITEMS_MAX: usize = 32;
 /// Most partitions cleared at a time: the first clear of a partition reads its records at every replica.
 const CLEARS_MAX: usize = 8;
 
+/// What the items of a batch are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    /// A client's commands, each with its own outcome.
+    Commands,
+    /// The partitions of a clear, which has one outcome.
+    Clear,
+    /// The parts of an import, likewise.
+    Import,
+}
+
 /// A batch in flight.
 #[derive(Debug)]
 pub(crate) struct Batching {
@@ -43,7 +54,7 @@ pub(crate) struct Batching {
     share: Option<Share>,
     /// Why further reads are refused.
     no_more_reads: Option<Cause>,
-    is_clear: bool,
+    kind: Kind,
 }
 
 impl Batching {
@@ -57,7 +68,7 @@ impl Batching {
             let cause = Cause::BadRequest("a batch holds gets, puts and deletes, no batches".into());
             return validate::fail(meta, Failure::refused(cause), site);
         }
-        Self::run(meta, command.commands, false, site)
+        Self::run(meta, command.commands, Kind::Commands, site)
     }
 
     /// Clears every partition of a bucket.
@@ -81,7 +92,17 @@ impl Batching {
                 options: command.options,
             })
         });
-        Self::run(meta, puts.collect(), true, site)
+        Self::run(meta, puts.collect(), Kind::Clear, site)
+    }
+
+    /// Imports records of several partitions.
+    pub(crate) fn start_import(meta: Meta, parts: Vec<command::Import>, site: &mut Site) -> Option<Self> {
+        Self::run(
+            meta,
+            parts.into_iter().map(Command::Import).collect(),
+            Kind::Import,
+            site,
+        )
     }
 
     /// Handles a finished item or the deadline.
@@ -111,7 +132,7 @@ impl Batching {
         }
     }
 
-    fn run(meta: Meta, commands: Vec<Command>, is_clear: bool, site: &mut Site) -> Option<Self> {
+    fn run(meta: Meta, commands: Vec<Command>, kind: Kind, site: &mut Site) -> Option<Self> {
         let count = commands.len();
         let mut last_on_key: FastMap<(BucketId, Bytes), usize> = FastMap::default();
         let mut next_on_key = vec![None; count];
@@ -136,9 +157,9 @@ impl Batching {
             found_bytes: 0,
             share: None,
             no_more_reads: None,
-            is_clear,
+            kind,
         };
-        let at_once = if is_clear { CLEARS_MAX } else { ITEMS_MAX };
+        let at_once = if kind == Kind::Clear { CLEARS_MAX } else { ITEMS_MAX };
         for _ in 0..at_once {
             let Some(index) = batch.later.pop_front() else { break };
             batch.begin(index, site);
@@ -219,19 +240,18 @@ impl Batching {
 
     fn finish(&mut self, site: &mut Site) -> Progress {
         let outcomes: Vec<Outcome> = std::mem::take(&mut self.outcomes).into_iter().flatten().collect();
-        let outcome = if self.is_clear {
-            clear_outcome(outcomes)
-        } else {
-            Outcome::Batch(outcomes)
+        let outcome = match self.kind {
+            Kind::Commands => Outcome::Batch(outcomes),
+            Kind::Clear | Kind::Import => joint_outcome(outcomes),
         };
         site.finish(self.meta.origin, outcome);
         Progress::Done
     }
 }
 
-/// A bucket is cleared once every partition is; otherwise the first failure is reported. The clear is "not applied"
-/// only if it was applied nowhere: one partition that was or may have been cleared makes it unknown.
-fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
+/// A clear or an import is done once every part is; otherwise the first failure is reported. It is "not applied" only
+/// if it was applied nowhere: one part that was or may have been written makes it unknown.
+fn joint_outcome(outcomes: Vec<Outcome>) -> Outcome {
     let mut least: Option<Answered> = None;
     let mut failed: Option<Failure> = None;
     let mut certainty = Certainty::NotApplied;
@@ -285,7 +305,7 @@ mod tests {
             context: ClientContext::Clock(Hlc::ZERO),
             answered: Answered::default(),
         });
-        let certainty = |outcomes| match clear_outcome(outcomes) {
+        let certainty = |outcomes| match joint_outcome(outcomes) {
             Outcome::Failed(failure) => failure.certainty,
             other => panic!("{other:?}"),
         };
@@ -298,7 +318,7 @@ mod tests {
     #[test]
     fn a_partition_answered_with_something_else_is_not_known_to_be_cleared() {
         let strange = Outcome::Updated(crate::model::keyspace::UpdateReply::Done, Answered::default());
-        match clear_outcome(vec![strange]) {
+        match joint_outcome(vec![strange]) {
             Outcome::Failed(failure) => assert_eq!(failure.certainty, Certainty::Unknown),
             other => panic!("{other:?}"),
         }

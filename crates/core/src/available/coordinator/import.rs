@@ -1,25 +1,28 @@
-//! Import: merges a whole exported record at w replicas. Its dots, context and expiry are kept, so importing is
-//! idempotent. In last-writer-wins buckets, what was deleted or cleared since is stamped anew, so that a backup
-//! restores what it holds. The record is untrusted input: merged with the existing record it may not exceed the limits
-//! of a put, and a clock in the future is not taken over, since a later `DEL` of a hash would not hide such a field.
+//! Import: merges whole exported records at w replicas, those of a partition with one read and one write. Dots,
+//! contexts and expiry are kept, so importing is idempotent. In last-writer-wins buckets, what was deleted or cleared
+//! since is stamped anew, so that a backup restores what it holds. A record is untrusted input: merged with the
+//! existing one it may not exceed the limits of a put, and a clock in the future is not taken over, since a later `DEL`
+//! of a hash would not hide such a field.
 //!
-//! A hidden bucket takes every record of its kind as it is. Only a restore can reach such a bucket, and a backup holds
-//! what merges at the replicas have made, which may exceed any limit of a put.
+//! A hidden bucket takes every record of its kind as it is, without a read. Only a restore can reach such a bucket, and
+//! a backup holds what merges at the replicas have made, which may exceed any limit of a put.
 
 use std::sync::Arc;
 
-use crate::available::coordinator::merged::Merged;
+use crate::available::coordinator::merged::{Merged, Records};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{
-    CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, IMPORT_BYTES_MAX, REQUEST_MARKS_MAX,
+    CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, FIELDS_BYTES_MAX, IMPORT_BYTES_MAX,
+    REQUEST_MARKS_MAX, STEP_RECORDS_MAX,
 };
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Bucket, Conflict};
 use crate::model::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, token};
 use crate::model::command;
+use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure, Outcome, Written};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
@@ -33,53 +36,95 @@ const ATTEMPT: u16 = u16::MAX;
 #[derive(Debug)]
 pub(crate) struct Importing {
     meta: Meta,
+    /// Of the first record.
     plan: CheckedTarget,
     size: QuorumSize,
-    record: Arc<Record>,
+    /// In key order.
+    records: Records,
     stage: Stage,
 }
 
 #[derive(Debug)]
 enum Stage {
-    /// What the replicas hold of the key.
+    /// What the replicas hold of the keys.
     Reading(Box<ReadRound>),
     Spreading(Replication),
 }
 
-impl Importing {
-    /// Checks the record, and reads first what is there.
-    pub(crate) fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
-        let command::Import {
-            target,
-            record,
-            options,
-        } = command;
-        let checked = validate::plan(&target, site).and_then(|plan| {
-            fits(&plan.bucket, &record)?;
-            plan.write_need(&options, site)?;
-            let size = plan.write_size(&options);
-            validate::writable(&plan, size, true, site)?;
-            let read_size = plan.read_size(&options, site)?;
-            Ok((plan, size, read_size))
-        });
-        let (plan, size, read_size) = match checked {
-            Ok(checked) => checked,
-            Err(failure) => return validate::fail(meta, failure, site),
-        };
-        let mut names = vec![plan.key.clone()];
-        if plan.key.is_field() {
-            names.push(plan.key.with_sort_key(&[]));
+/// Divides an import into parts that [`Importing`] takes: sorted records of one partition, each name once, and no more
+/// than a step may write.
+///
+/// # Errors
+/// As [`validate::plan`].
+pub(crate) fn parts_of(command: command::Import, site: &Site) -> Result<Vec<command::Import>, Failure> {
+    if command.records.len() == 1 {
+        return Ok(vec![command]);
+    }
+    let mut named = Vec::with_capacity(command.records.len());
+    for brought in command.records {
+        named.push((validate::plan(&brought.0, site)?.key, brought));
+    }
+    named.sort_by(|a, b| a.0.cmp(&b.0));
+    let mut parts: Vec<command::Import> = Vec::new();
+    let (mut last, mut bytes): (Option<RecordKey>, usize) = (None, 0);
+    for (key, brought) in named {
+        let is_beside = |last: RecordKey| last != key && site.routing.place_of(&last) == site.routing.place_of(&key);
+        let weight = brought.1.weight();
+        bytes += weight;
+        let may_join = last.is_some_and(is_beside) && bytes <= FIELDS_BYTES_MAX;
+        match parts.last_mut() {
+            Some(part) if may_join && part.records.len() < STEP_RECORDS_MAX as usize => part.records.push(brought),
+            Some(_) | None => {
+                let (records, options) = (vec![brought], command.options);
+                parts.push(command::Import { records, options });
+                bytes = weight;
+            }
         }
-        let mut round = ReadRound::start(meta, &plan.replicas, read_size, ReadWant::records(names), false, site);
-        let state = round.state(site);
+        last = Some(key);
+    }
+    Ok(parts)
+}
+
+impl Importing {
+    /// Checks the records of one of [`parts_of`], and reads first what is there.
+    pub(crate) fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
+        Self::begin(meta, command, site).unwrap_or_else(|failure| validate::fail(meta, failure, site))
+    }
+
+    fn begin(meta: Meta, command: command::Import, site: &mut Site) -> Result<Option<Self>, Failure> {
+        let options = command.options;
+        let plan = validate::plan(&command.records[0].0, site)?;
+        let mut records = Records::with_capacity(command.records.len());
+        for (target, record) in command.records {
+            fits(&plan.bucket, &record)?;
+            let key = site.record_key(&plan.bucket, &target.key, &target.sort);
+            records.push((key, Arc::new(record)));
+        }
+        plan.write_need(&options, site)?;
+        let size = plan.write_size(&options);
+        validate::writable(&plan, size, true, site)?;
+        let stage = if plan.bucket.is_hidden {
+            Stage::Spreading(replication(meta, &plan, size, &records, site))
+        } else {
+            let (read_size, want) = (plan.read_size(&options, site)?, ReadWant::records(names_of(&records)));
+            let mut round = ReadRound::start(meta, &plan.replicas, read_size, want, false, site);
+            if records.len() > 1 {
+                round.bytes_max = FIELDS_BYTES_MAX;
+            }
+            Stage::Reading(Box::new(round))
+        };
         let mut import = Self {
             meta,
             plan,
             size,
-            record: Arc::new(*record),
-            stage: Stage::Reading(Box::new(round)),
+            records,
+            stage,
         };
-        (import.on_read(state, site) == Progress::Continue).then_some(import)
+        let state = match &mut import.stage {
+            Stage::Reading(round) => round.state(site),
+            Stage::Spreading(_) => RoundState::Pending,
+        };
+        Ok((import.on_read(state, site) == Progress::Continue).then_some(import))
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Progress {
@@ -104,12 +149,10 @@ impl Importing {
             RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
             RoundState::Ready => round.merged(),
         };
-        if !self.plan.bucket.is_hidden
-            && let Err(failure) = self.reconcile(&merged, site)
-        {
+        if let Err(failure) = self.reconcile(&merged, site) {
             return self.finish(Outcome::Failed(failure), site);
         }
-        let replication = replication(self.meta, &self.plan, self.size, &self.record, site);
+        let replication = replication(self.meta, &self.plan, self.size, &self.records, site);
         self.stage = Stage::Spreading(replication);
         Progress::Continue
     }
@@ -121,35 +164,21 @@ impl Importing {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
         }
-        let (key, wall) = (&self.plan.key, site.now.wall);
-        let held = merged.record(key);
-        if let Some(held) = held
-            && let mut both = Record::clone(&self.record)
-            && both.merge(held).is_ok()
-        {
-            check_limits(&self.plan.bucket, &both, Some(held))?;
-        }
-        let head = merged.record(&key.with_sort_key(&[])).filter(|_| key.is_field());
-        let head = head.and_then(|head| head.as_lww());
-        let cleared_at = merged.cleared_at(key);
-        let cleared_at = cleared_at.max(head.map_or(Hlc::ZERO, |head| head.cleared_at));
-        let is_ahead = |record: &Record| record.latest().0 > wall.0.saturating_add(CLOCK_AHEAD_MS_MAX);
-        // If the replicas' own record is in the future too, the two clocks can be compared. But a forged one must leave
-        // room for later writes.
-        let has_room = self.record.latest() <= Hlc::IMPOSSIBLE.possible().wall();
-        let is_comparable = has_room && held.is_some_and(|held| is_ahead(held));
-        if is_ahead(&self.record) && !is_comparable {
-            let is_visible = |held: &&Arc<Record>| held.as_lww().is_some_and(|held| held.is_visible(wall, cleared_at));
-            // Nothing tells which value is newer. The existing one stays, so a second import undoes no later write.
-            self.record = match held.filter(is_visible) {
-                Some(held) => Arc::clone(held),
-                None => Arc::new(Record::clone(&self.record).no_later_than(wall)),
-            };
-        }
-        if let Record::Lww(brought) = &*self.record
-            && let Some(floor) = deleted_at(brought, held.and_then(|held| held.as_lww()), cleared_at, wall)
-        {
-            self.record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
+        // A head that comes along hides its fields as one that is there does. It sorts before them.
+        let mut brought_head: Option<(RecordKey, Hlc)> = None;
+        for (key, record) in &mut self.records {
+            let mut cleared_at = merged.cleared_at(key);
+            if key.is_field() {
+                let head = key.with_sort_key(&[]);
+                let held = merged.record(&head).and_then(|held| held.as_lww());
+                let brought = brought_head.as_ref().filter(|brought| brought.0 == head);
+                cleared_at = cleared_at.max(held.map_or(Hlc::ZERO, |held| held.cleared_at));
+                cleared_at = cleared_at.max(brought.map_or(Hlc::ZERO, |brought| brought.1));
+            }
+            reconcile_one(record, merged.record(key), cleared_at, &self.plan.bucket, site)?;
+            if let Some(head) = record.as_lww().filter(|_| key.sort_key().is_empty()) {
+                brought_head = Some((key.clone(), head.cleared_at));
+            }
         }
         Ok(())
     }
@@ -166,7 +195,7 @@ impl Importing {
                 return Progress::Continue;
             }
             ReplicationState::Reached => Outcome::Written(Written {
-                context: match &*self.record {
+                context: match &*self.records[0].1 {
                     Record::Siblings(record) => ClientContext::Dots(record.context().clone()),
                     Record::Lww(record) => ClientContext::Clock(record.highest()),
                 },
@@ -194,6 +223,52 @@ impl Importing {
     }
 }
 
+/// The names to read: those of the records, and the heads of fields.
+fn names_of(records: &Records) -> Vec<RecordKey> {
+    let mut names: Vec<RecordKey> = records.iter().map(|entry| entry.0.clone()).collect();
+    let fields = records.iter().filter(|entry| entry.0.is_field());
+    names.extend(fields.map(|entry| entry.0.with_sort_key(&[])));
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+/// Makes a brought record into the one to write. Whatever is not above `cleared_at` is hidden.
+fn reconcile_one(
+    record: &mut Arc<Record>,
+    held: Option<&Arc<Record>>,
+    cleared_at: Hlc,
+    bucket: &Bucket,
+    site: &mut Site,
+) -> Result<(), Failure> {
+    let wall = site.now.wall;
+    if let Some(held) = held
+        && let mut both = Record::clone(record)
+        && both.merge(held).is_ok()
+    {
+        check_limits(bucket, &both, Some(held))?;
+    }
+    let is_ahead = |record: &Record| record.latest().0 > wall.0.saturating_add(CLOCK_AHEAD_MS_MAX);
+    // If the replicas' own record is in the future too, the two clocks can be compared. But a forged one must leave
+    // room for later writes.
+    let has_room = record.latest() <= Hlc::IMPOSSIBLE.possible().wall();
+    let is_comparable = has_room && held.is_some_and(|held| is_ahead(held));
+    if is_ahead(record) && !is_comparable {
+        let is_visible = |held: &&Arc<Record>| held.as_lww().is_some_and(|held| held.is_visible(wall, cleared_at));
+        // Nothing tells which value is newer. The existing one stays, so a second import undoes no later write.
+        *record = match held.filter(is_visible) {
+            Some(held) => Arc::clone(held),
+            None => Arc::new(Record::clone(record).no_later_than(wall)),
+        };
+    }
+    if let Record::Lww(brought) = &**record
+        && let Some(floor) = deleted_at(brought, held.and_then(|held| held.as_lww()), cleared_at, wall)
+    {
+        *record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
+    }
+    Ok(())
+}
+
 /// The clock of the key's deletion, if that hides the imported record and nothing newer is there.
 fn deleted_at(brought: &LwwRecord, held: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> Option<Hlc> {
     let mut merged = brought.clone();
@@ -215,16 +290,10 @@ fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
     }
 }
 
-/// Sends the record to every reachable replica, this node included.
-fn replication(
-    meta: Meta,
-    plan: &CheckedTarget,
-    size: QuorumSize,
-    record: &Arc<Record>,
-    site: &mut Site,
-) -> Replication {
-    let space = Space::of_write(record.is_tombstone());
-    let records = vec![(plan.key.clone(), Arc::clone(record))];
+/// Sends the records to every reachable replica, this node included.
+fn replication(meta: Meta, plan: &CheckedTarget, size: QuorumSize, records: &Records, site: &mut Site) -> Replication {
+    let space = Space::of_write(records.iter().all(|entry| entry.1.is_tombstone()));
+    let records = records.clone();
     let stamped_by = StampedBy::Replica { strict: true };
     let mut replication = Replication::start(meta, ATTEMPT, &plan.replicas, size, stamped_by, space, records, site);
     // A replica that holds something newer keeps it, as in any merge.

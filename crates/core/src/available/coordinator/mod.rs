@@ -11,6 +11,7 @@ use crate::site::local::{Origin, RunsAt};
 pub(crate) mod batch;
 pub(crate) mod busy_replicas;
 pub(crate) mod coalesced;
+pub(crate) mod digest_round;
 pub(crate) mod earlier;
 pub(crate) mod forward;
 pub(crate) mod found;
@@ -19,6 +20,7 @@ pub(crate) mod hedging;
 pub(crate) mod idempotence;
 pub(crate) mod import;
 pub(crate) mod inspect;
+pub(crate) mod key_ranges;
 pub(crate) mod keys;
 pub(crate) mod list;
 pub(crate) mod long_answers;
@@ -77,7 +79,7 @@ pub(crate) enum Operation {
     Forward(Box<forward::Forwarding>),
     /// What each replica holds.
     Inspect(Box<inspect::Inspecting>),
-    /// The import of an exported record.
+    /// The import of exported records of one partition.
     Import(Box<import::Importing>),
     /// The repair of a damaged record of this node.
     Repair(Box<repair_damage::Repair>),
@@ -129,9 +131,13 @@ impl Operation {
                 inspect::Inspecting::start(meta, command, site).map(|begun| Self::Inspect(Box::new(begun)))
             }
             Command::Call(_) => unreachable!("the node gives calls to their groups"),
-            Command::Import(command) => {
-                import::Importing::start(meta, command, site).map(|begun| Self::Import(Box::new(begun)))
-            }
+            Command::Import(command) => match import::parts_of(command, site) {
+                Ok(mut parts) if parts.len() == 1 => {
+                    import::Importing::start(meta, parts.remove(0), site).map(|begun| Self::Import(Box::new(begun)))
+                }
+                Ok(parts) => batch::Batching::start_import(meta, parts, site).map(|begun| Self::Batch(Box::new(begun))),
+                Err(failure) => validate::fail(meta, failure, site),
+            },
         }
     }
 }

@@ -203,7 +203,7 @@ fn cursor<'a>(seal: &Seal, query: &'a Query) -> Result<Option<&'a [u8]>, Problem
     seal.broken(&query.start).map(Some).ok_or_else(bad_cursor)
 }
 
-fn no_sort_keys(bucket: &Bucket) -> Problem {
+pub(crate) fn no_sort_keys(bucket: &Bucket) -> Problem {
     let text = format!(
         "bucket '{}' is consistent, and has no sort keys; make the sort key a part of the key, or use a hash or a \
          sorted set at the Redis port",

@@ -52,6 +52,7 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
 
 /// `components.schemas`.
 pub(crate) fn all() -> Map<String, Value> {
+    let imported = object(&[("key", text()), ("record", text())], &[("sort", text())]);
     let named = [
         ("Error", error()),
         (
@@ -65,6 +66,11 @@ pub(crate) fn all() -> Map<String, Value> {
         (
             "RecordsPage",
             page(&object(&[("key", text()), ("sort", text()), ("record", text())], &[])),
+        ),
+        ("ImportRequest", object(&[("items", list(&imported))], &[])),
+        (
+            "ImportResult",
+            object(&[("skipped", whole()), ("failed", list(&whole()))], &[]),
         ),
         ("BatchRequest", batch_request()),
         ("BatchResults", object(&[("results", list(&batch_result()))], &[])),

@@ -8,6 +8,7 @@ mod consistent;
 mod documents;
 mod failures;
 mod hold;
+mod import;
 mod kv;
 mod lists;
 mod properties;

@@ -109,6 +109,7 @@ fn body_of(operation: &Operation) -> Vec<u8> {
         Endpoint::AddKey | Endpoint::ChangeGrants | Endpoint::Rotate | Endpoint::Secure => b"{}".to_vec(),
         Endpoint::BeginBackup | Endpoint::VerifyBackup => b"{}".to_vec(),
         Endpoint::PlanRestore | Endpoint::Restore => br#"{"backup":"latest","all":true}"#.to_vec(),
+        Endpoint::ImportRecords => br#"{"items":[]}"#.to_vec(),
         Endpoint::CreateUser => b"{\"name\":\"shop\"}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
     }
@@ -173,7 +174,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (68, 68),
+        (70, 70),
         "each endpoint stands in the table once"
     );
 }

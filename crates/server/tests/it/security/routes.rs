@@ -32,7 +32,7 @@ const TABLE: [(&str, &str); 9] = [
         "getValue listSortKeys listKeys inspect exportRecords exportRecord watch",
     ),
     ("wba", "putValue deleteValue acquireLock renewLock releaseLock"),
-    ("ba", "importRecord putBucket dropBucket"),
+    ("ba", "importRecord importRecords putBucket dropBucket"),
     (
         "ma",
         "metrics status showSecurity cluster mayStop ring partitions stats slow showBackup \

@@ -1,0 +1,72 @@
+//! Imports of many records with one command.
+
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::Record;
+use torc_core::model::command::{Command, Import, Options, PutContext, Target};
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
+
+use crate::cluster::{Cluster, DEFAULT, REDIS, delete, target};
+
+const KEYS: usize = 600;
+const PARTITIONS: u64 = 16;
+
+/// The records of another cluster, for the bucket `into`.
+fn exported(from: BucketId, into: BucketId) -> Vec<(Target, Record)> {
+    let mut source = Cluster::new(1);
+    let node = source.names[0];
+    let export = |number| {
+        let key = format!("k{number}");
+        source.put(node, from, &key, "v", None);
+        let record = &source.disks[&node].records[&source.name(from, &key)];
+        (target(into, &key), Record::clone(record))
+    };
+    (0..KEYS).map(export).collect()
+}
+
+fn import(records: Vec<(Target, Record)>) -> Command {
+    let options = Options::default();
+    Command::Import(Import { records, options })
+}
+
+#[test]
+fn the_records_of_a_partition_share_a_commit_and_what_was_deleted_comes_back() {
+    let mut cluster = Cluster::new(3);
+    let (node, records) = (cluster.names[0], exported(REDIS, REDIS));
+    cluster.run_for_ms(10_000);
+    cluster.ask(node, delete(REDIS, "k7", PutContext::Blind));
+    let before = cluster.nodes[&node].stats().commits;
+    let outcome = cluster.ask(node, import(records));
+    assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+    assert_eq!(cluster.nodes[&node].stats().commits - before, PARTITIONS);
+    assert!(cluster.disks.values().all(|disk| disk.records.len() == KEYS));
+    assert_eq!(cluster.get(node, REDIS, "k7").siblings.len(), 1);
+}
+
+#[test]
+fn a_hidden_bucket_takes_records_without_a_read() {
+    let mut buckets = Bucket::initial();
+    buckets.push(Bucket {
+        is_hidden: true,
+        ..Bucket::available(BucketId(4), "restored", Conflict::Lww)
+    });
+    let mut cluster = Cluster::with_buckets(3, PARTITIONS as u32, buckets);
+    let request = cluster.begin(cluster.names[0], import(exported(REDIS, BucketId(4))));
+    assert_eq!(cluster.reads_on_the_wire(), 0);
+    cluster.deliver();
+    assert!(matches!(cluster.outcome(request), Some(Outcome::Written(_))));
+    assert!(cluster.disks.values().all(|disk| disk.records.len() == KEYS));
+}
+
+/// The other partitions are written, so the client must not hear that nothing was.
+#[test]
+fn one_refused_record_fails_the_import_with_an_unknown_outcome() {
+    let mut cluster = Cluster::new(3);
+    let mut records = exported(REDIS, REDIS);
+    records[5] = exported(DEFAULT, REDIS).remove(5);
+    let Outcome::Failed(failure) = cluster.ask(cluster.names[0], import(records)) else {
+        panic!("a record with siblings is in a last-writer-wins bucket")
+    };
+    assert!(matches!(failure.cause, Cause::BadRequest(_)), "{failure:?}");
+    assert_eq!(failure.certainty, Certainty::Unknown);
+}
