@@ -203,30 +203,8 @@ impl Generator {
         Ok(())
     }
 
-    /// Half reads, half writes at a fixed rate of operations a second, whatever the servers make of it.
-    pub fn measure_at(&self, server: &Server, connections: usize, rate: u64) -> anyhow::Result<Measurement> {
-        let name = format!("{rate} a second");
-        self.run(
-            server,
-            &name,
-            &[
-                "--mix",
-                "ycsb-a",
-                "--distribution",
-                "uniform",
-                "--connections",
-                &connections.to_string(),
-                "--rate",
-                &rate.to_string(),
-                "--duration",
-                &self.seconds.to_string(),
-                "--warm-up",
-                "0",
-            ],
-        )
-    }
-
-    /// The same for so long, over time. What fails is a result here, and no error.
+    /// Half reads, half writes at a fixed rate of operations a second, over time. What fails is a result here, and no
+    /// error.
     pub fn follow(&self, addresses: &[String], connections: usize, rate: u64, seconds: u64) -> anyhow::Result<Series> {
         let (connections, rate, seconds) = (connections.to_string(), rate.to_string(), seconds.to_string());
         let arguments = ["--mix", "ycsb-a", "--distribution", "uniform", "--warm-up", "0"];
@@ -257,13 +235,6 @@ impl Generator {
             p50_us: measured.p50_us,
             p99_us: measured.p99_us,
         })
-    }
-
-    fn run(&self, server: &Server, name: &str, arguments: &[&str]) -> anyhow::Result<Measurement> {
-        let report = self.generate(&server.addresses, &server.pids, self.keys, arguments)?;
-        let run = report.run.context("the generator reports the run")?;
-        ensure!(run.missing == 0, "{name}: {} keys missing", run.missing);
-        run.measurement(name)
     }
 
     fn generate(&self, addresses: &[String], pids: &[u32], keys: u64, arguments: &[&str]) -> anyhow::Result<Report> {

@@ -1,5 +1,5 @@
-//! Three nodes with a million keys each, of which some differ: what it costs to compare them while they are equal, to
-//! find and repair a few that differ, and to serve clients while many are repaired.
+//! Three nodes with a million keys each, of which some differ: what it costs to compare them while they are equal, and
+//! to repair a few that differ. The part `upkeep` measures the repair of many.
 
 use std::time::{Duration, Instant};
 
@@ -7,18 +7,13 @@ use anyhow::{Context, bail};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::load::{Generator, Measurement};
+use super::load::Generator;
 use super::{Bench, Results};
 use crate::client::Client;
 use crate::server::{Durability, Kind, Server};
 
 /// How many keys are made to differ, one after the other.
 const DIFFERING: [u64; 4] = [10, 100, 1_000, 10_000];
-/// How many differ while clients are served: enough that repairing them outlasts a run.
-const MANY: u64 = 100_000;
-/// Operations of those clients in a second, and their connections.
-const RATE: u64 = 2_000;
-const CONNECTIONS: usize = 64;
 /// How long nodes that have nothing to repair are watched at a time, and how often with and without anti-entropy.
 const IDLE: Duration = Duration::from_secs(30);
 const IDLE_PAIRS: u32 = 2;
@@ -35,10 +30,6 @@ pub struct Repair {
     /// Some differ.
     #[serde(rename = "mended")]
     pub repaired: Vec<Repaired>,
-    /// Clients, while nothing is repaired.
-    pub without: Vec<Measurement>,
-    /// Clients, while much is.
-    pub with: Vec<Foreground>,
 }
 
 /// Nodes whose copies are equal.
@@ -64,16 +55,6 @@ pub struct Repaired {
     pub bytes: u64,
     /// What idle nodes send in such a time.
     pub bytes_idle: u64,
-}
-
-/// Clients while keys are repaired.
-#[derive(Debug, Serialize)]
-pub struct Foreground {
-    /// What they saw.
-    pub clients: Measurement,
-    /// Keys that were repaired meanwhile, in a second.
-    #[serde(rename = "mended_per_second")]
-    pub repaired_per_second: f64,
 }
 
 /// Measures all of it on one cluster.
@@ -110,38 +91,7 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
         );
         repaired.push(one);
     }
-    let (mut without, mut with) = (Vec::new(), Vec::new());
-    for pair in 0..bench.pairs {
-        nodes.anti_entropy(&json!({"paused": true}))?;
-        nodes.make_differ(&generator, MANY, &format!("many{pair}:"))?;
-        let alone = generator.measure_at(&server, CONNECTIONS, RATE)?;
-        let before = nodes.total("keys_repaired")?;
-        nodes.anti_entropy(&json!({"paused": false, "run_now": true}))?;
-        let started = Instant::now();
-        let clients = generator.measure_at(&server, CONNECTIONS, RATE)?;
-        let in_time = nodes.total("keys_repaired")? - before;
-        let repaired_per_second = in_time as f64 / started.elapsed().as_secs_f64();
-        if in_time >= MANY {
-            bail!("all {MANY} keys were repaired before the clients had ended");
-        }
-        println!(
-            "{RATE} operations/s: p99 {:.0} µs alone, {:.0} µs while {repaired_per_second:.0} keys/s are repaired",
-            alone.p99_us, clients.p99_us
-        );
-        without.push(alone);
-        with.push(Foreground {
-            clients,
-            repaired_per_second,
-        });
-        nodes.wait_until_equal()?;
-    }
-    results.repair = Some(Repair {
-        keys,
-        idle,
-        repaired,
-        without,
-        with,
-    });
+    results.repair = Some(Repair { keys, idle, repaired });
     Ok(())
 }
 

@@ -41,7 +41,7 @@ impl Node {
         self.site.trees.follow(self.site.id, &ring);
         self.follow_places(&before);
         self.consistent.follow_ring(&mut self.site);
-        self.anti_entropy.on_ring(&self.site);
+        self.anti_entropy.on_ring(&mut self.site);
         self.hints.on_ring(&self.site);
         self.site.damage.on_ring();
         self.quarantine.on_ring(&before, &self.site);
@@ -89,7 +89,7 @@ impl Node {
             return false;
         }
         let write = match command {
-            Command::Import(import) => Some((&import.target, &import.options)),
+            Command::Import(import) => import.records.first().map(|first| (&first.0, &import.options)),
             other => other.write(),
         };
         let Some((target, options)) = write else {

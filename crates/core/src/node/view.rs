@@ -86,6 +86,7 @@ impl Node {
     }
 
     pub fn set_hint_limits(&mut self, limits: crate::available::hinted_handoff::HintLimits) {
+        self.site.missed.limit_beside_hints(limits.bytes_max as usize);
         self.hints.limit(limits);
     }
 

@@ -5,6 +5,7 @@ use torc_core::model::bucket::{Bucket, Conflict, StorageClass};
 use torc_core::model::command::{Command, Options};
 use torc_core::model::storage::BootState;
 
+use crate::catching_up::without_hints;
 use crate::cluster::{Cluster, DEFAULT, put};
 
 const KEYS: usize = 2_000;
@@ -50,6 +51,7 @@ fn far_fewer_questions_are_asked_than_keys_differ() {
     for number in 0..KEYS {
         cluster.put(a, DEFAULT, &format!("both-{number}"), "v", None);
     }
+    without_hints(&mut cluster, &[a]);
     cluster.cut(c);
     for number in 0..KEYS / 4 {
         cluster.put(a, DEFAULT, &format!("one-{number}"), "v", None);
@@ -72,6 +74,7 @@ fn a_large_hash_between_keys_that_differ_is_not_named() {
         field.target.sort = format!("field-{number}").into();
         cluster.ask(a, Command::Put(field));
     }
+    without_hints(&mut cluster, &[a]);
     cluster.cut(c);
     for number in 0..KEYS / 4 {
         cluster.put(a, DEFAULT, &format!("one-{number}"), "v", None);

@@ -188,7 +188,7 @@ fn assert_all_written(outcomes: &[Outcome]) {
 }
 
 impl Set {
-    fn to_put(&self, key: usize, bytes: usize, w: QuorumSize) -> Command {
+    pub(super) fn to_put(&self, key: usize, bytes: usize, w: QuorumSize) -> Command {
         let (bucket, key, sort) = (self.bucket, key.to_string().into(), Bytes::new());
         Command::Put(Put {
             target: Target { bucket, key, sort },
@@ -212,7 +212,7 @@ impl Set {
         })
     }
 
-    fn has(&self, host: usize, key: usize) -> bool {
+    pub(super) fn has(&self, host: usize, key: usize) -> bool {
         let key = key.to_string();
         let name = RecordKey::new(self.bucket, placement_hash(BUCKET, key.as_bytes()), key.as_bytes(), b"");
         self.world.current(host, &name).is_some()

@@ -29,6 +29,8 @@ pub(crate) struct Network {
     cuts: BTreeSet<(usize, usize)>,
     /// Until when a host neither sends nor gets a group's Raft messages, in microseconds.
     pub group_cuts: BTreeMap<(usize, GroupId), u64>,
+    /// The records with which a replica answers a listing of anti-entropy arrive so much later, in microseconds.
+    pub pages_late_us: u64,
     /// Pairs that can't connect.
     severed: BTreeSet<(usize, usize)>,
     /// How much longer each host's messages take, in microseconds.
@@ -46,6 +48,7 @@ impl Network {
             ends: vec![vec![End::default(); hosts]; hosts],
             cuts: BTreeSet::new(),
             group_cuts: BTreeMap::new(),
+            pages_late_us: 0,
             severed: BTreeSet::new(),
             slow_us: vec![0; hosts],
             rng: Rng::new(seed, 2),

@@ -4,6 +4,7 @@ use std::iter::repeat_n;
 
 use bytes::{Bytes, BytesMut};
 use torc_core::base::id::NodeId;
+use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::{Envelope, Message, WriteReply, WriteResult};
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
@@ -44,6 +45,10 @@ impl World {
             Message::Raft(group, _) => Some(*group),
             _ => None,
         };
+        let late_us = match envelope.message {
+            Message::AntiEntropy(AntiEntropyMessage::Records { .. }) => self.network.pages_late_us,
+            _ => 0,
+        };
         let parcel = self.pack(envelope);
         for (&node, parcel) in to.iter().zip(repeat_n(parcel, to.len())) {
             let to = self.index_of(node);
@@ -51,7 +56,7 @@ impl World {
             if cut_until_us(from).max(cut_until_us(to)) > Some(&self.now_us) {
                 continue;
             }
-            let at = self.now_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
+            let at = self.now_us + late_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
             let arrivals = self.network.arrivals(from, to);
             if self.network.bandwidth.is_some() && arrivals.len() > 0 {
                 self.send_slowly(from, to, parcel.open());

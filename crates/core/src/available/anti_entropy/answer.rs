@@ -3,22 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{NodeId, OpId, PartitionId, Token};
+use crate::available::anti_entropy::descent::own_digest;
+use crate::base::id::{NodeId, OpId, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
-use crate::protocol::message::Message;
+use crate::protocol::message::{Message, Refusal};
 use crate::site::Site;
-use crate::site::merkle::trees::TreeId;
 
-/// Most records in a page of a listing, on either side: clients would notice if more were hashed and compared at once.
-pub(super) const LISTED_RECORDS_MAX: u32 = 128;
+/// Most records in a page of a listing, on either side: the node's thread merges so many in about a millisecond.
+const LISTED_RECORDS_MAX: u32 = 250;
 /// Payload bytes of one such page.
 pub(super) const LISTED_BYTES_MAX: usize = 256 << 10;
-/// Most pages read for peers at a time; further requests are dropped, and retried.
-const ANSWERS_MAX: usize = 16;
+/// Most pages read for peers at a time; the full windows of eight. A further request is refused.
+const ANSWERS_MAX: usize = 64;
 
 /// A page being read for a peer.
 #[derive(Debug)]
@@ -62,23 +62,20 @@ impl Answers {
         node: NodeId,
         op: OpId,
         range: Range,
-        entries: Vec<(RecordKey, u128)>,
+        mut entries: Vec<(RecordKey, u128)>,
         site: &mut Site,
     ) {
         let Some(group) = site.trees.group(range.bucket) else {
             return;
         };
-        if self.reading.len() >= ANSWERS_MAX || range.end.is_none() {
+        if range.end.is_none() {
             return;
         }
-        let token = site.ask_store(StoreOp::Scan {
-            range,
-            direction: Direction::Forwards,
-            class: group.class,
-            records_max: LISTED_RECORDS_MAX,
-            bytes_max: LISTED_BYTES_MAX,
-            is_background: true,
-        });
+        if self.reading.len() >= ANSWERS_MAX {
+            return site.refuse(node, Some(op), 0, Refusal::Busy);
+        }
+        entries.sort_unstable();
+        let token = ask_page(range, group, site);
         self.reading.insert(token, Asked { node, op, entries });
     }
 
@@ -108,23 +105,23 @@ impl Answers {
             site.note_damage(key);
         }
         let is_covered = |key: &RecordKey| page.next.as_ref().is_none_or(|next| key.as_bytes() < &next[..]);
-        let mut theirs: BTreeMap<RecordKey, u128> =
-            asked.entries.into_iter().filter(|entry| is_covered(&entry.0)).collect();
-        let mut records = Vec::new();
+        // A damaged record is repaired from all replicas, never from just one.
+        let is_compared = |entry: &(RecordKey, u128)| is_covered(&entry.0) && !page.damaged.contains(&entry.0);
+        let mut theirs = asked.entries.into_iter().filter(is_compared).peekable();
+        let (mut records, mut missing) = (Vec::new(), Vec::new());
         for (key, record) in page.records {
-            let known = theirs.remove(&key);
+            while let Some((lacked, _)) = theirs.next_if(|entry| entry.0 < key) {
+                missing.push(lacked);
+            }
+            let known = theirs.next_if(|entry| entry.0 == key).map(|entry| entry.1);
             if active(Mutant::AbsentIsNotSent) && known.is_none() {
                 continue;
             }
-            if known != Some(record_hash(&key, &record)) {
+            if known.is_none_or(|hash| hash != record_hash(&key, &record)) {
                 records.push((key, record));
             }
         }
-        // A damaged record is repaired from all replicas, never from just one.
-        for key in &page.damaged {
-            theirs.remove(key);
-        }
-        let mut missing: Vec<RecordKey> = theirs.into_keys().collect();
+        missing.extend(theirs.map(|entry| entry.0));
         if active(Mutant::AbsentIsNotSent) {
             missing.clear();
         }
@@ -139,17 +136,14 @@ impl Answers {
     }
 }
 
-fn own_digest(group: TreeSet, level: Level, number: u16, site: &mut Site) -> Option<u128> {
-    let tree_of = |partition| TreeId { partition, group };
-    match level {
-        Level::Roots => Some(site.trees.find(tree_of(PartitionId(number)))?.root()),
-        Level::Blocks(partition) => {
-            let tree = site.trees.find(tree_of(partition))?;
-            (number < crate::site::merkle::tree::FANOUT).then(|| tree.block(number))
-        }
-        Level::Leaves(partition) => {
-            let tree = site.trees.find(tree_of(partition))?;
-            (number < crate::site::merkle::tree::LEAVES).then(|| tree.leaf(number))
-        }
-    }
+/// Reads the first page of a range, as both sides of a listing do.
+pub(super) fn ask_page(range: Range, group: TreeSet, site: &mut Site) -> Token {
+    site.ask_store(StoreOp::Scan {
+        range,
+        direction: Direction::Forwards,
+        class: group.class,
+        records_max: LISTED_RECORDS_MAX,
+        bytes_max: LISTED_BYTES_MAX,
+        is_background: true,
+    })
 }

@@ -2,7 +2,11 @@
 //! differ, so that replicas converge even on keys that nobody reads. See `docs/internals/anti-entropy.md`.
 
 mod answer;
+mod descent;
 mod exchange;
+mod flow;
+mod listing;
+mod replay;
 pub(crate) mod schedule;
 
 pub(crate) use schedule::AntiEntropy;

@@ -5,6 +5,7 @@
 //! idle ──every 5 s, when a peer comes up, or asked for──▶ round: dirty ranges, then all peers ──one at a time──▶ idle
 //! ```
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::available::anti_entropy::answer::Answers;
@@ -181,7 +182,8 @@ impl AntiEntropy {
     fn records_left(&self, site: &Site) -> usize {
         let (counted, trees) = site.trees.progress();
         let to_count = (trees - counted) * self.records_of_last_tree;
-        site.missed.names() + self.exchange.as_ref().map_or(0, Exchange::records_left) + to_count
+        let to_replay: usize = site.peers.up().map(|peer| site.missed.names_for(peer)).sum();
+        to_replay + self.exchange.as_ref().map_or(0, Exchange::records_left) + to_count
     }
 
     fn count(&mut self, site: &mut Site) {
@@ -254,6 +256,7 @@ impl AntiEntropy {
         let Some(exchange) = self.exchange.take() else { return };
         site.stats.entropy_exchanges += 1;
         let (group, peer) = (exchange.group, exchange.flow.peer);
+        exchange.replay.give_back(peer, site);
         self.open = self.open.saturating_sub(exchange.descent.equal.len());
         for partition in exchange.descent.equal {
             self.dirty.remove(&(TreeId { partition, group }, peer));
@@ -272,7 +275,7 @@ impl AntiEntropy {
         }
         self.runs.end_pass();
         self.rounds = self.rounds.wrapping_add(1);
-        let is_coming_up = |peer| !site.peers.is_up(peer) && site.missed.has_for(peer);
+        let is_coming_up = |peer| !site.peers.is_up(peer) && site.missed.names_for(peer) > 0;
         let is_awaited = site.peers.connected().any(is_coming_up);
         self.round_at = site.now.time.plus_ms(if is_awaited { UP_MS } else { ROUND_MS });
     }
@@ -296,7 +299,9 @@ impl AntiEntropy {
     fn plan(&mut self, site: &mut Site) {
         self.runs.begin_pass();
         self.open = 0;
-        let peers: Vec<NodeId> = site.peers.up().collect();
+        let mut peers: Vec<NodeId> = site.peers.up().collect();
+        // A replay is short, and a comparison may take hours.
+        peers.sort_by_cached_key(|&peer| Reverse(site.missed.names_for(peer)));
         let groups = site.trees.groups();
         for is_dirty in [true, false] {
             for &peer in &peers {
@@ -459,7 +464,7 @@ impl AntiEntropy {
             .exchange
             .as_ref()
             .is_some_and(|exchange| exchange.flow.peer != node);
-        if is_with_another && site.missed.has_for(node) {
+        if is_with_another && site.missed.names_for(node) > 0 {
             self.end_early(site);
         }
         // The peer's rounds begin now, too.

@@ -1,4 +1,4 @@
-//! Write replication with a sloppy quorum: sends one record, or a few of one key, to the other replicas in parallel
+//! Write replication with a sloppy quorum: sends records of one partition to the other replicas in parallel
 //! with the local commit, until w hold them durably. A fallback takes a hint for each unreachable replica, unless the
 //! write is `strict`. After a ring change replicas refuse the records, and the coordinator plans anew.
 
@@ -266,6 +266,7 @@ impl Replication {
         if let Some((key, _)) = self.records.first().filter(|_| !is_fallback && node != site.id) {
             let (partition, bucket) = site.routing.place_of(key);
             site.dirty.push((partition, bucket, node));
+            self.note_missed(node, site);
         }
         if self.busy.stays_busy(node) && !self.fallbacks.is_empty() {
             self.lose(node, site);
@@ -291,6 +292,8 @@ impl Replication {
 
     /// Assigns the next fallbacks to replicas that, themselves or through a fallback, can't take the write.
     fn replace(&mut self, lost: &[Replica], site: &mut Site) {
+        // Also where a fallback is asked: its refusal may come after this write has its quorum, and is over.
+        lost.iter().for_each(|replica| self.note_missed(replica.node, site));
         let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
         let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
         let pairs = take_fallbacks(&mut self.fallbacks, &without);
@@ -305,6 +308,17 @@ impl Replication {
                 // No node holds a hint for that replica, so anti-entropy compares with it first when it is back.
                 let (partition, bucket) = site.routing.place_of(key);
                 site.dirty.push((partition, bucket, replica.node));
+            }
+        }
+    }
+
+    /// Notes the records for anti-entropy to send from the local replica.
+    fn note_missed(&self, replica: NodeId, site: &mut Site) {
+        // Reading a partition's head reads all of its records.
+        for (key, record) in self.records.iter().filter(|entry| !entry.0.is_partition_head()) {
+            let place = site.routing.place_of(key);
+            if replica != site.id && site.routing.is_replica(site.id, place) && !active(Mutant::MissedWritesUnnoted) {
+                site.missed.note(replica, place, key, record.weight());
             }
         }
     }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use super::{
-    ANSWER_MS, BATCH_BYTES_MAX, BATCH_RECORDS_MAX, Delivery, Hint, Hints, LOOK_MS, LOOK_ON_MS, LOOKED_AT_MAX, REST_MS,
-    RETRY_MS, RUN_TRIES, weight,
+    ANSWER_MS, BATCH_BYTES_MAX, BATCH_RECORDS_MAX, Delivery, Hint, Hints, LOOK_MS, LOOK_ON_MS, LOOKED_AT_MAX,
+    PROBE_RECORDS_MAX, REST_MS, RETRY_MS, RUN_TRIES, WAVE_BATCHES_MAX, WAVE_BYTES_MAX, WAVE_RECORDS_MAX, weight,
 };
 use crate::base::id::{NodeId, OpId};
 use crate::base::mutants::{Mutant, active};
@@ -25,11 +25,18 @@ impl Hints {
     #[must_use]
     pub fn next_deadline(&self, site: &Site) -> Time {
         let waiting = self.kept.keys().filter(|replica| self.may_be_sent(**replica, site));
-        let of_replica = |replica: &NodeId| match self.deliveries.get(replica) {
+        let of_replica = |replica: &NodeId| match self.wave(*replica).next() {
             Some(delivery) => delivery.sent_at.plus_ms(ANSWER_MS),
             None => self.due.get(replica).copied().unwrap_or(Time(0)),
         };
         waiting.map(of_replica).min().unwrap_or(Time::NEVER)
+    }
+
+    /// The deliveries of a replica's hints that are in flight. They were sent together.
+    fn wave(&self, replica: NodeId) -> impl Iterator<Item = &Delivery> {
+        self.deliveries
+            .values()
+            .filter(move |delivery| delivery.replica == replica)
     }
 
     /// True if the replica is back, or its oldest hint has waited too long.
@@ -77,15 +84,16 @@ impl Hints {
         }
         self.wake(site);
         let silent = |delivery: &Delivery| delivery.sent_at.plus_ms(ANSWER_MS) <= now;
-        let over: Vec<NodeId> = self
+        let over: Vec<OpId> = self
             .deliveries
             .iter()
             .filter(|entry| silent(entry.1))
             .map(|entry| *entry.0)
             .collect();
-        for replica in over {
-            self.end(replica, site);
+        for op in over {
+            self.end(op, site);
         }
+        site.background.set_backlog(Work::Hints, self.pending());
         self.look_for_given_up(site);
         let may_begin = !site.out_of_service && !site.is_unsettled && !self.runs.is_paused(&pace);
         let replicas: Vec<NodeId> = self.kept.keys().copied().collect();
@@ -94,7 +102,7 @@ impl Hints {
             let may_be_sent = self.may_be_sent(replica, site);
             // A run does not wait for a replica that stays away.
             let is_in_vain = !may_be_sent && may_begin && self.runs.is_going();
-            if !is_due || self.deliveries.contains_key(&replica) || !(may_be_sent || is_in_vain) {
+            if !is_due || self.wave(replica).next().is_some() || !(may_be_sent || is_in_vain) {
                 continue;
             }
             if may_begin && may_be_sent {
@@ -177,9 +185,31 @@ impl Hints {
         self.due.insert(replica, now.plus_ms(rest_ms));
     }
 
-    /// Sends the next hints of one partition to their replica, and to as many other replicas as w requires. A replica
-    /// that already holds them writes nothing.
+    /// Sends a wave of deliveries, in which no hint occurs twice.
     fn deliver(&mut self, replica: NodeId, site: &mut Site) {
+        let mut unseen = self.kept.get(&replica).map_or(0, BTreeMap::len);
+        self.due.insert(replica, site.now.time);
+        if !self.taking.contains(&replica) {
+            self.send_batch(replica, PROBE_RECORDS_MAX, unseen, site);
+            return;
+        }
+        for _ in 0..WAVE_BATCHES_MAX {
+            let Some(looked_at) = self.send_batch(replica, BATCH_RECORDS_MAX, unseen, site) else {
+                return;
+            };
+            unseen -= looked_at;
+            let records: usize = self.wave(replica).map(|delivery| delivery.records.len()).sum();
+            let bytes: u64 = self.wave(replica).map(|delivery| delivery.bytes).sum();
+            if records >= WAVE_RECORDS_MAX || bytes >= WAVE_BYTES_MAX {
+                return;
+            }
+        }
+    }
+
+    /// Sends the next hints of one partition to their replica, and to as many other replicas as w requires. A replica
+    /// that already holds them writes nothing. Looks at no more than `unseen` hints, and returns how many; `None` if
+    /// none could be sent.
+    fn send_batch(&mut self, replica: NodeId, records_max: usize, unseen: usize, site: &mut Site) -> Option<usize> {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::new();
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
         let mut bytes = 0;
@@ -190,8 +220,8 @@ impl Hints {
         let (mut looked_at, mut last) = (0, None);
         let mut in_vain: Vec<RecordKey> = Vec::new();
         self.resting.remove(&replica);
-        for (key, hint) in self.in_turn(replica).take(LOOKED_AT_MAX) {
-            if records.len() >= BATCH_RECORDS_MAX || bytes >= BATCH_BYTES_MAX {
+        for (key, hint) in self.in_turn(replica).take(unseen.min(LOOKED_AT_MAX)) {
+            if records.len() >= records_max || bytes >= BATCH_BYTES_MAX {
                 break;
             }
             looked_at += 1;
@@ -232,8 +262,10 @@ impl Hints {
             self.delivered += u64::from(self.forget(replica, &key, &record, site));
         }
         let Some((last, _)) = records.last() else {
-            self.look_on(replica, looked_at, last, kept, site);
-            return;
+            if self.wave(replica).next().is_none() {
+                self.look_on(replica, looked_at, last, kept, site);
+            }
+            return None;
         };
         let epoch = site.routing.epoch_at(site.routing.place_of(last));
         self.looked_at.remove(&replica);
@@ -246,7 +278,7 @@ impl Hints {
         let attempt = Attempt { op, number: 0, epoch };
         site.ask_merge(&to, Some(attempt), records.clone(), Space::NotNeeded);
         let delivery = Delivery {
-            op,
+            replica,
             epoch,
             sent_at: site.now.time,
             records,
@@ -259,7 +291,8 @@ impl Hints {
                 self.forget(replica, key, record, site);
             }
         }
-        self.deliveries.insert(replica, delivery);
+        self.deliveries.insert(op, delivery);
+        Some(looked_at)
     }
 
     /// The hints of a replica in round-robin order, starting after the last one sent.
@@ -297,52 +330,47 @@ impl Hints {
 
     /// A node answers a write; true if it was a delivery of hints.
     pub fn on_reply(&mut self, from: NodeId, reply: &WriteReply, site: &mut Site) -> bool {
-        let Some(replica) = self.delivery_of(reply.op) else {
+        if !self.deliveries.contains_key(&reply.op) {
             return false;
-        };
-        match reply.result {
-            WriteResult::Done { .. } => self.on_confirmed(replica, from),
-            WriteResult::DiskFull | WriteResult::Failed => self.on_failed(replica, from),
         }
-        self.end_if_answered(replica, site);
+        match reply.result {
+            WriteResult::Done { .. } => self.on_confirmed(reply.op, from),
+            WriteResult::DiskFull | WriteResult::Failed => self.on_failed(reply.op, from),
+        }
+        self.end_if_answered(reply.op, site);
         true
     }
 
     /// A node refuses an operation; true if it was a delivery of hints.
     pub(crate) fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) -> bool {
-        let Some(replica) = self.delivery_of(op) else {
+        if !self.deliveries.contains_key(&op) {
             return false;
-        };
-        self.on_failed(replica, from);
-        self.end_if_answered(replica, site);
+        }
+        self.on_failed(op, from);
+        self.end_if_answered(op, site);
         true
     }
 
     /// A node went away: what was sent to it may or may not have arrived, and is sent again.
     pub(crate) fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
-        let replicas: Vec<NodeId> = self.deliveries.keys().copied().collect();
-        for replica in replicas {
-            self.on_failed(replica, node);
-            self.end_if_answered(replica, site);
+        let ops: Vec<OpId> = self.deliveries.keys().copied().collect();
+        for op in ops {
+            self.on_refused(node, op, site);
         }
         self.due.remove(&node);
-    }
-
-    fn delivery_of(&self, op: OpId) -> Option<NodeId> {
-        let found = self.deliveries.iter().find(|delivery| delivery.1.op == op);
-        found.map(|delivery| *delivery.0)
+        self.taking.remove(&node);
     }
 
     /// A replica holds durably what was sent. This does not confirm hints that have changed since.
-    fn on_confirmed(&mut self, replica: NodeId, by: NodeId) {
-        let Some(delivery) = self.deliveries.get_mut(&replica) else {
+    fn on_confirmed(&mut self, op: OpId, by: NodeId) {
+        let Some(delivery) = self.deliveries.get_mut(&op) else {
             return;
         };
         if !delivery.waiting.contains(&by) {
             return;
         }
         delivery.waiting.retain(|node| *node != by);
-        let Some(of_replica) = self.kept.get_mut(&replica) else {
+        let Some(of_replica) = self.kept.get_mut(&delivery.replica) else {
             return;
         };
         for (key, record) in &delivery.records {
@@ -357,33 +385,36 @@ impl Hints {
         }
     }
 
-    fn on_failed(&mut self, replica: NodeId, by: NodeId) {
-        if let Some(delivery) = self.deliveries.get_mut(&replica) {
+    fn on_failed(&mut self, op: OpId, by: NodeId) {
+        if let Some(delivery) = self.deliveries.get_mut(&op) {
             delivery.failed |= delivery.waiting.contains(&by);
             delivery.waiting.retain(|node| *node != by);
         }
     }
 
-    fn end_if_answered(&mut self, replica: NodeId, site: &mut Site) {
-        let delivery = self.deliveries.get(&replica);
+    fn end_if_answered(&mut self, op: OpId, site: &mut Site) {
+        let delivery = self.deliveries.get(&op);
         if delivery.is_some_and(|delivery| delivery.waiting.is_empty()) {
-            self.end(replica, site);
+            self.end(op, site);
         }
     }
 
     /// Ends a delivery, and deletes the hints that enough replicas hold.
-    fn end(&mut self, replica: NodeId, site: &mut Site) {
-        let Some(delivery) = self.deliveries.remove(&replica) else {
+    fn end(&mut self, op: OpId, site: &mut Site) {
+        let Some(delivery) = self.deliveries.remove(&op) else {
             return;
         };
-        let now = site.now.time;
+        let replica = delivery.replica;
+        let due = self.due.entry(replica).or_insert(delivery.sent_at);
         if delivery.failed || !delivery.waiting.is_empty() {
-            self.due.insert(replica, now.plus_ms(RETRY_MS));
+            *due = (*due).max(site.now.time.plus_ms(RETRY_MS));
+            self.taking.remove(&replica);
         } else {
-            // A slow replica gets a pause as long as the delivery took: it has clients too.
-            let took_us = now.0.saturating_sub(delivery.sent_at.0);
-            let pause_us = site.background.hints.microseconds_for(delivery.bytes).max(took_us);
-            self.due.insert(replica, Time(now.0.saturating_add(pause_us)));
+            // The pauses of a wave add up, from the time at which it was sent.
+            due.0 = due
+                .0
+                .saturating_add(site.background.hints.microseconds_for(delivery.bytes));
+            self.taking.insert(replica);
         }
         for (key, record) in &delivery.records {
             let hint = self.kept.get(&replica).and_then(|of_replica| of_replica.get(key));
@@ -422,6 +453,7 @@ impl Hints {
             self.sent_up_to.remove(&replica);
             self.looked_at.remove(&replica);
             self.resting.remove(&replica);
+            self.taking.remove(&replica);
         }
         // Until now it may have been read.
         self.sent_at.insert(site.routing.place_of(key), site.now.time);

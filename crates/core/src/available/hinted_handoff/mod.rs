@@ -30,8 +30,16 @@ use crate::site::background::Runs;
 use crate::site::backlog::{Account, Charge, JOB_BYTES};
 use crate::site::event::Event;
 
-/// Most records in one delivery.
-const BATCH_RECORDS_MAX: usize = 64;
+/// Most records in the first delivery to a replica, and in the first after a failure: it may take nothing.
+const PROBE_RECORDS_MAX: usize = 64;
+/// Most records in any other delivery: the replica's thread merges so many in about a millisecond.
+const BATCH_RECORDS_MAX: usize = 250;
+/// A replica is sent several deliveries at once, which share its sync: at most so many, since each is of one partition.
+const WAVE_BATCHES_MAX: usize = 16;
+/// No delivery is added to a wave that has so many records.
+const WAVE_RECORDS_MAX: usize = 1_000;
+/// The same in bytes.
+const WAVE_BYTES_MAX: u64 = 1 << 20;
 /// Most payload bytes in one delivery.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// After this long an answer counts as lost, in milliseconds.
@@ -104,7 +112,7 @@ struct Keeping {
 /// A batch of one replica's hints in flight.
 #[derive(Debug)]
 struct Delivery {
-    op: OpId,
+    replica: NodeId,
     epoch: Epoch,
     sent_at: Time,
     records: Vec<(RecordKey, Arc<Record>)>,
@@ -134,7 +142,9 @@ pub struct Hints {
     delivered: u64,
     /// Writes in flight to the store, each under the token of its last hint.
     keeping: BTreeMap<Token, Keeping>,
-    deliveries: BTreeMap<NodeId, Delivery>,
+    deliveries: BTreeMap<OpId, Delivery>,
+    /// Replicas that took their last delivery.
+    taking: BTreeSet<NodeId>,
     /// When each replica may be sent hints again.
     due: BTreeMap<NodeId, Time>,
     /// Where the last delivery to each replica ended: those that come after are sent first, so that none holds up the
@@ -172,6 +182,7 @@ impl Hints {
             delivered: 0,
             keeping: BTreeMap::new(),
             deliveries: BTreeMap::new(),
+            taking: BTreeSet::new(),
             due: BTreeMap::new(),
             sent_up_to: BTreeMap::new(),
             forgetting: BTreeMap::new(),

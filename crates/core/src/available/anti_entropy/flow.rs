@@ -1,0 +1,181 @@
+//! Flow control of an exchange: its pace, its window of pages in flight, and the repairs that are not durable yet. The
+//! window starts at one page and grows with each that succeeds, so a replica that takes nothing is sent little.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use smallvec::smallvec;
+
+use crate::available::anti_entropy::answer::LISTED_BYTES_MAX;
+use crate::base::id::{NodeId, OpId};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+use crate::model::storage::Space;
+use crate::protocol::message::{Attempt, Message, WriteRecords};
+use crate::site::Site;
+use crate::site::background::pacer::Pacer;
+use crate::site::local::Local;
+
+/// The exchange ends if an answer takes this long, in milliseconds. Tombstone GC relies on that: a later answer might
+/// hold a record that all replicas have deleted and collected since.
+pub(super) const ANSWER_MS: u64 = 5_000;
+/// Most pages that are being read, compared or made durable: enough to keep both disks and the link busy.
+pub(super) const WINDOW_MAX: usize = 8;
+/// The time that a request took counts towards its pause, up to so many microseconds.
+const CREDIT_US: u64 = 10_000;
+
+pub(super) type Records = Vec<(RecordKey, Arc<Record>)>;
+
+#[derive(Debug)]
+pub(super) struct Flow {
+    pub(super) peer: NodeId,
+    /// Spaces the pages.
+    pacer: Pacer,
+    /// No request is sent before this time either.
+    pub(super) rests_until: Time,
+    /// How many pages may be in flight.
+    pub(super) window: usize,
+    /// Some repair has become durable.
+    pub(super) has_repaired: bool,
+    /// The id just before this exchange's first request or write, and its last id.
+    first_op: OpId,
+    op: OpId,
+    /// Repairs that are not acknowledged, with their deadlines.
+    writes: BTreeMap<OpId, Time>,
+}
+
+impl Flow {
+    pub(super) fn new(peer: NodeId, op: OpId, now: Time) -> Self {
+        Self {
+            peer,
+            pacer: Pacer::default(),
+            rests_until: now,
+            window: 1,
+            has_repaired: false,
+            first_op: op,
+            op,
+            writes: BTreeMap::new(),
+        }
+    }
+
+    /// Every request has its own id, so that late or duplicate answers to earlier ones are dropped.
+    pub(super) fn next_op(&mut self) -> OpId {
+        self.op.0 = self.op.0.wrapping_add(1);
+        self.op
+    }
+
+    /// True if this exchange asked or sent something under this id.
+    pub(super) fn is_own(&self, op: OpId) -> bool {
+        let since = |op: OpId| op.0.wrapping_sub(self.first_op.0);
+        since(op) <= since(self.op)
+    }
+
+    /// When the next request may be sent.
+    pub(super) fn due(&self) -> Time {
+        self.pacer.due().max(self.rests_until)
+    }
+
+    /// The rate has changed, and the current pause was computed at the old one.
+    pub(super) fn end_pause(&mut self, now: Time) {
+        self.pacer = Pacer::default();
+        self.rests_until = now;
+    }
+
+    /// Digests that are sent count against the rate.
+    pub(super) fn spend(&mut self, bytes: usize, site: &mut Site) {
+        site.stats.entropy_bytes += bytes as u64;
+        self.rests_until = after_pause(self.rests_until, bytes, site);
+    }
+
+    /// A page begins. Returns what it is charged in advance.
+    pub(super) fn begin_page(&mut self, site: &Site) -> u64 {
+        self.pacer.begin(site.now.time)
+    }
+
+    /// A page has turned out to cost so many bytes, read and sent.
+    pub(super) fn end_page(&mut self, charged_us: u64, bytes: usize, site: &mut Site) {
+        site.stats.entropy_bytes += bytes as u64;
+        let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
+        self.pacer.end(charged_us, pause_us);
+    }
+
+    /// A page has succeeded.
+    pub(super) fn widen(&mut self) {
+        self.window = WINDOW_MAX.min(self.window + 1);
+    }
+
+    /// Repairs that are not acknowledged.
+    pub(super) fn writes(&self) -> usize {
+        self.writes.len()
+    }
+
+    pub(super) fn deadline(&self) -> Time {
+        self.writes.values().copied().min().unwrap_or(Time::NEVER)
+    }
+
+    /// Merges records of one place into the local replica.
+    pub(super) fn repair_here(&mut self, records: Records, site: &mut Site) {
+        if let Some(attempt) = self.begin_write(&records, site) {
+            let merge = Local::Merge(Some(attempt), records, Space::NotNeeded);
+            site.local.push_back(merge);
+        }
+    }
+
+    /// Sends the peer records of one place. `session` is its token from before they were read, so that it refuses them
+    /// once tombstone GC may have collected what replaced them. Returns the write's id, unless there are no records.
+    pub(super) fn repair_there(&mut self, records: Records, session: u64, site: &mut Site) -> Option<OpId> {
+        let attempt = self.begin_write(&records, site)?;
+        let write = WriteRecords {
+            op: Some(attempt.op),
+            attempt: attempt.number,
+            epoch: attempt.epoch,
+            sessions: smallvec![(self.peer, session)],
+            fallback_for: None,
+            space: Space::NotNeeded,
+            records,
+        };
+        site.send(&[self.peer], Message::Write(write));
+        Some(attempt.op)
+    }
+
+    /// A write with an operation id replaces no damaged record, which one replica's state must not do. Its number is 0,
+    /// since a client's put, which may prune a context, counts from 1.
+    fn begin_write(&mut self, records: &Records, site: &mut Site) -> Option<Attempt> {
+        let epoch = site.routing.epoch_at(site.routing.place_of(&records.first()?.0));
+        site.stats.entropy_keys_repaired += records.len() as u64;
+        // A page has at least one record, however long. A full window of long ones would fill the link's queue.
+        if bytes_of(records) > 4 * LISTED_BYTES_MAX {
+            self.window = 1;
+        }
+        let op = self.next_op();
+        if !active(Mutant::RepairsUnawaited) {
+            self.writes.insert(op, site.now.time.plus_ms(ANSWER_MS));
+        }
+        Some(Attempt { op, number: 0, epoch })
+    }
+
+    /// A replica has answered a repair.
+    pub(super) fn on_written(&mut self, op: OpId, is_durable: bool) {
+        if self.writes.remove(&op).is_some() && is_durable {
+            self.has_repaired = true;
+            self.widen();
+        }
+    }
+}
+
+/// What records count against the rate.
+pub(super) fn bytes_of(records: &Records) -> usize {
+    let weights = records
+        .iter()
+        .map(|(key, record)| key.as_bytes().len() + record.weight());
+    weights.sum()
+}
+
+/// When work that was due at `due` may go on, after so many bytes more.
+pub(super) fn after_pause(due: Time, bytes: usize, site: &Site) -> Time {
+    let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
+    let from = due.0.max(site.now.time.0.saturating_sub(CREDIT_US));
+    Time(from.saturating_add(pause_us))
+}

@@ -1,0 +1,119 @@
+//! How many round trips and reads a replica takes to catch up. Each answer takes a step of 20 ms, so time counts round
+//! trips.
+
+use torc_core::available::hinted_handoff::HintLimits;
+use torc_core::base::id::NodeId;
+use torc_core::model::command::{Command, Options};
+use torc_core::protocol::work::Work;
+
+use crate::cluster::{Cluster, DEFAULT, PAUSE, put};
+
+const KEYS: usize = 6_000;
+
+/// A node without room for hints has none for the names of missed writes either.
+pub fn without_hints(cluster: &mut Cluster, nodes: &[NodeId]) {
+    let limits = HintLimits {
+        bytes_max: 0,
+        ..HintLimits::default()
+    };
+    for node in nodes {
+        cluster.nodes.get_mut(node).expect("a node").set_hint_limits(limits);
+    }
+}
+
+/// One partition. Returns the replicas, the last of which is cut off, and the fallbacks.
+fn with_one_away(nodes: usize) -> (Cluster, Vec<NodeId>, Vec<NodeId>) {
+    let mut cluster = Cluster::with_partitions(nodes, 1);
+    let (replicas, fallbacks) = cluster.preference_list(DEFAULT, "k");
+    cluster.cut(replicas[2]);
+    (cluster, replicas, fallbacks)
+}
+
+/// Brings a replica back. Returns the milliseconds from its first record to its last.
+fn catch_up(cluster: &mut Cluster, from: NodeId, behind: NodeId) -> u64 {
+    for number in 0..KEYS {
+        cluster.put(from, DEFAULT, &format!("k{number}"), "v", None);
+    }
+    cluster.is_slow = true;
+    cluster.repair();
+    cluster.run_until(|cluster| !cluster.disks[&behind].records.is_empty());
+    let began = cluster.now.time;
+    cluster.run_until(|cluster| cluster.disks[&behind].records.len() == KEYS);
+    began.ms_until(cluster.now.time)
+}
+
+#[test]
+fn leaves_that_differ_are_listed_several_pages_at_a_time() {
+    let (mut cluster, replicas, _) = with_one_away(3);
+    without_hints(&mut cluster, &replicas);
+    let ms = catch_up(&mut cluster, replicas[0], replicas[2]);
+    assert!(ms < 1_000, "{ms} ms");
+}
+
+#[test]
+fn hints_are_delivered_several_batches_at_a_time() {
+    let (mut cluster, replicas, _) = with_one_away(4);
+    for node in cluster.names.clone() {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    let ms = catch_up(&mut cluster, replicas[0], replicas[2]);
+    assert!(ms < 1_000, "{ms} ms");
+}
+
+/// The fallback refuses a write only after its quorum is reached, so its coordinator never hears of that.
+#[test]
+fn what_a_full_fallback_refused_is_sent_at_once_and_without_a_listing() {
+    let (mut cluster, replicas, fallbacks) = with_one_away(4);
+    without_hints(&mut cluster, &fallbacks);
+    for &node in &replicas[1..] {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    let away_until = cluster.now.time;
+    catch_up(&mut cluster, replicas[0], replicas[2]);
+    let ms = away_until.ms_until(cluster.now.time);
+    assert!(ms < 3_000, "{ms} ms");
+    assert_eq!(cluster.named, 0);
+}
+
+/// The records of one key share a leaf, as a thousand keys do among a billion.
+#[test]
+fn a_few_missed_writes_in_a_full_leaf_are_sent_without_reading_it() {
+    let mut cluster = Cluster::new(3);
+    let [writer, other, behind] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    cluster.run_for_ms(6_000);
+    for node in [other, behind] {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    for number in 0..1_010 {
+        if number == 1_000 {
+            cluster.cut(behind);
+        }
+        let Command::Put(mut field) = put(DEFAULT, "leaf", "v", None, Options::default()) else {
+            unreachable!()
+        };
+        field.target.sort = format!("{number}").into();
+        cluster.ask(writer, Command::Put(field));
+    }
+    cluster.repair();
+    cluster.run_for_ms(20_000);
+    assert_eq!((cluster.disks[&behind].records.len(), cluster.named), (1_010, 0));
+    assert_eq!(cluster.nodes[&writer].stats().entropy_keys_repaired, 10);
+}
+
+/// The trees would find the records too, but by reading a leaf for each.
+#[test]
+fn missed_writes_that_got_lost_on_their_way_are_sent_again_without_a_listing() {
+    let (mut cluster, replicas, _) = with_one_away(3);
+    for &node in &replicas[1..] {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    for number in 0..500 {
+        cluster.put(replicas[0], DEFAULT, &format!("k{number}"), "v", None);
+    }
+    cluster.is_slow = true;
+    cluster.repair();
+    cluster.run_until(|cluster| cluster.nodes[&replicas[0]].stats().entropy_keys_repaired > 100);
+    assert!(!cluster.hold_back(replicas[2]).is_empty());
+    cluster.run_until(|cluster| cluster.disks[&replicas[2]].records.len() == 500);
+    assert_eq!(cluster.named, 0);
+}
