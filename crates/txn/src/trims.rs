@@ -18,7 +18,7 @@ pub(crate) const PIECE_WORK_MIN: usize = 2_000;
 /// The work of a piece under any load. What it writes stays well within the limit of a job.
 const PIECE_WORK_MAX: usize = 20_000;
 /// A record that can't be read aborts the whole piece. After so many aborts its note is dropped, or nothing would
-/// expire any more. The key's next trim leaves another note.
+/// expire any more. The key's next trim tries again.
 const ABORTS_MAX: u8 = 3;
 
 /// `0 | id | number`. A note of a deleted key begins with a generation, which is never 0.
@@ -37,12 +37,18 @@ pub(crate) struct Trims {
     pub writers_work: usize,
     /// By id: how many attempts in a row have not come to their end.
     aborts: BTreeMap<u64, u8>,
+    /// The last attempt has not come to its end.
+    was_aborted: bool,
 }
 
 impl Trims {
-    /// How much work the next piece may do. It grows with that of the writers, so that they can't outrun it.
+    /// How much work the next piece may do. It grows with that of the writers, to keep up with them.
     pub(crate) fn take_work(&mut self) -> usize {
         let writers_work = std::mem::take(&mut self.writers_work);
+        // On a slow disk, the last piece may have met the deadline of a job.
+        if std::mem::take(&mut self.was_aborted) {
+            return PIECE_WORK_MIN / 10;
+        }
         writers_work.saturating_mul(2).clamp(PIECE_WORK_MIN, PIECE_WORK_MAX)
     }
 }
@@ -69,10 +75,12 @@ impl Trim {
             return None;
         }
         tx.state().trims.aborts.insert(self.id, aborts + 1);
+        tx.state().trims.was_aborted = true;
         let work_before = tx.work_done();
         let is_more = tx.languages.sweep_trim(&tx.shared(), self, work_max).await;
         let mut state = tx.state();
         state.trims.aborts.remove(&self.id);
+        state.trims.was_aborted = false;
         state.draft.trims_work += state.draft.work - work_before;
         (is_more && !active(Mutant::TrimSweptOnce)).then(|| state.note_trim(self))
     }

@@ -24,6 +24,9 @@ use crate::tx::Tx;
 /// No node or text has this number. Its record is `kind | number of the last trim | root of the chores | body`.
 pub(super) const BODY_PART: u64 = 0;
 
+/// What a trim cuts off is mostly old, and read from the disk while clients wait. So a piece takes fewer such nodes.
+const TRIMMED_NODE_WORK: usize = 5 * NODE_WORK;
+
 /// What trims have left to the sweep, which does it in order. It is stored as a tag and three numbers.
 #[derive(Clone, Copy)]
 enum Chore {
@@ -218,7 +221,7 @@ impl Collection<'_> {
 
     async fn delete_root(&self, subtree: Subtree) -> Result<Node> {
         let record = self.parts.get(subtree.part).await?;
-        self.tx.work(NODE_WORK).await;
+        self.tx.work(TRIMMED_NODE_WORK).await;
         self.parts.delete(subtree.part);
         let node = Node::decode(&mut Reader::new(&record));
         node.filter(|node| node.count() == subtree.count).ok_or(Error::DAMAGED)

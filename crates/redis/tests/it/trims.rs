@@ -360,6 +360,19 @@ fn a_trim_that_can_not_be_read_is_given_up_until_the_next_one() {
 }
 
 #[test]
+fn on_a_disk_that_is_too_slow_for_a_whole_piece_the_sweep_still_ends() {
+    let mut memory = list(9_000);
+    ask(&mut memory, "LTRIM k 0 999");
+    for _ in 0..200 {
+        memory.abort_after = Some(20);
+        memory.sweep_once();
+    }
+    memory.abort_after = None;
+    assert_eq!(records_in(&memory, b'N'), 0);
+    assert_nothing_is_left(&mut memory, "k", "LPOP k 7");
+}
+
+#[test]
 fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
     let mut memory = sorted_set(3_000);
     memory.moment.has_split_recovery = false;
