@@ -16,6 +16,8 @@ use crate::server;
 
 /// Members and spare nodes together.
 const NODES: u16 = 9;
+/// Nodes that share machines are put on these in turn. The number is even, so that a machine is in one data centre.
+const MACHINES: u16 = 4;
 /// How long a node may take to start, and the cluster to take an order.
 const ORDER_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the ring may take to come to rest, and anti-entropy to make all replicas equal.
@@ -72,12 +74,17 @@ impl Cluster {
         partitions: u32,
         capacities: &[u64],
         data_centres: u16,
+        shares_machines: bool,
         is_secured: bool,
     ) -> anyhow::Result<Self> {
         let (base, access) = (server::free_base_port()?, Arc::default());
         let node = |number| {
             let (name, dc) = (format!("n{}", number + 1), format!("dc{}", number % data_centres + 1));
-            Node::new(name, dc, base + 8 * number, partitions, program, dir, &access)
+            let mut node = Node::new(name, dc, base + 8 * number, partitions, program, dir, &access);
+            if shares_machines {
+                node.machine = format!("m{}", number % MACHINES + 1);
+            }
+            node
         };
         let cluster = Self {
             nodes: (0..NODES).map(node).collect(),

@@ -15,6 +15,7 @@ use super::node::Node;
 pub enum Fault {
     Kill,
     KillTwo,
+    KillMachine,
     KillDataCentre,
     KillAll,
     Restart,
@@ -55,6 +56,7 @@ impl Fault {
         match self {
             Self::Kill => format!("{name} is killed"),
             Self::KillTwo => format!("{name} and {other} are killed"),
+            Self::KillMachine => format!("all on the machine of {name} are killed"),
             Self::KillDataCentre => format!("all of {} are killed", strike.node.dc),
             Self::KillAll => "all are killed at once".to_owned(),
             Self::Restart => format!("{name} is stopped in order"),
@@ -87,6 +89,10 @@ impl Fault {
         match self {
             Self::Kill => kill(&[node], meanwhile),
             Self::KillTwo => kill(&[node, other], meanwhile),
+            Self::KillMachine => {
+                members.retain(|member| member.machine == node.machine);
+                kill(&members, meanwhile)
+            }
             Self::KillDataCentre => {
                 members.retain(|member| member.dc == node.dc);
                 kill(&members, meanwhile)

@@ -101,6 +101,9 @@ pub struct Options {
     /// Secure the cluster, and rotate its token during the faults. With --upgrade-to: secure it after the upgrade.
     #[arg(long, conflicts_with_all = ["calm", "wave", "stages"])]
     secured: bool,
+    /// The nodes share four machines, so that the fault kill-machine strikes several.
+    #[arg(long, conflicts_with_all = ["calm", "wave", "upgrade_to"])]
+    machines: bool,
     /// Where chaos.json, chaos.svg and the histories strong.jsonl and tables.jsonl go.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
@@ -135,13 +138,22 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         dir.display()
     );
     let cluster = Arc::new(match is_calm {
-        true => Cluster::start(&program, &dir, options.partitions, &meter::CAPACITIES[..3], 1, false)?,
+        true => Cluster::start(
+            &program,
+            &dir,
+            options.partitions,
+            &meter::CAPACITIES[..3],
+            1,
+            false,
+            false,
+        )?,
         false => Cluster::start(
             &program,
             &dir,
             options.partitions,
             &[1; 5],
             1 + (options.seed % 2) as u16,
+            options.machines,
             options.secured && options.upgrade_to.is_none(),
         )?,
     });

@@ -37,6 +37,8 @@ pub enum Standing {
 pub struct Node {
     pub name: String,
     pub dc: String,
+    /// Its own name, unless it shares a machine.
+    pub machine: String,
     pub dir: PathBuf,
     /// A bit was flipped in its directory.
     pub is_damaged: AtomicBool,
@@ -67,6 +69,7 @@ impl Node {
         Self {
             dir: dir.join(&name),
             config: dir.join(format!("{name}.toml")),
+            machine: name.clone(),
             name,
             dc,
             is_damaged: AtomicBool::new(false),
@@ -107,8 +110,13 @@ impl Node {
             .collect();
         let Self { dc, partitions, .. } = self;
         let settings = self.settings.lock().expect("no holder panics");
+        // Release 0.3.0 does not know this setting.
+        let machine = match self.machine == self.name {
+            true => String::new(),
+            false => format!("machine = {:?}\n", self.machine),
+        };
         let more = format!(
-            "join = {join:?}\ndc = {dc:?}\ncapacity = {capacity}\npartitions = {partitions}\n\
+            "join = {join:?}\ndc = {dc:?}\n{machine}capacity = {capacity}\npartitions = {partitions}\n\
              allow_faults = true\nmemory_max = \"{MEMORY_MAX_MIB}MiB\"\n{settings}"
         );
         Ok(std::fs::write(

@@ -98,8 +98,9 @@ pub const PLAN: &[Round] = &[
         lanes: &[&[
             step("upgrade", &[], upgrade),
             step("chaos", &[], |root| chaos(root, "")),
-            step("secured-chaos", &[], |root| chaos(root, "--secured ")),
+            step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
             step("hosts", &[], crate::hosts::step),
+            step("machines", &[], crate::hosts::machines_step),
         ]],
         is_long: true,
     },

@@ -95,10 +95,15 @@ impl Clients<'_> {
 
     /// The answers to these lines, errors too.
     pub fn redis(self, node: &Host, lines: &str) -> anyhow::Result<String> {
+        self.redis_with(node, &format!("-p {RESP_PORT}"), lines)
+    }
+
+    /// The same with these flags of redis-cli, which name the port.
+    pub fn redis_with(self, node: &Host, flags: &str, lines: &str) -> anyhow::Result<String> {
         let mut command = self
             .network
             .clients
-            .command(&format!("redis-cli -h {} -p {RESP_PORT}", node.ip));
+            .command(&format!("redis-cli -h {} {flags}", node.ip));
         if self.is_tls {
             command.args(["--tls", "--cacert", CA]);
         }

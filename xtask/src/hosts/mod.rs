@@ -1,12 +1,14 @@
 //! `cargo xtask hosts`: three empty hosts become a secured cluster with one `torc setup` each, and real clients use it
 //! from a fourth. All that crosses the network meanwhile must be TLS, and hold none of the marked names and secrets.
-//! The same search must find the marks in the traffic of an `insecure` cluster.
+//! The same search must find the marks in the traffic of an `insecure` cluster. With `--machines`, each host runs
+//! three nodes instead, and one host is killed (`machines.rs`).
 //!
 //! The hosts are namespaces, without systemd: `systemctl.sh` runs the unit's command.
 
 mod capture;
 mod clients;
 mod exceptions;
+mod machines;
 mod network;
 
 use std::path::{Path, PathBuf};
@@ -36,6 +38,9 @@ pub struct Options {
     /// The `torc` to run; by default this tree's, built as for the tests.
     #[arg(long)]
     torc: Option<PathBuf>,
+    /// Run three nodes on each host, and kill one host under load.
+    #[arg(long)]
+    machines: bool,
 }
 
 /// The hosts' data, logs and captures stay in `target/hosts` until the next run.
@@ -49,18 +54,43 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let folder = root.join("target/hosts");
     println!("hosts: logs and captures in {}", folder.display());
     children::adopt_orphans()?;
-    secured(&Network::new(&folder.join("secured"), &program)?)?;
-    insecure(&Network::new(&folder.join("insecure"), &program)?)?;
+    if options.machines {
+        machines::run(&Network::new(&folder.join("machines"), &program)?)?;
+    } else {
+        secured(&Network::new(&folder.join("secured"), &program)?)?;
+        insecure(&Network::new(&folder.join("insecure"), &program)?)?;
+    }
     let survivors = children::survivors(Duration::from_secs(5));
     ensure!(survivors.is_empty(), "processes left behind: {survivors:?}");
     Ok(())
 }
 
-/// The step of `cargo xtask ci --all`.
+/// A step of `cargo xtask ci --all`.
 pub fn step(root: &Path) -> anyhow::Result<String> {
+    run_if_possible(
+        root,
+        &Options {
+            torc: None,
+            machines: false,
+        },
+    )
+}
+
+/// The same with `--machines`.
+pub fn machines_step(root: &Path) -> anyhow::Result<String> {
+    run_if_possible(
+        root,
+        &Options {
+            torc: None,
+            machines: true,
+        },
+    )
+}
+
+fn run_if_possible(root: &Path, options: &Options) -> anyhow::Result<String> {
     match obstacle() {
         Some(why) => Ok(format!(": not run, {why}")),
-        None => run(root, &Options { torc: None }).map(|()| String::new()),
+        None => run(root, options).map(|()| String::new()),
     }
 }
 
@@ -83,7 +113,7 @@ fn obstacle() -> Option<&'static str> {
 fn secured(network: &Network) -> anyhow::Result<()> {
     let [first, second, third] = &network.nodes;
     let capture = Capture::start(network, "secured")?;
-    set_up(network, "--new-token", "--token-file token", || {
+    set_up(network, CLUSTER, "--new-token", "--token-file token", || {
         patiently(WAIT_TIME_MAX, || first.run("cp /etc/torc/token token")).map(drop)
     })?;
     println!("hosts: three hosts are a cluster, after one `torc setup` each");
@@ -118,7 +148,7 @@ fn secured(network: &Network) -> anyhow::Result<()> {
 /// Shows that the search can fail.
 fn insecure(network: &Network) -> anyhow::Result<()> {
     let capture = Capture::start(network, "insecure")?;
-    set_up(network, "--insecure", "--insecure", || Ok(()))?;
+    set_up(network, CLUSTER, "--insecure", "--insecure", || Ok(()))?;
     let clients = Clients {
         network,
         is_tls: false,
@@ -148,11 +178,12 @@ fn insecure(network: &Network) -> anyhow::Result<()> {
 /// One command at each host. The first one waits for the others, who begin after `meanwhile`.
 fn set_up(
     network: &Network,
+    cluster: &str,
     first_flags: &str,
     other_flags: &str,
     meanwhile: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    network.share("cluster-name", CLUSTER)?;
+    network.share("cluster-name", cluster)?;
     let all = network
         .nodes
         .each_ref()
