@@ -14,6 +14,7 @@ use torc_core::model::storage::StoreReply;
 use crate::garbage::Collector;
 use crate::health::space_for_merges;
 use crate::meta;
+use crate::page_cache::Wait;
 use crate::raft_logs::FLUSHED;
 use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
@@ -93,7 +94,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
 /// Reads a stored form from the WAL. A record that is lost there goes into the table as a damaged one, which the other
 /// replicas repair.
 fn read(shared: &Shared, part: &Part, name: &[u8], place: Spot) -> io::Result<Option<Bytes>> {
-    part.segment.read(place).or_else(|error| {
+    part.segment.read(place, Wait::Always).or_else(|error| {
         let path = shared.log.path(part.segment.number);
         match shared.tables.read_errors.note(&path, error) {
             error if error.kind() == ErrorKind::InvalidData && !meta::is_fact(name) => Ok(Some(NO_RECORD)),

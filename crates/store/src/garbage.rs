@@ -3,7 +3,7 @@
 //! come back, and scans would skip over it for ever.
 //!
 //! ```text
-//! look ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge all tables ──▶ pause
+//! look ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge ranges ──▶ merge all ──▶ pause
 //! ```
 
 use std::io;
@@ -52,6 +52,8 @@ pub(crate) struct Collector {
     in_log: InLog,
     /// The garbage at the last check.
     bytes: u64,
+    /// The last look has merged a range, and the next goes on with another.
+    is_merging_ranges: bool,
 }
 
 impl Collector {
@@ -61,20 +63,44 @@ impl Collector {
             calm_at: Instant::now(),
             in_log: InLog::default(),
             bytes: 0,
+            is_merging_ranges: false,
         }
     }
 
-    /// Looks at the garbage if it is time, and compacts it away if that is due.
+    /// Looks at the garbage if it is time, and compacts it away if that is due. A large tree is merged a range at each
+    /// call. All tables are merged at once only if what is left then is still worth it.
     pub(crate) fn go_on(&mut self, shared: &Shared) -> io::Result<()> {
         let begun = Instant::now();
         if begun < self.look_at || shared.tables.is_damaged() {
             return Ok(());
         }
-        if !self.is_due(shared) {
-            self.look_at = begun + LOOK_PERIOD.max(LOOK_FACTOR * begun.elapsed());
-            return Ok(());
+        let was_merging_ranges = std::mem::take(&mut self.is_merging_ranges);
+        if !was_merging_ranges {
+            if !self.is_due(shared) {
+                self.look_at = begun + LOOK_PERIOD.max(LOOK_FACTOR * begun.elapsed());
+                return Ok(());
+            }
+            flush_log(shared);
         }
-        let done = compact(shared);
+        let done = match compact_range(shared) {
+            Ok(true) => {
+                self.is_merging_ranges = true;
+                self.look_at = Instant::now() + begun.elapsed();
+                return Ok(());
+            }
+            // The range gave way to commits. It is tried again once the merges that are due have run.
+            Ok(false) if shared.tables.is_behind() => {
+                self.is_merging_ranges = was_merging_ranges;
+                return Ok(());
+            }
+            Ok(false) => {
+                if was_merging_ranges {
+                    shared.tombstones_passed.store(0, Relaxed);
+                }
+                compact(shared)
+            }
+            Err(error) => Err(error),
+        };
         let factor = if matches!(done, Ok(true)) {
             PAUSE_FACTOR
         } else {
@@ -145,8 +171,7 @@ fn garbage(shared: &Shared, kind: Kind, in_log: InLog) -> Garbage {
     garbage
 }
 
-/// False if garbage is left that was worth a merge.
-fn compact(shared: &Shared) -> io::Result<bool> {
+fn flush_log(shared: &Shared) {
     let number = shared.log.newest().number;
     let until = Instant::now() + FLUSH_WAIT_MAX;
     let is_unflushed = || {
@@ -162,6 +187,19 @@ fn compact(shared: &Shared) -> io::Result<bool> {
     while is_unflushed() && Instant::now() < until && !shared.queue.is_closed() {
         std::thread::sleep(FLUSH_WAIT_STEP);
     }
+}
+
+/// False if no range is left that is worth a merge.
+fn compact_range(shared: &Shared) -> io::Result<bool> {
+    shared.tables.survey();
+    let is_worth = garbage(shared, Kind::Records, InLog::default()).is_worth_a_range();
+    let is_merged = is_worth && shared.tables.compact_range(space_for_merges(shared) / 2)?;
+    lock(&shared.stats).merges += u64::from(is_merged);
+    Ok(is_merged)
+}
+
+/// False if garbage is left that was worth a merge.
+fn compact(shared: &Shared) -> io::Result<bool> {
     let is_surveyed = shared.tables.survey();
     let mut is_done = true;
     for kind in Kind::ALL {

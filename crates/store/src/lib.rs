@@ -2,7 +2,7 @@
 //!
 //! 1. **Write-ahead log**, `wal`: every commit goes here first, as do node metadata ("facts", `meta`) and `raft_logs`.
 //! 2. **Memtables** map each storage key ("name") to its place in the WAL: `memtable`, `unflushed`.
-//! 3. **Sorted tables**: `tables`. Reads try the memtables first, then the tables: `loads`, `scan`, `readers`.
+//! 3. **Sorted tables**: `tables`. Reads try the memtables first, then the tables: `loads`, `read_ahead`, `scan`.
 //! 4. **Flush and compaction** ("merges"): `flusher`, `garbage`. `health` reserves disk space for them.
 //! 5. **Recovery.** At startup: `directory`, `wal/recovery`, `boot`. From damage: `scrub`, `read_errors`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
@@ -22,8 +22,10 @@ mod memtable;
 mod meta;
 mod options;
 mod pace;
+mod page_cache;
 mod prober;
 mod raft_logs;
+mod read_ahead;
 mod read_errors;
 mod readers;
 mod salvage;

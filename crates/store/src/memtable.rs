@@ -17,6 +17,11 @@ const ENTRY_BYTES: usize = 128;
 /// A sample that exceeds this many names is halved.
 const SAMPLE_MAX: usize = 256;
 
+/// The filter has a word for this many names, so it passes about one absent name in a hundred.
+const NAMES_PER_WORD: usize = 4;
+/// About as many of the shortest records fit into a segment.
+const NAMES_MAX: usize = 1 << 20;
+
 /// A name of a record or a fact.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
@@ -32,6 +37,9 @@ fn ranked(name: &[u8]) -> (u128, Name) {
 #[derive(Debug, Default)]
 pub(crate) struct Memtable {
     places: BTreeMap<(u128, Name), Spot>,
+    /// A blocked Bloom filter of the names, or empty. Most look-ups are of other names, and it costs them one access to
+    /// memory where the tree costs six.
+    filter: Vec<u64>,
     /// What they take in memory, about.
     pub bytes: usize,
     /// How many of them are removed.
@@ -42,12 +50,23 @@ pub(crate) struct Memtable {
 }
 
 impl Memtable {
+    /// With a filter for as many names as take this much memory.
+    pub(crate) fn filtered(bytes_max: usize) -> Self {
+        Self {
+            filter: vec![0; (bytes_max / ENTRY_BYTES).min(NAMES_MAX) / NAMES_PER_WORD],
+            ..Self::default()
+        }
+    }
+
     /// Notes what was written last.
     pub(crate) fn insert(&mut self, name: &[u8], place: Spot) {
         self.removals += usize::from(place.is_removal());
         if let Some(before) = self.places.insert(ranked(name), place) {
             self.removals -= usize::from(before.is_removal());
             return;
+        }
+        if let Some((word, bits)) = self.in_filter(name) {
+            self.filter[word] |= bits;
         }
         self.bytes += ENTRY_BYTES;
         if name.len() > IN_PLACE_BYTES {
@@ -64,6 +83,13 @@ impl Memtable {
         }
     }
 
+    /// The name's word, and its bits in that.
+    fn in_filter(&self, name: &[u8]) -> Option<(usize, u64)> {
+        let hash = XxHash3_64::oneshot(name);
+        let word = ((hash >> 32) as usize).checked_rem(self.filter.len())?;
+        Some((word, (0..4).fold(0, |bits, at| bits | 1 << (hash >> (6 * at) & 63))))
+    }
+
     /// By a hash, since commits write their kinds of records in a fixed order.
     fn is_sampled(&self, name: &[u8]) -> bool {
         XxHash3_64::oneshot(name).trailing_zeros() >= self.halvings
@@ -75,6 +101,12 @@ impl Memtable {
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Option<Spot> {
+        if self
+            .in_filter(name)
+            .is_some_and(|(word, bits)| self.filter[word] & bits != bits)
+        {
+            return None;
+        }
         self.places.get(&ranked(name)).copied()
     }
 
@@ -110,7 +142,7 @@ mod tests {
     proptest! {
         #[test]
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
-            let (mut names, mut model) = (Memtable::default(), BTreeMap::new());
+            let (mut names, mut model) = (Memtable::filtered(40 * ENTRY_BYTES), BTreeMap::new());
             for (length, name) in written.iter().enumerate() {
                 let place = Spot { at: Position::first_of(1), bytes: length as u32 };
                 names.insert(name, place);
@@ -118,6 +150,7 @@ mod tests {
             }
             prop_assert_eq!(names.bytes, model.len() * ENTRY_BYTES);
             prop_assert_eq!(names.removals, model.values().filter(|place| place.is_removal()).count());
+            prop_assert!(model.iter().all(|(name, place)| names.get(name) == Some(*place)));
             prop_assert_eq!(names.get(&from), model.get(&from).copied());
             let below = names.below(Some(&from)).map(|(name, _)| &name[..]);
             prop_assert!(below.eq(model.keys().rev().filter(|name| **name < from).map(|name| &name[..])));

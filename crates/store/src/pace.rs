@@ -1,5 +1,6 @@
 //! Inline or offloaded reads: estimates from their latency whether cache misses are served from the page cache. Such a
-//! read is cheaper inline than two thread hops; one that waits for the disk must not block the node's thread.
+//! read is cheaper inline than two thread hops; one that waits for the disk must not block the node's thread. The
+//! estimate decides only for the reads of which the system does not say so itself (`page_cache`).
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

@@ -14,6 +14,7 @@ use torc_core::raft::Entry;
 
 use crate::memtable::Name;
 use crate::meta::without_sum;
+use crate::page_cache::Wait;
 use crate::shared::Shared;
 use crate::unflushed::Found;
 use crate::wal::{Batch, SEGMENT_BYTES, Segment, Spot};
@@ -91,7 +92,7 @@ fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
 
 /// What was stored there, without its checksum.
 fn read(found: &Found) -> Result<Bytes, StoreError> {
-    let stored = found.read()?.ok_or(StoreError::Damaged)?;
+    let stored = found.read(Wait::Always)?.ok_or(StoreError::Damaged)?;
     Ok(stored.slice_ref(without_sum(&stored).ok_or(StoreError::Damaged)?))
 }
 

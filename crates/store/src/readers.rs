@@ -1,7 +1,7 @@
 //! Reader thread pools, for reads that may wait for the disk and must block nothing else.
 
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use torc_core::base::id::Token;
 use torc_core::model::storage::{StoreError, StoreReply};
@@ -11,12 +11,15 @@ use crate::shared::{Shared, lock};
 /// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the
 /// page cache.
 const WAITING_EACH: usize = 2;
+/// With so many reads waiting, none is added that nobody has asked for.
+const WAITING_HINTS_MAX: usize = 4;
 
-type Read = Box<dyn FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send>;
+/// Gives the answer, if anybody waits for one.
+type Read = Box<dyn FnOnce(&Shared) -> Option<(Token, StoreReply)> + Send>;
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<(Token, Read)>,
+    waiting: VecDeque<Read>,
     /// Those that have begun to run.
     threads: usize,
     /// Threads that sleep, and that nobody has woken yet.
@@ -38,8 +41,24 @@ impl Readers {
         token: Token,
         read: impl FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send + 'static,
     ) {
-        let mut state = lock(&self.state);
-        state.waiting.push_back((token, Box::new(read)));
+        let answer = move |shared: &Shared| Some((token, read(shared).unwrap_or_else(StoreReply::Failed)));
+        self.add(lock(&self.state), Box::new(answer));
+    }
+
+    /// Does work that only makes later reads quicker, unless the threads are busy.
+    pub(crate) fn hint(&self, work: impl FnOnce(&Shared) + Send + 'static) {
+        let state = lock(&self.state);
+        if state.waiting.len() < WAITING_HINTS_MAX {
+            let unanswered = move |shared: &Shared| {
+                work(shared);
+                None
+            };
+            self.add(state, Box::new(unanswered));
+        }
+    }
+
+    fn add(&self, mut state: MutexGuard<'_, State>, read: Read) {
+        state.waiting.push_back(read);
         let awake = state.threads.saturating_sub(state.idle);
         if state.idle > 0 && state.waiting.len() > awake * WAITING_EACH {
             state.idle -= 1;
@@ -58,15 +77,17 @@ impl Readers {
     pub(crate) fn run(&self, shared: &Shared) {
         lock(&self.state).threads += 1;
         let mut answers = Vec::new();
-        while let Some((token, read)) = self.take() {
-            answers.push((token, read(shared).unwrap_or_else(StoreReply::Failed)));
-            shared.completions.stored(&mut answers);
-            answers.clear();
+        while let Some(read) = self.take() {
+            if let Some(answer) = read(shared) {
+                answers.push(answer);
+                shared.completions.stored(&mut answers);
+                answers.clear();
+            }
         }
     }
 
     /// The next read, as soon as there is one; `None`: there will be no more.
-    fn take(&self) -> Option<(Token, Read)> {
+    fn take(&self) -> Option<Read> {
         let mut state = lock(&self.state);
         while state.waiting.is_empty() && !state.is_closed {
             state.idle += 1;

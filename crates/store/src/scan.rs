@@ -10,6 +10,7 @@ use torc_core::model::key::{RecordKey, after_prefix};
 use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
 
 use crate::memtable::Name;
+use crate::page_cache::Wait;
 use crate::shared::{Shared, lock};
 
 /// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
@@ -65,7 +66,7 @@ impl Scan {
         }
         let in_log = (0..in_log.len()).map(move |at| {
             let (name, found) = &in_log[at];
-            Ok((Bytes::copy_from_slice(name), found.read()?))
+            Ok((Bytes::copy_from_slice(name), found.read(Wait::Always)?))
         });
         // An error comes first, so no page has a hole.
         let items = in_log.merge_by(in_tables, move |a: &Read, b: &Read| match (a, b) {

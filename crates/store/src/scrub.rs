@@ -7,7 +7,7 @@
 //!           | 0x02 | name |            the record or fact to begin with
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{self, BufRead};
 
@@ -39,6 +39,8 @@ struct Reading {
 #[derive(Default)]
 pub(crate) struct Scrubber {
     reading: Option<Reading>,
+    /// The files that this pass reads. Later ones are left to the next, or it would trail the merges for ever.
+    files_of_pass: Option<BTreeSet<u64>>,
 }
 
 impl Scrubber {
@@ -54,7 +56,10 @@ impl Scrubber {
             Some((&RECORDS, name)) => records(tables, name, bytes_max)?,
             Some((&LOG, position)) => batches(log, position, bytes_max)?,
             Some((_, number)) => self.files(tables, number.try_into().map_or(0, u64::from_be_bytes), bytes_max)?,
-            None => batches(log, &[], bytes_max)?,
+            None => {
+                self.files_of_pass = None;
+                batches(log, &[], bytes_max)?
+            }
         };
         for corrupt in std::mem::take(&mut *lock(&tables.corrupt)) {
             if !part.corrupt.contains(&corrupt) {
@@ -65,7 +70,11 @@ impl Scrubber {
     }
 
     fn files(&mut self, tables: &Tables, first: u64, bytes_max: u64) -> Result<Scrubbed, StoreError> {
-        let files = tables.files();
+        let mut files = tables.files();
+        let of_pass = self
+            .files_of_pass
+            .get_or_insert_with(|| files.keys().copied().collect());
+        files.retain(|number, _| of_pass.contains(number));
         let mut part = Scrubbed::default();
         let mut next = first;
         while part.bytes < bytes_max
@@ -225,14 +234,18 @@ fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile)
     (done.map(|(_, file)| file.bytes).sum::<u64>() * 1_000 / all.max(1)) as u16
 }
 
-/// All tables that depend on a damaged file; none if a merge has replaced it meanwhile.
+/// The names that a damaged file may have held: those of its damaged blocks, or else of all tables that depend on it.
+/// None if a merge has replaced it meanwhile.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if !tables.files().contains_key(&number) {
         return Vec::new();
     }
     let name = file.path.display().to_string();
     tracing::error!(file = name, %error, "a file of the tables is damaged");
-    let corrupt = file.names.iter().cloned().map(|(first, last)| {
+    let names = tables
+        .lost_names(&file.path)
+        .map_or_else(|| file.names.clone(), |lost| vec![lost]);
+    let corrupt = names.into_iter().map(|(first, last)| {
         let file = name.clone();
         Corruption { first, last, file }
     });
@@ -282,5 +295,29 @@ mod tests {
         let fetched = fetched_bytes().zip(before).map(|(now, before)| now - before);
         assert!(fetched >= Some(3 << 20), "{fetched:?} bytes of 3 MiB");
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::base::id::BucketId;
+
+    use super::*;
+    use crate::shared::tests::new_log;
+
+    #[test]
+    fn a_pass_ends_although_tables_are_written_faster_than_it_reads_them() {
+        let (_dir, shared, _writer) = new_log();
+        let (mut scrubber, mut from) = (Scrubber::default(), Bytes::new());
+        for hash in 0..30 {
+            let item = Ok((RecordKey::new(BucketId(2), hash, b"k", b"").to_bytes(), None));
+            shared.tables.flush(std::iter::once(item)).expect("flushed");
+            let part = scrubber.part(&shared.log, &shared.tables, &from, 1).expect("readable");
+            from = part.next.expect("the records follow the files");
+            if from[0] == RECORDS {
+                return;
+            }
+        }
+        panic!("the pass is still among the files");
     }
 }

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use crate::options::Faults;
 use crate::pace::ReadPace;
+use crate::read_ahead::ReadAhead;
 use crate::readers::Readers;
 use crate::scrub::Scrubber;
 use crate::stats::StoreStats;
@@ -26,8 +27,11 @@ pub(crate) struct Shared {
     pub reader: Readers,
     /// The thread for background work's long reads. No request waits behind them, and it has a lower priority.
     pub background: Readers,
+    /// The same for the scrub and for discards, which may take minutes.
+    pub checker: Readers,
     pub scrubber: Mutex<Scrubber>,
     pub pace: ReadPace,
+    pub read_ahead: ReadAhead,
     pub completions: Arc<dyn Completions>,
     pub faults: Mutex<Faults>,
     /// What the threads have counted.
@@ -52,8 +56,10 @@ impl Shared {
             loaders: Readers::default(),
             reader: Readers::default(),
             background: Readers::default(),
+            checker: Readers::default(),
             scrubber: Mutex::default(),
             pace: ReadPace::default(),
+            read_ahead: ReadAhead::default(),
             completions,
             faults: Mutex::default(),
             stats: Mutex::default(),

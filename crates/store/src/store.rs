@@ -8,6 +8,7 @@ use std::sync::{Arc, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
 use torc_core::base::id::Token;
+use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
@@ -22,10 +23,11 @@ use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
 use crate::health::watch;
-use crate::loads::{self, Loads, Others};
+use crate::loads::{self, InlineLoads, Loads, Others};
 use crate::memory::MemoryRecords;
 use crate::meta;
 use crate::options::{Budget, Faults, StoreOptions};
+use crate::page_cache::Wait;
 use crate::prober::probe;
 use crate::raft_logs::{FLUSHED, Groups};
 use crate::scan::Scan;
@@ -69,6 +71,7 @@ pub struct Store {
     loads: Loads,
     /// Keeps the record that `at_hand` has lent out: the cache may drop it.
     shown: Option<Arc<Record>>,
+    inline: InlineLoads,
     memory: MemoryRecords,
     budget: Budget,
     /// Discards under way. When one ends, the cache is emptied.
@@ -114,6 +117,7 @@ impl Store {
             cache: RecordCache::new(budget.record_cache),
             loads: Loads::default(),
             shown: None,
+            inline: InlineLoads::default(),
             memory: MemoryRecords::default(),
             budget,
             discards: Vec::new(),
@@ -138,10 +142,15 @@ impl Store {
         for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
+        self.spawn("torc-read-ahead", |shared| shared.read_ahead.helper.run(shared))?;
         self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
         self.spawn("torc-background", |shared| {
             flusher::give_way();
             shared.background.run(shared);
+        })?;
+        self.spawn("torc-scrubber", |shared| {
+            flusher::give_way();
+            shared.checker.run(shared);
         })?;
         self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
         Ok(())
@@ -167,9 +176,11 @@ impl Store {
 
     /// As [`Self::submit`], but a commit may wait for [`Self::write_out`].
     pub fn gather(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
-        let class = StorageClass::Memory;
-        let is_in_memory =
-            matches!(&op, StoreOp::Get { class: of, .. } | StoreOp::Scan { class: of, .. } if *of == class);
+        let is_in_memory = match &op {
+            StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Memory,
+            StoreOp::Summarize(ask) => ask.class == StorageClass::Memory,
+            _ => false,
+        };
         if self.shared.is_out_of_service() && !is_in_memory {
             return Some(StoreReply::Failed(StoreError::OutOfService));
         }
@@ -193,6 +204,20 @@ impl Store {
                 }
                 self.scan(token, range, direction, records_max, bytes_max, is_background)
             }
+            StoreOp::Summarize(ask) if is_in_memory => self.gather(token, ask.scan()).map(|page| ask.reduce(page)),
+            StoreOp::Summarize(ask) => {
+                let scan = Scan::new(
+                    ask.range.clone(),
+                    Direction::Forwards,
+                    ask.records_max as usize,
+                    &self.shared,
+                );
+                self.shared.reader.push(token, move |shared| {
+                    let page = scan.page(PAGE_BYTES_MAX, &shared.tombstones_passed)?;
+                    Ok(ask.reduce(StoreReply::Page(page)))
+                });
+                None
+            }
             StoreOp::Commit {
                 writes,
                 durability,
@@ -210,7 +235,7 @@ impl Store {
             }
             StoreOp::ReadLog { group, after, upto } => Some(self.groups.read_entries(group, after, upto)),
             StoreOp::Scrub { from, bytes_max } => {
-                self.shared.background.push(token, move |shared| {
+                self.shared.checker.push(token, move |shared| {
                     let part = lock(&shared.scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
                     part.map(StoreReply::Scrubbed)
                 });
@@ -219,7 +244,7 @@ impl Store {
             StoreOp::Discard(corrupt) => {
                 self.discards.push(token);
                 let discard = move |shared: &Shared| shared.tables.discard(&corrupt).map(|()| StoreReply::Done);
-                self.shared.background.push(token, discard);
+                self.shared.checker.push(token, discard);
                 None
             }
         }
@@ -375,14 +400,14 @@ impl Store {
         None
     }
 
-    /// Reads inline as long as that is quick: it costs less than two thread hops.
+    /// Reads inline unless that would wait for the disk: it costs less than two thread hops.
     fn read(&mut self, token: Token, key: RecordKey, class: StorageClass) -> Option<StoreReply> {
         if let Some(record) = self.at_hand(&key, class) {
             return Some(StoreReply::Record(record.cloned()));
         }
         self.cache_misses += 1;
         if self.loads.wait(token, &key) {
-            let load = move |shared: &Shared| loads::load(shared, &key).map(StoreReply::Record);
+            let load = move |shared: &Shared| loads::load(shared, &key, Wait::Always).map(StoreReply::Record);
             self.shared.loaders.push(token, load);
         }
         None
@@ -415,8 +440,10 @@ impl Store {
     fn close(&mut self) -> Option<Writer> {
         self.shared.queue.close();
         self.shared.loaders.close();
+        self.shared.read_ahead.helper.close();
         self.shared.reader.close();
         self.shared.background.close();
+        self.shared.checker.close();
         self.shared.tables.stop();
         lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
@@ -437,18 +464,21 @@ impl AtHand for Store {
             self.shown.clone_from(entry);
             return Some(self.shown.as_ref());
         }
-        if !self.shared.pace.is_quick() {
+        if self.loads.is_under_way(key) {
             return None;
         }
+        self.shown = self.inline.load(&self.shared, key)?;
         self.cache_misses += 1;
-        // What can't be read is left to a loader, which says why.
-        self.shown = loads::load(&self.shared, key).ok()?;
-        self.cache.fill(key, self.shown.clone());
+        if self.cache.admits(key) {
+            self.cache.fill(key, self.shown.clone());
+        }
         Some(self.shown.as_ref())
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {
         self.cache.look_ahead(keys.iter());
+        let uncached = keys.iter().filter(|key| !self.cache.has(key));
+        self.inline.read_ahead(&self.shared, uncached);
     }
 }
 

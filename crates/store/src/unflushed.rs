@@ -4,6 +4,7 @@
 //! commit, or one that may yet fail. That work is mostly memory-bound, and the node's thread is spared it.
 
 use std::collections::VecDeque;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
@@ -12,6 +13,7 @@ use itertools::{Either, Itertools};
 use torc_core::model::storage::{Direction, Range, StoreError};
 
 use crate::memtable::{Memtable, Name};
+use crate::page_cache::Wait;
 use crate::scan::is_within;
 use crate::wal::{Segment, Spot};
 
@@ -36,9 +38,11 @@ impl Found {
     }
 
     /// Reads it; `None` if the name was removed.
-    pub(crate) fn read(&self) -> Result<Option<Bytes>, StoreError> {
-        self.segment.read(self.place).map_err(|error| {
-            tracing::error!(%error, at = ?self.place.at, "the log can't be read");
+    pub(crate) fn read(&self, wait: Wait) -> Result<Option<Bytes>, StoreError> {
+        self.segment.read(self.place, wait).map_err(|error| {
+            if error.kind() != ErrorKind::WouldBlock {
+                tracing::error!(%error, at = ?self.place.at, "the log can't be read");
+            }
             StoreError::Unreadable
         })
     }

@@ -378,7 +378,8 @@ struct FailingReads(Child);
 impl FailingReads {
     fn begin(pid: u32, files: &[PathBuf]) -> Self {
         let mut strace = Command::new("strace");
-        strace.args("-f -qq -o /dev/null -e trace=read,pread64 -e inject=read,pread64:error=EIO".split(' '));
+        strace.args("-f -qq -o /dev/null -e trace=read,pread64,preadv2".split(' '));
+        strace.args(["-e", "inject=read,pread64,preadv2:error=EIO"]);
         for file in files {
             strace.arg("-P").arg(file);
         }

@@ -20,6 +20,14 @@ pub(super) struct Brake {
     pub is_behind: Arc<AtomicBool>,
 }
 
+impl Brake {
+    /// True if the merge that is under way is to end.
+    pub(crate) fn is_on(&self) -> bool {
+        let gives_way = self.may_wait.load(Relaxed) && self.is_behind.load(Relaxed);
+        gives_way || self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed)
+    }
+}
+
 impl Factory for Brake {
     fn name(&self) -> &'static str {
         "brake"
@@ -32,8 +40,7 @@ impl Factory for Brake {
 
 impl CompactionFilter for Brake {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        let gives_way = self.may_wait.load(Relaxed) && self.is_behind.load(Relaxed);
-        if gives_way || self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed) {
+        if self.is_on() {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }
         Ok(Verdict::Keep)

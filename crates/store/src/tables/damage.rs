@@ -19,6 +19,7 @@ use super::error::{guard, is_lost};
 use super::runs::Among;
 use super::{Item, NEWEST, Tables, flush, merge};
 use crate::meta;
+use crate::page_cache::Wait;
 use crate::shared::lock;
 
 /// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
@@ -51,10 +52,11 @@ impl Tables {
 
     /// Discards every table whose names lie between those two, since `lsm-tree` can't drop one alone. First it rewrites
     /// what can be read in that range, which may be the last copy. It removes the other names, or older tables would
-    /// expose versions that were since replaced.
+    /// expose versions that were since replaced. If the damaged table reaches beyond the range, its sound blocks stay.
     pub(crate) fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
         let given_up = self.give_up(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
+        let given_up = given_up.and_then(|()| self.rewrite(corrupt));
         self.resume_merges();
         match &given_up {
             Ok(()) => tracing::warn!(file = corrupt.file, "a damaged file was given up"),
@@ -66,9 +68,7 @@ impl Tables {
     pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
         let records = &self.records;
         // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
-        records.brake.must_stop.store(true, Relaxed);
-        let _no_merge = lock(&records.merging);
-        records.brake.must_stop.store(false, Relaxed);
+        let _no_merge = records.stop_merge();
         let names = |among| distinct(records.read().names(first, last, among));
         let (mut all, mut wider) = (names(Among::All), names(Among::Wider));
         let mut saved = Bytes::new();
@@ -137,7 +137,7 @@ impl Tables {
 
     /// The name with its record; without one if it was removed or is lost.
     fn rescue(&self, name: Bytes) -> Item {
-        match guard(|| self.records.read().get(&name)) {
+        match guard(|| self.records.read().get(&name, Wait::Always)) {
             Err(error) if is_lost(&error) => {
                 let key = RecordKey::from_bytes(&name).map(tracing::field::debug);
                 tracing::warn!(key, "a record can't be read and is removed from this node's tables");

@@ -59,6 +59,9 @@ pub(crate) fn is_lost(error: &io::Error) -> bool {
 /// A record that can't be read is unknown, whatever the cause. Only a damaged one may be overwritten unseen:
 /// after any other failure the next read may succeed.
 pub(super) fn of_read(error: io::Error) -> StoreError {
+    if error.kind() == ErrorKind::WouldBlock {
+        return StoreError::Unreadable;
+    }
     tracing::error!(%error, "a read of the tables failed");
     match error.kind() {
         ErrorKind::InvalidData => StoreError::Damaged,

@@ -9,12 +9,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use lsm_tree::compaction::PullDown;
-use lsm_tree::{AbstractTree, InternalValue, Table, TableId};
+use lsm_tree::{AbstractTree, TableId};
 
-use super::error::{guard, guarded};
+use super::error::guard;
+use super::lookup::TableReader;
 use super::runs::Current;
 use super::space::{FILE_BYTES, index_of, rest_fits};
 use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
+use crate::page_cache::Wait;
 use crate::shared::lock;
 
 /// An entry costs a merge or a scan about as much time as this many bytes do.
@@ -27,12 +29,16 @@ const GARBAGE_BYTES_MIN: u64 = 4 << 20;
 const GARBAGE_PART_MIN: u64 = 5;
 /// The sample size: how many names of a table are looked up.
 const SAMPLE_NAMES: u64 = 1_024;
+/// They come from at most this many of its blocks.
+const SAMPLE_BLOCKS: u64 = 128;
 /// A survey begins no further table after this long, since merges that are due wait meanwhile.
 const SURVEY_TIME: Duration = Duration::from_millis(300);
 
 /// What a merge of all tables would free and what it would read, in bytes.
 pub(crate) struct Garbage {
     pub bytes: u64,
+    /// The part of it that is known to lie in files of values. Only a merge of all tables can rewrite those.
+    values_bytes: u64,
     /// Separated values don't count: they stay where they are unless a quarter of their file is garbage.
     read_bytes: u64,
 }
@@ -40,6 +46,11 @@ pub(crate) struct Garbage {
 impl Garbage {
     pub(crate) fn is_worth_a_merge(&self) -> bool {
         self.bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / GARBAGE_PART_MIN)
+    }
+
+    /// Once merges of ranges have begun, they go on until half as much is left.
+    pub(crate) fn is_worth_a_range(&self) -> bool {
+        self.bytes - self.values_bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / (2 * GARBAGE_PART_MIN))
     }
 }
 
@@ -65,13 +76,18 @@ impl Tables {
         let (current, mut survey) = (tree.read(), lock(&tree.survey));
         let values = current.tree.stale_blob_bytes();
         survey.values_left = survey.values_left.min(values);
-        let mut bytes = values - survey.values_left;
-        for table in current.runs.iter().flatten() {
+        let values_bytes = values - survey.values_left;
+        let mut bytes = values_bytes;
+        for table in current.tables() {
             bytes += table.tombstone_count() * TOMBSTONE_BYTES + survey.replaced.get(&table.id()).unwrap_or(&0);
             let uncompressed = table.metadata.data_block_count * u64::from(BLOCK_BYTES);
             read_bytes += uncompressed.max(table.metadata.file_size) + table.metadata.item_count * ENTRY_BYTES;
         }
-        Garbage { bytes, read_bytes }
+        Garbage {
+            bytes,
+            values_bytes,
+            read_bytes,
+        }
     }
 
     /// What becomes garbage when the name is written again, in bytes.
@@ -113,7 +129,7 @@ impl Tables {
 fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
     // Not the list of tables itself: the merge would wait for it to be let go.
     let index = tree.read().tree.clone();
-    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space))?;
+    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.brake))?;
     drop(index);
     Ok(fits && merge_by(tree, |tree| tree.major_compact(FILE_BYTES, NEWEST))?)
 }
@@ -121,7 +137,7 @@ fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
 fn survey(tree: &Tree, until: Instant) -> bool {
     loop {
         // A flush waits for the list of tables to be let go, so it is held for one look-up at a time.
-        let tables = Vec::from_iter(tree.read().runs.iter().rev().skip(1).flatten().cloned());
+        let tables = Vec::from_iter(tree.read().runs.iter().rev().skip(1).flat_map(|run| run.to_vec()));
         let mut survey = lock(&tree.survey);
         survey
             .replaced
@@ -137,22 +153,19 @@ fn survey(tree: &Tree, until: Instant) -> bool {
 }
 
 /// What can't be read counts as nothing. It is for merges and the scrub to report.
-fn replaced_by(tree: &Tree, table: &Table) -> u64 {
-    let Ok(entries) = guard(|| table.scan()) else { return 0 };
-    let each = table.metadata.item_count.div_ceil(SAMPLE_NAMES).max(1);
-    let sample = guarded(entries).map_while(Result::ok).step_by(each as usize);
-    let replaced = sample.map(|entry: InternalValue| {
+fn replaced_by(tree: &Tree, table: &TableReader) -> u64 {
+    let sample = guard(|| table.sample(SAMPLE_BLOCKS, SAMPLE_NAMES)).unwrap_or_default();
+    let replaced = sample.into_iter().map(|(name, weight)| {
         let current = tree.read();
-        let mut runs = current.runs.iter();
-        let own = runs.position(|run| run.iter().any(|other| other.id() == table.id()));
-        own.map_or(0, |own| stored_bytes(&current, own + 1, &entry.key.user_key))
+        let own = current.run_of(table);
+        weight * own.map_or(0, |own| stored_bytes(&current, own + 1, &name)) as f64
     });
-    each * replaced.sum::<u64>()
+    replaced.sum::<f64>() as u64
 }
 
 /// What the newest record of a name takes, in the runs from this one on.
 fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
-    let found = guard(|| current.find(first_run, name)).ok().flatten();
+    let found = guard(|| current.find(first_run, name, Wait::Always)).ok().flatten();
     found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
         let separated = values::place_of(&found).map_or(0, |place| place.bytes);
         ENTRY_BYTES + (name.len() + found.value.len()) as u64 + separated
@@ -197,7 +210,7 @@ mod tests {
         assert!(!is_worth_a_merge(tables) && tables.disk_bytes() < 30 << 20);
         assert!((0..40_000_u32).all(|at| {
             tables
-                .get(&at.to_be_bytes())
+                .get(&at.to_be_bytes(), Wait::Always)
                 .is_ok_and(|found| found.is_some() == (at >= 5_000))
         }));
     }
@@ -232,6 +245,6 @@ mod tests {
         write(tables, 0..50_000, 0);
         let tombstones = tables.records.read().tree.tombstone_count();
         assert!((1_000..1_100).contains(&tombstones), "{tombstones}");
-        assert!((0..1_000_u32).all(|at| tables.get(&at.to_be_bytes()) == Ok(None)));
+        assert!((0..1_000_u32).all(|at| tables.get(&at.to_be_bytes(), Wait::Always) == Ok(None)));
     }
 }

@@ -7,7 +7,11 @@ mod damage;
 mod error;
 mod files;
 mod garbage;
+mod levels;
 mod links;
+mod lookup;
+mod manifest;
+mod rewrite;
 mod runs;
 mod space;
 #[cfg(test)]
@@ -19,16 +23,18 @@ mod values;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use lsm_tree::compaction::{CompactionStrategy, Leveled};
+use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;
+use crate::page_cache::Wait;
 use crate::read_errors::ReadErrors;
 use crate::scan::Read;
 use crate::shared::lock;
@@ -150,8 +156,18 @@ impl Tables {
     }
 
     /// What is stored under a name: a copy of its exact size.
-    pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        guard(|| self.tree_of(name).read().get(name)).map_err(of_read)
+    pub(crate) fn get(&self, name: &[u8], wait: Wait) -> Result<Option<Bytes>, StoreError> {
+        guard(|| self.tree_of(name).read().get(name, wait)).map_err(of_read)
+    }
+
+    /// Has the disk begin to read the block of a name. Errors are left to the read that follows.
+    pub(crate) fn fetch(&self, name: &[u8]) {
+        let _ = guard(|| self.tree_of(name).read().fetch(name));
+    }
+
+    /// How often the tables of records have changed. A read after this call sees all of those changes.
+    pub(crate) fn changes(&self) -> u64 {
+        self.records.changes.load(Acquire)
     }
 
     /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads
@@ -195,9 +211,9 @@ impl Tables {
     /// Merges tables if it is due; false if there was nothing to do, or if it was stopped. One thread calls it.
     pub(crate) fn merge(&self) -> io::Result<bool> {
         // First: there may be records to merge without end.
-        let facts = merge(&self.facts, Leveled::default());
+        let facts = merge(&self.facts, self.facts.leveled());
         if !self.is_damaged.load(Relaxed) {
-            let records = merge(&self.records, Leveled::default());
+            let records = merge(&self.records, self.records.leveled());
             self.merges_fail.store(records.is_err(), Relaxed);
             // What is wrong with facts holds up no record.
             if records? {
@@ -256,7 +272,7 @@ fn without_needless_tombstones(tree: &Tree, items: impl Iterator<Item = Item>) -
         if in_vain == VAIN_LOOK_UPS_MAX && !removals.is_multiple_of(VAIN_LOOK_UPS_MAX) {
             return true;
         }
-        let found = guard(|| tree.read().find(0, name));
+        let found = guard(|| tree.read().find(0, name, Wait::Always));
         let is_needed = !found.is_ok_and(|found| found.is_none_or(|found| found.is_tombstone()));
         in_vain = if is_needed {
             VAIN_LOOK_UPS_MAX.min(in_vain + 1)

@@ -2,9 +2,10 @@
 //! locked while it syncs a new manifest: for a tenth of a second and more under load, during which every read would
 //! wait.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound::{Excluded, Included, Unbounded};
-use std::ops::RangeBounds;
+use std::ops::{Bound, RangeBounds};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,11 +18,18 @@ use lsm_tree::{AbstractTree, AnyTree, BoxedIterator, Guard, InternalValue, KeyRa
 use torc_core::model::storage::Direction;
 
 use super::error::{damaged, guarded, is_lost};
+use super::lookup::TableReader;
 use super::{NEWEST, values};
+use crate::page_cache::Wait;
 use crate::read_errors::ReadErrors;
 
 /// A name and what is stored under it; `None` is a tombstone.
 type Entry = lsm_tree::Result<(Bytes, Option<Bytes>)>;
+
+/// Tables whose names don't overlap, in order.
+type Run = Arc<[Arc<TableReader>]>;
+/// A range of names.
+type Names = (Bound<Slice>, Bound<Slice>);
 
 /// In which tables names are looked for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,36 +41,62 @@ pub(super) enum Among {
 
 pub(super) struct Current {
     pub tree: AnyTree,
-    /// Tables whose names don't overlap, in order, for each run; the newest run first.
-    pub runs: Vec<Vec<Table>>,
+    /// The newest first.
+    pub runs: Vec<Run>,
     /// How many of them no merge has taken yet.
     pub unmerged: usize,
     /// Filters and indexes that stay in memory, in bytes.
     pub pinned_bytes: u64,
+    has_separated_values: bool,
     errors: Arc<ReadErrors>,
 }
 
 impl Current {
-    pub(crate) fn new(tree: AnyTree, errors: &Arc<ReadErrors>) -> Arc<Self> {
+    /// The tables that were in `before` keep their readers, unless the tree was reopened.
+    pub(crate) fn new(tree: AnyTree, before: Option<&Self>, errors: &Arc<ReadErrors>) -> Arc<Self> {
+        let before = before.filter(|before| before.tree.id() == tree.id());
+        let known = before.iter().flat_map(|before| &before.runs).flat_map(|run| run.iter());
+        let known = BTreeMap::from_iter(known.map(|reader| (reader.id(), reader)));
+        let reader = |table: &Table| match known.get(&table.id()) {
+            Some(&reader) => Arc::clone(reader),
+            None => Arc::new(TableReader::new(&tree, table)),
+        };
         let version = tree.current_version();
         let runs = version.iter_levels().flat_map(|level| level.iter());
+        let runs: Vec<Run> = runs.map(|run| run.iter().map(reader).collect()).collect();
+        let readers = runs.iter().flat_map(|run| run.iter());
         Arc::new(Self {
-            runs: runs.map(|run| run.iter().cloned().collect()).collect(),
             unmerged: version.l0().run_count(),
-            pinned_bytes: (tree.pinned_filter_size() + tree.pinned_block_index_size()) as u64,
+            pinned_bytes: readers.map(|reader| reader.pinned_bytes()).sum(),
+            has_separated_values: version.blob_file_count() > 0,
             errors: Arc::clone(errors),
+            runs,
             tree,
         })
     }
 
+    pub(crate) fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.runs.iter().flat_map(|run| run.iter()).map(|reader| &***reader)
+    }
+
+    /// The place of a table's run; `None` if the table is gone.
+    pub(crate) fn run_of(&self, table: &Table) -> Option<usize> {
+        let first = table.metadata.key_range.min();
+        self.runs.iter().position(|run| {
+            let at = run.partition_point(|other| other.metadata.key_range.min()[..] < first[..]);
+            run.get(at).is_some_and(|other| other.id() == table.id())
+        })
+    }
+
     /// What is stored under a name: a copy of its exact size.
-    pub(crate) fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
-        let Some(found) = self.find(0, name)? else {
+    pub(crate) fn get(&self, name: &[u8], wait: Wait) -> lsm_tree::Result<Option<Bytes>> {
+        let Some(found) = self.find(0, name, wait)? else {
             return Ok(None);
         };
         let stored = match values::place_of(&found) {
             // A separated value, which only the tree can find.
             Some(place) => {
+                wait.allow_unknown()?;
                 let stored = self.tree.get(name, NEWEST);
                 stored.map_err(|error| noted(&self.errors, &place.path(&self.tree.tree_config().path), error))?
             }
@@ -72,18 +106,34 @@ impl Current {
     }
 
     /// The newest entry of a name, in the runs from this one on.
-    pub(crate) fn find(&self, first_run: usize, name: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
+    pub(crate) fn find(&self, first_run: usize, name: &[u8], wait: Wait) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = Builder::get_hash(name);
-        for run in &self.runs[first_run..] {
-            let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
-            if let Some(table) = run.get(at).filter(|table| &table.metadata.key_range.min()[..] <= name) {
-                let found = table.get(name, NEWEST, hash);
-                if let Some(found) = found.map_err(|error| noted(&self.errors, &table.path, error))? {
-                    return Ok(Some(found));
-                }
+        for table in self.spanning(first_run, name) {
+            let found = table.find(name, hash, wait);
+            if let Some(found) = found.map_err(|error| noted(&self.errors, &table.path, error))? {
+                return Ok(Some(found));
             }
         }
         Ok(None)
+    }
+
+    /// Has the disk begin to read the block that probably holds a name.
+    pub(crate) fn fetch(&self, name: &[u8]) -> lsm_tree::Result<()> {
+        let hash = Builder::get_hash(name);
+        for table in self.spanning(0, name) {
+            if table.fetch(name, hash)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The tables in whose range a name lies, in the runs from this one on.
+    fn spanning<'a>(&'a self, first_run: usize, name: &'a [u8]) -> impl Iterator<Item = &'a Arc<TableReader>> {
+        self.runs[first_run..].iter().filter_map(move |run| {
+            let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
+            run.get(at).filter(|table| &table.metadata.key_range.min()[..] <= name)
+        })
     }
 
     /// The newest entry of each wanted name from `from` up to `end`, tombstones included. The tree's own scans pass any
@@ -102,23 +152,24 @@ impl Current {
             Included(Slice::from(from)),
             end.map_or(Unbounded, |end| Excluded(end.into())),
         );
-        // Only a scan of the tree can read a separated value as it was. That one follows behind, and must see the same
-        // tables.
-        let (version, mut separated) = loop {
-            let version = self.tree.current_version();
-            let scan = || direction.over(self.tree.range(range.clone(), NEWEST, None));
-            let separated = (version.blob_file_count() > 0).then(scan);
-            if separated.is_none() || self.tree.current_version().id() == version.id() {
-                break (version, separated);
+        let (runs, mut separated) = if self.has_separated_values {
+            // Only a scan of the tree can read a separated value as it was. That one follows behind, and must see the
+            // same tables. It waits for the lock of `lsm-tree`.
+            loop {
+                let version = self.tree.current_version();
+                let separated = direction.over(self.tree.range(range.clone(), NEWEST, None));
+                if self.tree.current_version().id() == version.id() {
+                    let runs = version.iter_levels().flat_map(|level| level.iter());
+                    let runs = runs.map(|run| self.read_run(Arc::clone(run), |run| &run[..], |table| table, &range));
+                    break (runs.collect(), Some(separated));
+                }
             }
+        } else {
+            let runs = self.runs.iter();
+            let runs = runs.map(|run| self.read_run(Arc::clone(run), |run| run, |reader| reader, &range));
+            (runs.collect(), None)
         };
-        let runs = version.iter_levels().flat_map(|level| level.iter()).map(|run| {
-            let first = run.partition_point(|table| &table.metadata.key_range.max()[..] < from);
-            let beyond = run.partition_point(|table| end.is_none_or(|end| &table.metadata.key_range.min()[..] < end));
-            let (run, range, errors) = (Arc::clone(run), range.clone(), Arc::clone(&self.errors));
-            Box::new((first..beyond).flat_map(move |at| read(&run[at], range.clone(), &errors))) as BoxedIterator<'_>
-        });
-        let entries = direction.over(MvccStream::new(Merger::new(runs.collect())));
+        let entries = direction.over(MvccStream::new(Merger::new(runs)));
         let (tree, errors) = (self.tree.clone(), Arc::clone(&self.errors));
         entries
             .filter_ok(move |entry| is_wanted(&entry.key.user_key))
@@ -136,6 +187,21 @@ impl Current {
             })
     }
 
+    /// The entries of one run. `list` gives its members, and `table` the table of each.
+    fn read_run<R: Send + Sync + ?Sized + 'static, T: 'static>(
+        &self,
+        run: Arc<R>,
+        list: fn(&R) -> &[T],
+        table: fn(&T) -> &Table,
+        range: &Names,
+    ) -> BoxedIterator<'static> {
+        let (from, end): (Names, Names) = ((range.0.clone(), Unbounded), (Unbounded, range.1.clone()));
+        let first = list(&run).partition_point(|of| !from.contains(table(of).metadata.key_range.max()));
+        let beyond = list(&run).partition_point(|of| end.contains(table(of).metadata.key_range.min()));
+        let (range, errors) = (range.clone(), Arc::clone(&self.errors));
+        Box::new((first..beyond).flat_map(move |at| read(table(&list(&run)[at]), range.clone(), &errors)))
+    }
+
     /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost
     /// files.
     pub(crate) fn names(
@@ -146,7 +212,7 @@ impl Current {
     ) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
-        let items = self.runs.iter().flatten().filter(is_among).map(|table| {
+        let items = self.tables().filter(is_among).map(|table| {
             let items = read(table, range.min().clone()..=range.max().clone(), &self.errors);
             // A damaged index fails again and again, and the table would never end.
             let mut errors = 0..table.metadata.data_block_count;

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use lsm_tree::compaction::PullDown;
 use lsm_tree::{AbstractTree, AnyTree, BlobTree, Guard};
 
+use super::brake::Brake;
 use super::{NEWEST, Tables, Tree, merge_by};
 use crate::shared::lock;
 
@@ -69,7 +70,9 @@ impl Tables {
     pub(crate) fn reclaim(&self, space: u64) -> io::Result<bool> {
         let space = self.fit_into(space);
         let facts = reclaim(&self.facts, space);
-        let records = !self.is_damaged.load(Relaxed) && reclaim(&self.records, space)?;
+        let all_fit = index_of(&self.records.read().tree).disk_space() <= space;
+        let is_range_merged = !all_fit && self.compact_range(space)?;
+        let records = is_range_merged || !self.is_damaged.load(Relaxed) && reclaim(&self.records, space)?;
         Ok(facts? || records)
     }
 }
@@ -96,9 +99,9 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
         values,
         was_merged_wholly: false,
     });
-    let reclaimed = &tree.reclaimed;
+    let (reclaimed, brake) = (&tree.reclaimed, &tree.brake);
     let merged = merge_by(tree, |tree| {
-        if all_fit || rest_fits(tree, space)? {
+        if all_fit || rest_fits(tree, space, brake)? {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
             return tree.major_compact(FILE_BYTES, NEWEST);
         }
@@ -111,13 +114,13 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
     merged
 }
 
-/// True if the records that a merge would keep fit, even uncompressed.
-pub(super) fn rest_fits(tree: &AnyTree, space: u64) -> lsm_tree::Result<bool> {
+/// True if the records that a merge would keep fit, even uncompressed. That reads them, so the brake stops it too.
+pub(super) fn rest_fits(tree: &AnyTree, space: u64, brake: &Brake) -> lsm_tree::Result<bool> {
     let mut bytes = 0;
     for item in index_of(tree).iter(NEWEST, None) {
         let (name, stored) = item.into_inner()?;
         bytes += (name.len() + stored.len() + ENTRY_BYTES) as u64;
-        if bytes > space {
+        if bytes > space || brake.is_on() {
             return Ok(false);
         }
     }

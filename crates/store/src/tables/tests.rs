@@ -22,6 +22,7 @@ use torc_core::model::storage::{Corruption, Direction, StoreError};
 use super::error::{guard, of_read};
 use super::{Item, RUNS_MAX, Tables, is_guarded, merge};
 use crate::flusher;
+use crate::page_cache::Wait;
 use crate::read_errors::{LASTING, is_of_medium};
 use crate::scrub::Scrubber;
 use crate::shared::lock;
@@ -153,7 +154,7 @@ fn of_long_names_only_a_small_part_stays_in_memory() {
     let pinned = tables.pinned_bytes();
     assert!(pinned < 6 << 20, "{pinned} bytes for 80 MB of names");
     for number in (0..40_000).step_by(97) {
-        assert_eq!(tables.get(&name(number)), Ok(Some("1".into())));
+        assert_eq!(tables.get(&name(number), Wait::Always), Ok(Some("1".into())));
     }
 }
 
@@ -260,7 +261,7 @@ fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table
         tree.register_tables(&written, None, None, &[], 0)
     });
     without_values.expect("written");
-    assert_eq!(tables.get(b"a"), Err(StoreError::Damaged));
+    assert_eq!(tables.get(b"a", Wait::Always), Err(StoreError::Damaged));
     let found = Scrubber::default().first_corruption(&tables, || false);
     tables.discard(&found[0]).expect("given up");
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
@@ -299,7 +300,7 @@ fn whoever_changes_tables_at_the_same_time_hides_nothing() {
         }
         let hidden = (0..200).find(|round| {
             flush(&tables, &format!("a {round}"));
-            tables.get(b"a") != Ok(Some(round.to_string().into()))
+            tables.get(b"a", Wait::Always) != Ok(Some(round.to_string().into()))
         });
         is_over.store(true, Relaxed);
         assert_eq!(hidden, None);
@@ -464,7 +465,7 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
         std::os::unix::fs::symlink("/proc/self/mem", &file).expect("linked");
         let corrupt = || Scrubber::default().first_corruption(&tables, || false);
         match who {
-            "read" => assert_eq!(tables.get(b"b"), Err(StoreError::Unreadable)),
+            "read" => assert_eq!(tables.get(b"b", Wait::Always), Err(StoreError::Unreadable)),
             "scan" => assert!(records(&tables).contains(&Err(StoreError::Unreadable))),
             "merge" if folder == "tables" => {
                 let error = merge(&tables.records, PullDown(0, 6)).expect_err("unreadable");
@@ -475,7 +476,7 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
         let (control, now) = (tables.records.control_file(), Instant::now());
         let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * LASTING));
         assert_eq!(probes, [vec![], vec![], vec![file]], "{who} in {folder}");
-        assert_eq!(tables.get(b"b"), Err(StoreError::Damaged));
+        assert_eq!(tables.get(b"b", Wait::Always), Err(StoreError::Damaged));
         corrupt()
             .iter()
             .for_each(|corrupt| tables.discard(corrupt).expect("given up"));
@@ -547,10 +548,13 @@ fn lacks_handles_and_space() {
         let copying = Command::new("cp").arg("-rT").args([dir.path(), copy.path()]).status();
         assert!(copying.expect("starts").success());
         for tables in [&tables, &Tables::open(copy.path(), CACHE_BYTES).expect("sound")] {
-            let found = tables.get(b"a").expect("readable").expect("there");
+            let found = tables.get(b"a", Wait::Always).expect("readable").expect("there");
             let is_right = found == "new" || flushed.is_err() && found == stored;
             assert!(is_right, "round {round}: {found:?}");
-            assert_eq!(tables.get(b"b").expect("readable").as_deref(), Some(long.as_bytes()));
+            assert_eq!(
+                tables.get(b"b", Wait::Always).expect("readable").as_deref(),
+                Some(long.as_bytes())
+            );
         }
     }
     assert!(failures.iter().all(|&failures| failures > 5), "{failures:?}");

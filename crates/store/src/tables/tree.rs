@@ -4,10 +4,11 @@
 //! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
 //! Reads continue meanwhile, on the files that they know.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::atomic::Ordering::{Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use lsm_tree::config::{
@@ -15,17 +16,18 @@ use lsm_tree::config::{
     RestartIntervalPolicy,
 };
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, KvSeparationOptions, SequenceNumberCounter,
+    AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, DescriptorTable, KvSeparationOptions,
+    SequenceNumberCounter, Table, TableId,
 };
-use twox_hash::XxHash3_128;
 
 use super::brake::Brake;
-use super::error::{damaged, guard};
+use super::error::guard;
 use super::files::numbers_in;
 use super::garbage::Survey;
 use super::links::Links;
+use super::manifest::{self, BEFORE, CURRENT};
 use super::runs::Current;
-use super::space::Reclaimed;
+use super::space::{FILE_BYTES, Reclaimed};
 use super::{NEWEST, RUNS_MAX};
 use crate::error::is_for_want_of_space;
 use crate::read_errors::ReadErrors;
@@ -36,11 +38,6 @@ const SEPARATED_BYTES_MIN: u32 = 4 << 10;
 /// The size of a block, unless indexes need too much memory.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
-/// Says which manifest is in force.
-const CURRENT: &str = "current";
-/// Names the manifest that was in force before the change under way.
-const BEFORE: &str = "before";
-
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
@@ -50,6 +47,8 @@ pub(super) struct Tree {
     pub numbers: SequenceNumberCounter,
     pub brake: Brake,
     current: RwLock<Arc<Current>>,
+    /// Counted up after `current` is replaced.
+    pub changes: AtomicU64,
     /// Each scan holds a clone.
     pub scans: Mutex<Arc<()>>,
     /// Held while `current` is replaced.
@@ -65,6 +64,8 @@ pub(super) struct Tree {
     pub parts: AtomicU64,
     /// The size of the blocks of new tables, uncompressed.
     block_bytes: AtomicU32,
+    /// The size of merged tables.
+    pub table_bytes: u64,
     /// `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub survey: Mutex<Survey>,
@@ -81,7 +82,7 @@ impl Tree {
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
         if exists(dir)? {
-            verify_manifest(dir)?;
+            manifest::verify(dir)?;
         }
         let numbers = SequenceNumberCounter::default();
         let brake = Brake::default();
@@ -100,7 +101,8 @@ impl Tree {
             open: Box::new(open),
             numbers,
             brake,
-            current: RwLock::new(Current::new(tree, errors)),
+            current: RwLock::new(Current::new(tree, None, errors)),
+            changes: AtomicU64::new(0),
             scans: Mutex::default(),
             looking: Mutex::default(),
             merging: Mutex::default(),
@@ -109,6 +111,7 @@ impl Tree {
             last_blobs: AtomicU64::new(0),
             parts: AtomicU64::new(1),
             block_bytes: AtomicU32::new(BLOCK_BYTES),
+            table_bytes: FILE_BYTES,
             reclaimed: Mutex::default(),
             survey: Mutex::default(),
             links: Mutex::new(links),
@@ -127,6 +130,18 @@ impl Tree {
         if now > before || now < before && parts < before as f64 / 4.0 {
             self.reconfigure(|| self.parts.store(now, Relaxed));
         }
+    }
+
+    pub(crate) fn block_bytes(&self) -> u32 {
+        self.block_bytes.load(Relaxed)
+    }
+
+    /// Ends the merge that is under way. No other begins while the guard is held.
+    pub(crate) fn stop_merge(&self) -> MutexGuard<'_, ()> {
+        self.brake.must_stop.store(true, Relaxed);
+        let no_merge = lock(&self.merging);
+        self.brake.must_stop.store(false, Relaxed);
+        no_merge
     }
 
     /// New tables get blocks of at least this size from now on.
@@ -152,10 +167,11 @@ impl Tree {
     fn changed(&self, tree: AnyTree) {
         // A flush and a merge may end together. The older list of tables must not replace the newer one.
         let alone = lock(&self.looking);
-        let now = Current::new(tree, &self.errors);
-        lock(&self.links).follow(now.runs.iter().flatten());
+        let now = Current::new(tree, Some(&self.read()), &self.errors);
+        lock(&self.links).follow(now.tables());
         self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
+        self.changes.fetch_add(1, Release);
         drop(alone);
         // The last owner of the old list deletes the replaced files. That takes long, so it must not be a reader.
         drop_last(before);
@@ -197,8 +213,34 @@ impl Tree {
         done
     }
 
+    /// Puts a new table in the place of `old`, and deletes that. `write` makes it, given its path and number; it must
+    /// have no name outside the range of `old`. `lsm-tree` can't do this, so the manifest is edited and the tree
+    /// reopened. A scan that is under way may fail.
+    pub(crate) fn replace_table(
+        &self,
+        old: &Table,
+        write: impl FnOnce(&Path, TableId) -> io::Result<Checksum>,
+    ) -> io::Result<()> {
+        let _alone = self.writing.write().unwrap_or_else(PoisonError::into_inner);
+        let number = manifest::verify(&self.dir)?;
+        let id = self.read().tree.get_next_table_id();
+        let path = self.dir.join(format!("tables/{id}"));
+        // Whatever fails from here on, the next write reopens the tree, which removes the file that is not listed.
+        self.must_reopen.store(true, Relaxed);
+        let sum = write(&path, id)?;
+        manifest::write_next(&self.dir, number, (old.id(), old.checksum()), (id, sum))?;
+        if let Err(error) = manifest::switch_to(&self.dir, number + 1).and_then(|()| self.reopen()) {
+            // A tree that does not open can go on only with the manifest that it knows. `lsm-tree` deletes that one
+            // before it deletes the old table, and then this fails.
+            let _ = manifest::switch_to(&self.dir, number);
+            return Err(error);
+        }
+        self.must_reopen.store(false, Relaxed);
+        Ok(())
+    }
+
     fn reopen(&self) -> io::Result<()> {
-        verify_manifest(&self.dir)?;
+        manifest::verify(&self.dir)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let numbers = numbers_in(&self.dir.join("blobs"))?;
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);
@@ -225,7 +267,7 @@ impl Tree {
 
     /// True if the manifest on the disk is the one that is known in memory.
     fn is_newest(&self) -> bool {
-        verify_manifest(&self.dir).is_ok_and(|number| number == self.read().tree.current_version().id())
+        manifest::verify(&self.dir).is_ok_and(|number| number == self.read().tree.current_version().id())
     }
 
     fn forget_before(&self) {
@@ -279,29 +321,4 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
         .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
         .filter_policy(FilterPolicy::new([first, others]))
         .with_kv_separation(Some(separation))
-}
-
-/// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have
-/// failed, one of them half written over the other, the state before them counts. Gives the number of the manifest that
-/// is in force.
-fn verify_manifest(dir: &Path) -> io::Result<u64> {
-    match verify(dir, CURRENT) {
-        Err(error) if error.kind() == ErrorKind::InvalidData => {
-            let number = verify(dir, BEFORE).or(Err(error))?;
-            std::fs::rename(dir.join(BEFORE), dir.join(CURRENT))?;
-            Ok(number)
-        }
-        verified => verified,
-    }
-}
-
-/// `name` is a file that has a manifest's number and checksum.
-fn verify(dir: &Path, name: &str) -> io::Result<u64> {
-    let wrong = || damaged("the list of tables does not have its sum");
-    let current = std::fs::read(dir.join(name))?;
-    let (number, sum) = current.split_first_chunk().ok_or_else(wrong)?;
-    let number = u64::from_le_bytes(*number);
-    let manifest = std::fs::read(dir.join(format!("v{number}")))?;
-    let is_sound = sum.starts_with(&XxHash3_128::oneshot(&manifest).to_le_bytes());
-    is_sound.then_some(number).ok_or_else(wrong)
 }

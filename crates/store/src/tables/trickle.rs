@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError::Timeout, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use itertools::Itertools;
 
@@ -16,6 +16,8 @@ const PERIOD: Duration = Duration::from_millis(20);
 const PIECE_BYTES: u64 = 2 << 20;
 /// The files that grow are among this many with the highest numbers.
 const NEWEST_FILES: usize = 8;
+/// The folders are listed again after this many times as long as that took: at a terabyte they have 16,000 files.
+const LISTING_FACTOR: u32 = 50;
 
 /// Runs a flush or a merge of the tree in `dir`. Durability does not rest on these syncs, so their errors don't count:
 /// Linux (4.13 and later) reports a failed write to the writer's own handle too.
@@ -23,24 +25,36 @@ pub(super) fn trickling<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (_writes, ended) = channel::<()>();
         let _ = std::thread::Builder::new().spawn_scoped(scope, move || {
-            let mut synced = BTreeMap::new();
+            let (mut synced, mut files, mut list_at) = (BTreeMap::new(), Vec::new(), Instant::now());
             while ended.recv_timeout(PERIOD) == Err(Timeout) {
-                let _ = ["tables", "blobs"].map(|folder| sync_grown(&dir.join(folder), &mut synced));
+                let now = Instant::now();
+                if now >= list_at {
+                    files = ["tables", "blobs"].map(|folder| newest_in(&dir.join(folder))).concat();
+                    list_at = now + LISTING_FACTOR * now.elapsed();
+                }
+                for file in &files {
+                    let _ = sync_grown(file, &mut synced);
+                }
             }
         });
         write()
     })
 }
 
+fn newest_in(folder: &Path) -> Vec<PathBuf> {
+    let numbers = numbers_in(folder)
+        .unwrap_or_default()
+        .into_iter()
+        .k_largest(NEWEST_FILES);
+    numbers.map(|number| folder.join(number.to_string())).collect()
+}
+
 /// `synced` has the length of each file at its last sync.
-fn sync_grown(folder: &Path, synced: &mut BTreeMap<PathBuf, u64>) -> io::Result<()> {
-    for number in numbers_in(folder)?.into_iter().k_largest(NEWEST_FILES) {
-        let path = folder.join(number.to_string());
-        let bytes = path.metadata()?.len();
-        if bytes >= *synced.entry(path.clone()).or_insert(bytes) + PIECE_BYTES {
-            File::open(&path)?.sync_data()?;
-            synced.insert(path, bytes);
-        }
+fn sync_grown(path: &Path, synced: &mut BTreeMap<PathBuf, u64>) -> io::Result<()> {
+    let bytes = path.metadata()?.len();
+    if bytes >= *synced.entry(path.to_owned()).or_insert(bytes) + PIECE_BYTES {
+        File::open(path)?.sync_data()?;
+        synced.insert(path.to_owned(), bytes);
     }
     Ok(())
 }
@@ -55,7 +69,8 @@ mod tests {
         let path = dir.path().join("10");
         for (mib, synced_mib) in [(0, 0), (1, 0), (3, 3), (4, 3), (5, 5)] {
             File::create(&path)?.set_len(mib << 20)?;
-            sync_grown(dir.path(), &mut synced)?;
+            assert_eq!(newest_in(dir.path()), std::slice::from_ref(&path));
+            sync_grown(&path, &mut synced)?;
             assert_eq!(synced[&path], synced_mib << 20);
         }
         Ok(())

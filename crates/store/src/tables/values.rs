@@ -9,9 +9,11 @@ use std::path::{Path, PathBuf};
 use lsm_tree::{InternalValue, ValueType};
 
 pub(super) struct Place {
-    file: u64,
+    pub file: u64,
     /// On the disk.
     pub bytes: u64,
+    /// Uncompressed.
+    pub value_bytes: u64,
 }
 
 impl Place {
@@ -36,5 +38,6 @@ pub(super) fn place_of(entry: &InternalValue) -> Option<Place> {
     Some(Place {
         file: numbers.next()?,
         bytes: numbers.next()?,
+        value_bytes: numbers.next()?,
     })
 }

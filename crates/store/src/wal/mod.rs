@@ -30,6 +30,7 @@ pub(crate) use recovery::recover;
 pub(crate) use writer::Writer;
 
 use crate::directory::open;
+use crate::page_cache::{self, Wait};
 use crate::read_errors::is_of_medium;
 use crate::shared::lock;
 
@@ -71,10 +72,10 @@ impl Segment {
     }
 
     /// A stored form; `None` if the name was removed.
-    pub(crate) fn read(&self, place: Spot) -> io::Result<Option<Bytes>> {
+    pub(crate) fn read(&self, place: Spot, wait: Wait) -> io::Result<Option<Bytes>> {
         debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         let mut stored = vec![0; place.bytes as usize];
-        if let Err(error) = self.file.read_exact_at(&mut stored, place.at.offset()) {
+        if let Err(error) = page_cache::read_at(&self.file, &mut stored, place.at.offset(), wait) {
             self.is_damaged.fetch_or(is_of_medium(&error), Ordering::Relaxed);
             return Err(error);
         }

@@ -52,7 +52,10 @@ fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
         let mut expected = 0..;
         for (name, place) in names.from(&[]) {
             let number = expected.next().expect("endless");
-            let stored = segment.read(place).expect("readable").expect("stored");
+            let stored = segment
+                .read(place, crate::page_cache::Wait::Always)
+                .expect("readable")
+                .expect("stored");
             assert_eq!((&name[..], &stored[..]), (&[number][..], &[number; 90][..]));
         }
         expected.start

@@ -68,7 +68,7 @@ impl Writer {
         names_bytes_max: usize,
         end_before: Position,
     ) -> io::Result<Self> {
-        let segment = begin(shared, end_before)?;
+        let segment = begin(shared, end_before, names_bytes_max)?;
         let begin = Position::first_of(segment.number);
         shared.queue.begin(begin);
         let mut writer = Self {
@@ -248,7 +248,7 @@ impl Writer {
         if self.durable != self.written {
             self.tell_the_truth()?;
         }
-        self.segment = self.retry(|writer| begin(&writer.shared, writer.written))?;
+        self.segment = self.retry(|writer| begin(&writer.shared, writer.written, writer.names_bytes_max))?;
         self.laid = self.retry(|writer| writer.segment.file.metadata())?.len();
         self.written = Position::first_of(self.segment.number);
         self.durable = self.written;
@@ -302,8 +302,8 @@ impl Writer {
 }
 
 /// Begins the next segment, and its names.
-fn begin(shared: &Shared, end_before: Position) -> io::Result<Arc<Segment>> {
-    let (segment, names) = (shared.log.begin(end_before)?, Memtable::default());
+fn begin(shared: &Shared, end_before: Position, names_bytes_max: usize) -> io::Result<Arc<Segment>> {
+    let (segment, names) = (shared.log.begin(end_before)?, Memtable::filtered(names_bytes_max));
     lock(&shared.unflushed).begin(Part { segment, names });
     Ok(shared.log.newest())
 }

@@ -1,0 +1,106 @@
+//! Reads that take only what the operating system's page cache holds, for a thread that must not wait for the disk.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+
+/// When a read may wait for the disk. One that may not fails with [`ErrorKind::WouldBlock`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Wait {
+    Always,
+    /// Only where it is not known beforehand whether the read will wait: on file systems that don't say, and in the
+    /// reads that `lsm-tree` does itself.
+    IfUnknown,
+    Never,
+}
+
+impl Wait {
+    /// Called before a read of which it is unknown whether it will wait.
+    pub(crate) fn allow_unknown(self) -> io::Result<()> {
+        match self {
+            Self::Always | Self::IfUnknown => Ok(()),
+            Self::Never => Err(ErrorKind::WouldBlock.into()),
+        }
+    }
+}
+
+/// Fills `into` from `offset` on. A read that would have to wait still makes Linux fetch the pages, so the thread that
+/// repeats it waits less, and any number of reads can be under way without a thread for each.
+pub(crate) fn read_at(file: &File, into: &mut [u8], offset: u64, wait: Wait) -> io::Result<()> {
+    if wait != Wait::Always && !into.is_empty() {
+        match read_cached(file, into, offset) {
+            Some(true) => return Ok(()),
+            Some(false) => return Err(ErrorKind::WouldBlock.into()),
+            None => wait.allow_unknown()?,
+        }
+    }
+    file.read_exact_at(into, offset)
+}
+
+/// Whether the page cache had all of it; `None` if the system does not say.
+#[cfg(target_os = "linux")]
+fn read_cached(file: &File, into: &mut [u8], offset: u64) -> Option<bool> {
+    use rustix::io::{Errno, ReadWriteFlags, preadv2};
+    let wanted = into.len();
+    match preadv2(file, &mut [io::IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
+        Ok(count) => Some(count == wanted),
+        Err(Errno::AGAIN) => Some(false),
+        Err(_) => None,
+    }
+}
+
+/// Turns read-ahead off for this handle. Where a part of a file is cached, Linux takes many a random read for the start
+/// of a sequential one, and fetches pages that evict useful ones.
+#[cfg(target_os = "linux")]
+pub(crate) fn advise_random(file: &File) {
+    // If that is refused, reads only cost more.
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::Random);
+}
+
+/// Has the disk begin to read those of these bytes that the page cache lacks.
+#[cfg(target_os = "linux")]
+pub(crate) fn fetch(file: &File, offset: u64, bytes: u64) {
+    let _ = rustix::fs::fadvise(
+        file,
+        offset,
+        std::num::NonZeroU64::new(bytes),
+        rustix::fs::Advice::WillNeed,
+    );
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn fetch(_: &File, _: u64, _: u64) {}
+
+#[cfg(not(target_os = "linux"))]
+fn read_cached(_: &File, _: &mut [u8], _: u64) -> Option<bool> {
+    None
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn advise_random(_: &File) {}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn a_read_that_may_not_wait_gives_all_of_its_bytes_or_none() -> io::Result<()> {
+        let mut file = tempfile::tempfile_in(std::env::current_exe()?.parent().expect("a folder"))?;
+        let bytes = Vec::from_iter((0..1 << 16).map(|at: u32| (at % 251) as u8));
+        file.write_all(&bytes)?;
+        file.sync_all()?;
+        let mut read = vec![0; 10_000];
+        for wait in [Wait::Never, Wait::IfUnknown, Wait::Always] {
+            rustix::fs::fadvise(&file, 8_192, None, rustix::fs::Advice::DontNeed)?;
+            read.fill(0);
+            match read_at(&file, &mut read, 100, wait) {
+                Ok(()) => assert!(read == bytes[100..10_100], "{wait:?}"),
+                Err(error) => assert!(error.kind() == ErrorKind::WouldBlock && wait != Wait::Always, "{error}"),
+            }
+            read_at(&file, &mut read, 60_000, wait).expect_err("the file ends before");
+        }
+        Ok(())
+    }
+}

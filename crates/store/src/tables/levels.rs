@@ -1,0 +1,204 @@
+//! Levels: which tables a merge takes. `lsm-tree` admits no strategy but its own, so this module steers its leveled one
+//! by the sizes that it allows each level.
+//!
+//! Level 0 has what was flushed. The last level has most records, and only there do tombstones go. Levels between them
+//! are added from below as the tree grows.
+
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+
+use lsm_tree::AbstractTree;
+use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
+
+use super::{Tables, Tree, merge};
+
+/// The highest level between the first and the last may hold this many tables. `lsm-tree` merges level 0 when that has
+/// as many.
+const FIRST_TABLES: u8 = 4;
+/// A level is at most this many times as large as the one above it.
+const RATIO_MAX: f32 = 10.0;
+/// No level is so much larger than the one above it.
+const RATIO_UNBOUNDED: f32 = 1e6;
+/// A tree of up to this many tables is merged as a whole to remove its garbage. An ordinary merge may read as many.
+const WHOLE_TABLES_MAX: u64 = 8;
+/// A merge of a range reads at most 50 tables of the size that it writes. Tombstones are short, so one table of them
+/// may cover more. Then larger tables are written.
+const RANGE_TABLE_FACTORS: [u64; 2] = [1, 4];
+
+impl Tree {
+    /// The strategy of ordinary merges. The levels grow by equal factors up to the size that the last one has now, as
+    /// with RocksDB's dynamic level sizes. With fixed sizes the level above the last may be as large as the last, and
+    /// half of the tree garbage.
+    pub(crate) fn leveled(&self) -> Leveled {
+        let version = self.read().tree.current_version();
+        let sizes = Vec::from_iter(version.iter_levels().skip(1).map(|level| level.size()));
+        Leveled::default()
+            .with_table_target_size(self.table_bytes)
+            .with_l0_threshold(FIRST_TABLES)
+            .with_level_ratio_policy(ratios(&sizes, u64::from(FIRST_TABLES) * self.table_bytes))
+    }
+}
+
+impl Tables {
+    /// Merges one range of records into the level below, although that is not due: a table of the lowest level above
+    /// the last, with the tables that it overlaps. Repeated, that takes all garbage to the last level, where it goes.
+    ///
+    /// False if the tree is small enough to be merged as a whole, if no range is left that fits into `space`, or if
+    /// commits came to wait for the merge.
+    pub(crate) fn compact_range(&self, space: u64) -> io::Result<bool> {
+        let tree = &self.records;
+        let Some(strategy) = next_range(tree, space).filter(|_| !self.is_damaged()) else {
+            return Ok(false);
+        };
+        tree.brake.may_wait.store(true, Relaxed);
+        let merged = merge(tree, strategy);
+        tree.brake.may_wait.store(false, Relaxed);
+        merged
+    }
+}
+
+/// For each level after the first that has tables, how many times larger it may be than the one above.
+fn ratios(sizes: &[u64], first_bytes: u64) -> Vec<f32> {
+    let steps = sizes.iter().skip_while(|bytes| **bytes == 0).count().saturating_sub(1);
+    let Some(&last_bytes) = sizes.last().filter(|_| steps > 0) else {
+        return vec![RATIO_MAX];
+    };
+    let growth = last_bytes as f32 / first_bytes as f32;
+    let ratio = growth.powf(1.0 / steps as f32).clamp(1.0, RATIO_MAX);
+    let mut ratios = vec![ratio; steps - 1];
+    // A level is added when the last one outgrows its size. That must wait until the factors have reached their bound.
+    ratios.push(RATIO_MAX.powi(steps as i32) / ratio.powi(steps as i32 - 1));
+    ratios
+}
+
+fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
+    let index = tree.read().tree.clone();
+    let version = index.current_version();
+    if version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * tree.table_bytes {
+        return None;
+    }
+    // With a threshold of 0 every level is allowed 0 bytes. Of levels that are equally overfull, the lowest is taken.
+    let emptying = Leveled::default().with_l0_threshold(0);
+    let strategies =
+        RANGE_TABLE_FACTORS.map(|factor| emptying.clone().with_table_target_size(factor * tree.table_bytes));
+    let fits = |strategy: &Leveled| match strategy.choose(&version, index.tree_config(), &Default::default()) {
+        Choice::Merge(input) => {
+            let tables = version
+                .iter_tables()
+                .filter(|table| input.table_ids.contains(&table.id()));
+            tables.map(|table| table.metadata.file_size).sum::<u64>() <= space
+        }
+        Choice::Move(_) => true,
+        Choice::DoNothing | Choice::Drop(_) => false,
+    };
+    // No merge takes a table that reaches beyond all of the level below, and such a one would keep the turn for ever.
+    // So at last only the first two levels are emptied.
+    let from_the_top = Leveled::default()
+        .with_table_target_size(tree.table_bytes)
+        .with_l0_threshold(1)
+        .with_level_ratio_policy(vec![RATIO_UNBOUNDED]);
+    strategies.into_iter().chain([from_the_top]).find(fits)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use bytes::Bytes;
+    use tempfile::TempDir;
+    use twox_hash::XxHash3_64;
+
+    use super::*;
+    use crate::page_cache::Wait;
+    use crate::shared::tests::directory;
+
+    const TABLE_BYTES: u64 = 16 << 10;
+    /// The names of one flush: about a table.
+    const FLUSHED: u64 = 128;
+
+    fn small_tables() -> (TempDir, Tables) {
+        let dir = directory();
+        let mut tables = Tables::open(dir.path(), 1 << 20).expect("new");
+        tables.records.table_bytes = TABLE_BYTES;
+        (dir, tables)
+    }
+
+    /// Names are hashes, as those of records are.
+    fn name(number: u64) -> Bytes {
+        Bytes::copy_from_slice(&XxHash3_64::oneshot(&number.to_le_bytes()).to_be_bytes())
+    }
+
+    /// Can't be compressed.
+    fn value(number: u64) -> Bytes {
+        Bytes::from_iter((0..12).flat_map(|word| name(number << 8 | word)))
+    }
+
+    /// One flush, and the merges that are due then.
+    fn write(tables: &Tables, written: Range<u64>, removed: impl Iterator<Item = u64>) {
+        let mut items = Vec::from_iter(written.map(|number| (name(number), Some(value(number)))));
+        items.extend(removed.map(|number| (name(number), None)));
+        items.sort();
+        tables.flush(items.into_iter().map(Ok)).expect("flushed");
+        while tables.merge().expect("merged") {}
+    }
+
+    fn fill(tables: &Tables, flushes: u64) {
+        (0..flushes).for_each(|at| write(tables, at * FLUSHED..(at + 1) * FLUSHED, 0..0));
+    }
+
+    #[test]
+    fn levels_grow_by_equal_factors_up_to_the_last() {
+        let allowed = |sizes: &[u64]| {
+            let sizes = ratios(sizes, 100).into_iter().scan(100.0, |bytes, ratio| {
+                *bytes *= ratio;
+                Some(bytes.round() as u64)
+            });
+            Vec::from_iter(sizes)
+        };
+        assert_eq!(allowed(&[0, 0, 0, 0]), [1_000]);
+        assert_eq!(allowed(&[0, 0, 90, 400]), [1_000]);
+        assert_eq!(allowed(&[0, 90, 900, 1_600]), [400, 10_000]);
+        assert_eq!(allowed(&[90, 0, 900, 12_500]), [500, 2_500, 100_000]);
+        assert_eq!(allowed(&[0, 90, 900, 50_000]), [1_000, 10_000]);
+        assert_eq!(allowed(&[0, 90, 900, 0]), [100, 10_000]);
+    }
+
+    /// A session store: each flush brings as many names as it removes. No merge for garbage gets a turn.
+    #[test]
+    fn under_steady_writes_and_removals_ordinary_merges_keep_the_size_level() {
+        let (_dir, tables) = small_tables();
+        let live = 60;
+        fill(&tables, live);
+        let (live_bytes, mut most) = (tables.disk_bytes(), 0);
+        for at in live..5 * live {
+            let oldest = (at - live) * FLUSHED;
+            write(&tables, at * FLUSHED..(at + 1) * FLUSHED, oldest..oldest + FLUSHED);
+            most = most.max(tables.disk_bytes());
+        }
+        assert!(most < live_bytes * 3 / 2, "{most} bytes for {live_bytes}");
+    }
+
+    #[test]
+    fn garbage_goes_range_by_range_where_there_is_no_space_for_a_copy_of_the_tree() {
+        let (_dir, tables) = small_tables();
+        let flushes = 300;
+        fill(&tables, flushes);
+        let (names, full) = (flushes * FLUSHED, tables.disk_bytes());
+        let is_removed = |number: &u64| !number.is_multiple_of(3);
+        for first in (0..names).step_by(20 * FLUSHED as usize) {
+            write(&tables, 0..0, (first..first + 20 * FLUSHED).filter(is_removed));
+        }
+        let (before, space) = (tables.disk_bytes(), full / 4);
+        assert!(before > full * 3 / 4, "ordinary merges have left {before} of {full}");
+        let mut ranges = 0;
+        while tables.reclaim(space).expect("merged") {
+            ranges += 1;
+        }
+        let left = tables.disk_bytes();
+        assert!(ranges > 4 && left < full / 2, "{left} of {full} after {ranges} merges");
+        for number in 0..names {
+            let expected = (!is_removed(&number)).then(|| value(number));
+            assert_eq!(tables.get(&name(number), Wait::Always), Ok(expected));
+        }
+    }
+}

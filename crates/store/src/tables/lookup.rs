@@ -1,0 +1,394 @@
+//! Look-ups of one name in one table. `lsm-tree` parses the blocks, but this module fetches them, for three reasons: a
+//! look-up must be able to give up instead of waiting for the disk; it must cause no read-ahead; and the blocks of
+//! records, of which a random read needs a thirtieth, must not push filters and indexes out of the block cache.
+//!
+//! ```text
+//! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
+//!      resident          block cache                            resident         block cache     page cache
+//! ```
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+
+use itertools::Itertools;
+use lsm_tree::table::block::BlockType;
+use lsm_tree::table::block::decoder::ParsedItem;
+use lsm_tree::table::filter::block::FilterBlock;
+use lsm_tree::table::{Block, BlockHandle, DataBlock, IndexBlock};
+use lsm_tree::{
+    AbstractTree, AnyTree, CompressionType, DescriptorTable, Error, GlobalTableId, InternalValue, Result, Slice, Table,
+};
+
+use super::NEWEST;
+use crate::page_cache::{self, Wait};
+
+/// `lsm-tree` keeps the top of each index in memory and does not show it, so this module has a copy. A table whose top
+/// is longer than this, as with very long names, is left to `lsm-tree`.
+const TOP_BYTES_MAX: usize = 128 << 10;
+/// After so many look-ups in a row have found their names, the filter is skipped until one does not. Reads of keys that
+/// exist then need no filters of the last level, which are nine tenths of all.
+const SURE_AFTER: u32 = 16;
+
+/// A table, and what its look-ups keep.
+pub(super) struct TableReader {
+    table: Table,
+    /// The table's key in the block cache.
+    id: GlobalTableId,
+    /// The open files of the whole tree.
+    handles: Arc<DescriptorTable>,
+    /// Its key among them. Scans need read-ahead, so they have another handle, under `id`.
+    handle_id: GlobalTableId,
+    /// Read by the first look-up.
+    tops: OnceLock<Tops>,
+    /// The offset of the data block that was last read from the file.
+    last_read: AtomicU64,
+    /// Up to [`SURE_AFTER`].
+    found_in_a_row: AtomicU32,
+}
+
+/// The lists of a table's index blocks and filter blocks.
+struct Tops {
+    index: IndexBlock,
+    /// `None` if the filter is one block.
+    filter: Option<IndexBlock>,
+}
+
+impl TableReader {
+    pub(crate) fn new(tree: &AnyTree, table: &Table) -> Self {
+        let handles = tree.tree_config().descriptor_table.clone();
+        Self {
+            table: table.clone(),
+            id: (tree.id(), table.id()).into(),
+            handles: handles.expect("every tree is configured with one"),
+            handle_id: (!tree.id(), table.id()).into(),
+            tops: OnceLock::new(),
+            last_read: AtomicU64::new(u64::MAX),
+            found_in_a_row: AtomicU32::new(0),
+        }
+    }
+
+    /// What stays in memory of its filter and index, about.
+    pub(crate) fn pinned_bytes(&self) -> u64 {
+        let tops = self.pinned_block_index_size() + self.regions.filter_tli.map_or(0, |top| top.size() as usize);
+        let copies = if self.has_short_top() { 2 } else { 1 };
+        (self.pinned_filter_size() + copies * tops) as u64
+    }
+
+    /// The entry of a name; `hash` is the name's, for filters.
+    pub(crate) fn find(&self, name: &[u8], hash: u64, wait: Wait) -> Result<Option<InternalValue>> {
+        if !self.has_short_top() {
+            wait.allow_unknown()?;
+            return self.table.get(name, NEWEST, hash);
+        }
+        let before = self.found_in_a_row.load(Relaxed);
+        let found = if before < SURE_AFTER {
+            self.find_filtered(name, hash, wait)?
+        } else {
+            match self.find_unfiltered(name, wait) {
+                Err(Error::Io(error)) if error.kind() == ErrorKind::WouldBlock => return Err(error.into()),
+                // A damaged block must not hide a name that the filter rules out.
+                Err(_) => self.find_filtered(name, hash, wait)?,
+                Ok(found) => found,
+            }
+        };
+        let now = if found.is_some() { SURE_AFTER.min(before + 1) } else { 0 };
+        if now != before {
+            self.found_in_a_row.store(now, Relaxed);
+        }
+        Ok(found)
+    }
+
+    /// Has the disk begin to read the block that may hold a name; false if there is none.
+    pub(crate) fn fetch(&self, name: &[u8], hash: u64) -> Result<bool> {
+        let is_sure = self.found_in_a_row.load(Relaxed) >= SURE_AFTER;
+        if !self.has_short_top() || !is_sure && !self.may_hold(name, hash, Wait::Never)? {
+            return Ok(false);
+        }
+        let Some(handle) = self.locate(name, Wait::Never)? else {
+            return Ok(false);
+        };
+        page_cache::fetch(&*self.file()?, *handle.offset(), handle.size().into());
+        Ok(true)
+    }
+
+    fn find_filtered(&self, name: &[u8], hash: u64, wait: Wait) -> Result<Option<InternalValue>> {
+        if !self.may_hold(name, hash, wait)? {
+            return Ok(None);
+        }
+        self.find_unfiltered(name, wait)
+    }
+
+    fn find_unfiltered(&self, name: &[u8], wait: Wait) -> Result<Option<InternalValue>> {
+        let Some(handle) = self.locate(name, wait)? else {
+            return Ok(None);
+        };
+        Ok(DataBlock::new(self.data(handle, wait)?).point_read(name, NEWEST))
+    }
+
+    /// The data block in whose range a name lies.
+    fn locate(&self, name: &[u8], wait: Wait) -> Result<Option<BlockHandle>> {
+        let Some(handle) = block_with(&self.tops(wait)?.index, name) else {
+            return Ok(None);
+        };
+        let index = IndexBlock::new(self.cached(handle, BlockType::Index, wait)?);
+        Ok(block_with(&index, name))
+    }
+
+    fn may_hold(&self, name: &[u8], hash: u64, wait: Wait) -> Result<bool> {
+        if let Some(filter) = &self.pinned_filter_block {
+            return filter.maybe_contains_hash(hash);
+        }
+        match self.tops(wait)?.filter.as_ref().and_then(|top| block_with(top, name)) {
+            Some(handle) => FilterBlock::new(self.cached(handle, BlockType::Filter, wait)?).maybe_contains_hash(hash),
+            // A filter of one block that is not resident is skipped: it may be as long as hundreds of data blocks.
+            None => Ok(true),
+        }
+    }
+
+    /// Some names from all over the table, each with the number of entries that it stands for. They come from
+    /// `blocks_max` blocks, so most of the table is not read.
+    pub(crate) fn sample(&self, blocks_max: u64, names: u64) -> Result<Vec<(Slice, f64)>> {
+        let list = |handle| {
+            Ok::<_, Error>(blocks_of(&IndexBlock::new(self.read(
+                handle,
+                BlockType::Index,
+                Wait::Always,
+            )?)))
+        };
+        let mut blocks = list(self.regions.tli)?;
+        if self.regions.index.is_some() {
+            blocks = blocks.into_iter().map(list).flatten_ok().collect::<Result<_>>()?;
+        }
+        let step = blocks.len().div_ceil(blocks_max as usize).max(1);
+        let taken = blocks.len().div_ceil(step);
+        let mut sample = Vec::new();
+        for &handle in blocks.iter().step_by(step) {
+            let block = DataBlock::new(self.read(handle, BlockType::Data, Wait::Always)?);
+            let each = (block.len() * taken).div_ceil(names as usize).max(1);
+            let weight = (block.len() * blocks.len()) as f64 / (block.len().div_ceil(each) * taken) as f64;
+            let entries = block
+                .iter()
+                .step_by(each)
+                .map(|entry| entry.materialize(block.as_slice()));
+            sample.extend(entries.map(|entry| (Slice::from(&entry.key.user_key[..]), weight)));
+        }
+        Ok(sample)
+    }
+
+    /// Reads a block from the file, and verifies it.
+    pub(crate) fn read(&self, handle: BlockHandle, kind: BlockType, wait: Wait) -> Result<Block> {
+        let mut bytes = vec![0; handle.size() as usize];
+        page_cache::read_at(&*self.file()?, &mut bytes, *handle.offset(), wait)?;
+        let compression = match kind {
+            BlockType::Data => self.metadata.data_block_compression,
+            BlockType::Index => self.metadata.index_block_compression,
+            BlockType::Filter | BlockType::Meta => CompressionType::None,
+        };
+        let block = Block::from_reader(&mut &bytes[..], compression)?;
+        if block.header.block_type != kind {
+            return Err(Error::InvalidTag(("BlockType", block.header.block_type.into())));
+        }
+        Ok(block)
+    }
+
+    fn has_short_top(&self) -> bool {
+        self.regions.index.is_some() && self.pinned_block_index_size() <= TOP_BYTES_MAX
+    }
+
+    fn tops(&self, wait: Wait) -> Result<&Tops> {
+        if let Some(tops) = self.tops.get() {
+            return Ok(tops);
+        }
+        let read = |handle| self.read(handle, BlockType::Index, wait).map(IndexBlock::new);
+        let tops = Tops {
+            index: read(self.regions.tli)?,
+            filter: self.regions.filter_tli.map(read).transpose()?,
+        };
+        Ok(self.tops.get_or_init(|| tops))
+    }
+
+    fn cached(&self, handle: BlockHandle, kind: BlockType, wait: Wait) -> Result<Block> {
+        if let Some(block) = self.cache.get_block(self.id, handle.offset()) {
+            return Ok(block);
+        }
+        let block = self.read(handle, kind, wait)?;
+        self.cache.insert_block(self.id, handle.offset(), block.clone());
+        Ok(block)
+    }
+
+    /// A data block is cached only when it is read twice in a row: repair and tombstone GC look up names in order.
+    fn data(&self, handle: BlockHandle, wait: Wait) -> Result<Block> {
+        if let Some(block) = self.cache.get_block(self.id, handle.offset()) {
+            return Ok(block);
+        }
+        let block = self.read(handle, BlockType::Data, wait)?;
+        if self.last_read.swap(*handle.offset(), Relaxed) == *handle.offset() {
+            self.cache.insert_block(self.id, handle.offset(), block.clone());
+        }
+        Ok(block)
+    }
+
+    fn file(&self) -> Result<Arc<File>> {
+        if let Some(file) = self.handles.access_for_table(&self.handle_id) {
+            return Ok(file);
+        }
+        let file = Arc::new(File::open(&*self.path)?);
+        page_cache::advise_random(&file);
+        self.handles.insert_for_table(self.handle_id, Arc::clone(&file));
+        Ok(file)
+    }
+}
+
+impl Deref for TableReader {
+    type Target = Table;
+
+    fn deref(&self) -> &Table {
+        &self.table
+    }
+}
+
+impl Drop for TableReader {
+    /// An open handle would keep a deleted file's space.
+    fn drop(&mut self) {
+        self.handles.remove_for_table(&self.handle_id);
+    }
+}
+
+fn blocks_of(list: &IndexBlock) -> Vec<BlockHandle> {
+    Vec::from_iter(list.iter().map(|block| BlockHandle::new(block.offset, block.size)))
+}
+
+/// The first block in a list that ends with this name or a later one.
+fn block_with(list: &IndexBlock, name: &[u8]) -> Option<BlockHandle> {
+    let mut blocks = list.iter();
+    if !blocks.seek(name, NEWEST) {
+        return None;
+    }
+    blocks.next().map(|block| BlockHandle::new(block.offset, block.size))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use bytes::Bytes;
+    use lsm_tree::compaction::PullDown;
+
+    use super::*;
+    use crate::shared::tests::directory;
+    use crate::tables::{Tables, merge};
+
+    const NAMES: u32 = 40_000;
+
+    /// Even numbers, with values of a hundred bytes.
+    fn write(tables: &Tables) {
+        let item = |number: u32| Ok((name(2 * number), Some(name(number).repeat(25).into())));
+        tables.flush((0..NAMES).map(item)).expect("flushed");
+    }
+
+    fn name(number: u32) -> Bytes {
+        Bytes::copy_from_slice(&number.to_be_bytes())
+    }
+
+    fn cached_bytes(tables: &Tables) -> u64 {
+        tables.records.read().tree.tree_config().cache.size()
+    }
+
+    /// Unmerged tables have a resident filter, merged ones one in pieces, and a moved one loses its own at a restart.
+    #[test]
+    fn every_name_is_found_and_no_other_whatever_filter_a_table_has() {
+        let dir = directory();
+        let open = || Tables::open(dir.path(), 1 << 20).expect("sound");
+        let check = |tables: &Tables| {
+            for number in 0..=2 * NAMES {
+                let is_there = number % 2 == 0 && number < 2 * NAMES;
+                let expected = is_there.then(|| name(number / 2).repeat(25).into());
+                assert_eq!(tables.get(&name(number), Wait::Always), Ok(expected), "{number}");
+            }
+        };
+        let tables = open();
+        write(&tables);
+        check(&tables);
+        assert!(tables.merge().expect("moved"));
+        drop(tables);
+        let tables = open();
+        check(&tables);
+        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+        check(&tables);
+    }
+
+    #[test]
+    fn random_reads_leave_the_block_cache_to_filters_and_indexes_and_reads_in_order_use_it() {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 64 << 20).expect("new");
+        write(&tables);
+        let read = |number| assert!(tables.get(&name(2 * number), Wait::Always).expect("sound").is_some());
+        (0..NAMES).for_each(|step| read(step * 7_919 % NAMES));
+        assert!(cached_bytes(&tables) < 100_000, "{} of 4 MB", cached_bytes(&tables));
+        (0..NAMES).for_each(read);
+        assert!(cached_bytes(&tables) > 4_000_000);
+    }
+
+    #[test]
+    fn a_sample_stands_for_all_entries_though_some_blocks_hold_many_more_than_others() {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
+        let item = |number: u32| {
+            Ok((
+                name(number),
+                Some(vec![1; if number < NAMES / 2 { 30 } else { 300 }].into()),
+            ))
+        };
+        tables.flush((0..NAMES).map(item)).expect("flushed");
+        let sample = tables.records.read().runs[0][0].sample(128, 1_024).expect("sound");
+        let (short, long): (Vec<_>, Vec<_>) = sample.iter().partition(|(of, _)| of[..] < name(NAMES / 2)[..]);
+        for half in [short, long] {
+            let entries: f64 = half.iter().map(|(_, weight)| weight).sum();
+            assert!((17_000.0..23_000.0).contains(&entries), "{entries}");
+        }
+        assert!(sample.len() <= 1_024 + 128);
+    }
+
+    /// Otherwise a salvage would lose the sound records of older tables.
+    #[test]
+    fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
+        let older = std::iter::once(Ok((name(1), Some(name(1)))));
+        tables.flush(older).expect("flushed");
+        write(&tables);
+        let file = File::options().write(true).open(&tables.files()[&1].path);
+        file.and_then(|file| file.write_all_at(b"damage", 100))
+            .expect("writable");
+        for number in 1..=SURE_AFTER {
+            assert!(
+                tables
+                    .get(&name(1_000 * number), Wait::Always)
+                    .expect("sound")
+                    .is_some()
+            );
+        }
+        assert!(tables.get(&name(2), Wait::Always).is_err());
+        assert_eq!(tables.get(&name(1), Wait::Always), Ok(Some(name(1))));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_replaced_table_stays_open_no_longer() {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 1 << 20).expect("new");
+        write(&tables);
+        assert!(tables.get(&name(2), Wait::Always).expect("sound").is_some());
+        let open_tables = || {
+            let handles = std::fs::read_dir("/proc/self/fd").expect("readable").flatten();
+            let files = handles.filter_map(|handle| std::fs::read_link(handle.path()).ok());
+            files.filter(|file| file.starts_with(dir.path())).count()
+        };
+        assert_eq!(open_tables(), 1);
+        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+        assert_eq!(open_tables(), 0);
+    }
+}
