@@ -58,7 +58,7 @@ pub struct Options {
     /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches].
     #[arg(long, value_parser = value_parser!(u64).range(1..))]
     pub(super) rate: Option<u64>,
-    /// The cgroup below which ycsb and size make their own, which need the memory controller [default: that of this task].
+    /// The cgroup below which ycsb and size make their own, with the memory controller [default: that of this task].
     #[arg(long, value_name = "DIR")]
     pub(super) cgroup: Option<PathBuf>,
     /// Keys of the nodes in the anti-entropy benchmark.
@@ -108,7 +108,7 @@ pub(super) enum Part {
     Security,
     /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.
     Dynamodb,
-    /// One node with a hundred million keys, and a cluster with twenty million. It takes hours, so only `--only` runs it.
+    /// One node with a hundred million keys, and a cluster with twenty million. Only `--only` runs it.
     Size,
 }
 

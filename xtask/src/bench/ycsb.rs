@@ -1,4 +1,5 @@
-//! YCSB's mixes A, B and C on ten times more data than memory, against Kvrocks with the same memory.
+//! Random reads and YCSB's mixes A, B and C on ten times more data than memory, against Kvrocks with the same
+//! memory.
 //!
 //! Each server has a cgroup of its own, or else the page cache would hold all of the data. Where there can be none the
 //! part still runs, and says so.
@@ -35,6 +36,8 @@ const MODES: [Mode; 2] = [Mode::Available, Mode::Consistent];
 /// In the order in which they run: what only reads leaves the data as it was loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Mix {
+    /// Reads only, of all keys equally often.
+    Uniform,
     /// Reads only.
     C,
     /// 95 % reads, 5 % updates.
@@ -102,17 +105,22 @@ pub fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
     let mut seeds = vec![0; entrants.len()];
     let mut run = |at: usize, mix: Mix, pipeline| {
         seeds[at] += 1;
-        let (entrant, mix) = (&entrants[at], format!("ycsb-{mix:?}").to_lowercase());
+        let entrant = &entrants[at];
+        let mix = match mix {
+            Mix::Uniform => "get".to_owned(),
+            Mix::A | Mix::B | Mix::C => format!("ycsb-{mix:?}").to_lowercase(),
+        };
         Run::observe(&entrant.server, || {
             generator.run_mix(entrant, &mix, pipeline, seeds[at])
         })
     };
-    // What is popular comes into the caches.
-    for (at, entrant) in entrants.iter().enumerate() {
-        run(at, Mix::C, 16).with_context(|| entrant.name.clone())?;
-    }
     let is_wanted = |mix: &&Mix| options.mixes.is_empty() || options.mixes.contains(mix);
     for &mix in Mix::value_variants().iter().filter(is_wanted) {
+        // What is popular comes into the caches.
+        let warm_up = if mix == Mix::Uniform { mix } else { Mix::C };
+        for (at, entrant) in entrants.iter().enumerate() {
+            run(at, warm_up, 16).with_context(|| entrant.name.clone())?;
+        }
         for &pipeline in &options.pipelines {
             let runs = pace.alternate(&entrants::names(&entrants), |at| run(at, mix, pipeline))?;
             for mode in MODES {
@@ -146,7 +154,8 @@ impl Ycsb {
             text,
             "\n## More data than memory\n\n{}. `torc bench`, 50 connections, Zipf 0.99, synced writes. {} values of \
              {VALUE_BYTES} bytes are {:.1} times the {MEMORY_MAX_MIB} MiB of `memory_max` and of Kvrocks's block \
-             cache. {} A is half updates, B 5 %, and C only reads. {} Ratios are over the server beside Torc.",
+             cache. {} A is half updates, B 5 %, and C only reads. Uniform reads all keys equally often. {} \
+             Ratios are over the server beside Torc.",
             self.versions.join(", "),
             grouped(self.keys as f64),
             (self.keys * VALUE_BYTES) as f64 / (MEMORY_MAX_MIB << 20) as f64,
