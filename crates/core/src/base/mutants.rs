@@ -187,6 +187,8 @@ pub enum Mutant {
     NoFloor,
     /// A target ignores the rate that its source can bear.
     SourceNotSpared,
+    /// A target ignores that its pages queue in the network.
+    LinkFlooded,
     /// A new bucket gets the id of a dropped one.
     BucketIdReused,
     /// A node with a member's name and another address is taken for that member.
@@ -387,7 +389,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 127] = [
+    pub const ALL: [Self; 128] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -479,6 +481,7 @@ impl Mutant {
         Self::BudgetStaysLow,
         Self::NoFloor,
         Self::SourceNotSpared,
+        Self::LinkFlooded,
         Self::BucketIdReused,
         Self::NameTaken,
         Self::ReplicasShareMachine,

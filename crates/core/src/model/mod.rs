@@ -10,3 +10,4 @@ pub mod quorum;
 pub mod read;
 pub mod seal;
 pub mod storage;
+pub mod summary;

@@ -153,6 +153,8 @@ pub struct KeyItem {
 pub struct KeysPage {
     /// In ring order.
     pub items: Vec<KeyItem>,
+    /// For `KeysWant::Count`, in place of the items.
+    pub counted: u64,
     /// `KeysStart::At` of the next page; `None` only at the end.
     pub next: Option<Bytes>,
     /// The same place as a cursor of SCAN, `KeysStart::AboveHash`; 0 at the end. `None`: the page ends where no such

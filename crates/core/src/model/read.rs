@@ -4,6 +4,7 @@ use crate::base::limits::RECORD_BYTES_EXPECTED;
 use crate::base::time::Hlc;
 use crate::model::key::RecordKey;
 use crate::model::storage::Range;
+use crate::model::summary::Detail;
 
 /// What a read asks for.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,6 +26,8 @@ pub enum ReadWant {
         bytes_max: u32,
         /// Records without a clock above this are left out: the asker knows what hides them.
         above: Hlc,
+        /// The answer is to be a summary with this detail. Needs [`crate::base::features::UPKEEP`].
+        summary: Option<Detail>,
     },
 }
 

@@ -436,6 +436,8 @@ pub struct Pull {
     pub range: Range,
     /// Fingerprints of the records that the asking node has there. They are not sent.
     pub held: Vec<u64>,
+    /// The rate at which it pulls, which bounds the size of the page. Release 0.3.0 names none.
+    pub bytes_per_second: Option<u64>,
 }
 
 /// A page for a rebuilding replica.

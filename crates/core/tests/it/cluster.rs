@@ -96,10 +96,20 @@ impl Cluster {
 
     /// Nodes in data centres of these sizes: the first ones in the first.
     pub fn over_data_centres(sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
+        Self::with_features(0, sizes, partitions, buckets)
+    }
+
+    /// Nodes that have all features of this release.
+    pub fn upgraded(count: usize, partitions: u32) -> Self {
+        Self::with_features(torc_core::base::features::ALL, &[count], partitions, Bucket::initial())
+    }
+
+    fn with_features(features: u64, sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
         let places = sizes.iter().enumerate();
         let dcs = places.flat_map(|(dc, &size)| std::iter::repeat_n(dc + 1, size));
         let members = (1..).zip(dcs).map(|(i, dc)| Member {
             dc: format!("dc{dc}").into(),
+            features,
             ..Member::named(&format!("n{i}"))
         });
         let snapshot = Snapshot::founding(
@@ -473,6 +483,7 @@ impl Cluster {
             StoreOp::Get { key, .. } if disk.unreadable.contains(&key) => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Get { key, .. } if disk.is_damaged(&key) => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Get { key, .. } => StoreReply::Record(disk.records.get(&key).cloned()),
+            StoreOp::Summarize(ask) => ask.reduce(self.store(id, ask.scan())),
             StoreOp::Scan { .. } if !disk.corrupt.is_empty() => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Scan { .. } if !disk.unreadable.is_empty() => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Scan {
@@ -487,26 +498,7 @@ impl Cluster {
                     torc_txn::Direction::Forwards,
                     "only tables are read backwards"
                 );
-                let (mut page, mut bytes) = (torc_core::model::storage::ScanPage::default(), 0);
-                for (key, record) in &disk.records {
-                    let name = key.as_bytes();
-                    let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);
-                    if name < &range.start[..] || past_end || key.bucket() != range.bucket {
-                        continue;
-                    }
-                    let is_full = page.records.len() >= records_max as usize || bytes >= bytes_max;
-                    if is_full && !page.records.is_empty() {
-                        page.next = Some(key.to_bytes());
-                        break;
-                    }
-                    if disk.damaged.contains(key) {
-                        page.damaged.push(key.clone());
-                        continue;
-                    }
-                    bytes += record.weight();
-                    page.records.push((key.clone(), Arc::clone(record)));
-                }
-                StoreReply::Page(page)
+                StoreReply::Page(disk.scan(&range, records_max, bytes_max))
             }
             StoreOp::Commit { .. } | StoreOp::ChangeLog(_) if self.failing.contains(&id) => {
                 StoreReply::Failed(StoreError::OutOfService)

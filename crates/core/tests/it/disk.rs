@@ -7,7 +7,7 @@ use torc_core::base::id::GroupId;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, Corruption, GroupLog, Scrubbed};
+use torc_core::model::storage::{AtHand, Corruption, GroupLog, Range, ScanPage, Scrubbed};
 
 #[derive(Default)]
 pub struct Disk {
@@ -20,6 +20,29 @@ pub struct Disk {
 }
 
 impl Disk {
+    pub fn scan(&self, range: &Range, records_max: u32, bytes_max: usize) -> ScanPage {
+        let (mut page, mut bytes) = (ScanPage::default(), 0);
+        for (key, record) in &self.records {
+            let name = key.as_bytes();
+            let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);
+            if name < &range.start[..] || past_end || key.bucket() != range.bucket {
+                continue;
+            }
+            let is_full = page.records.len() >= records_max as usize || bytes >= bytes_max;
+            if is_full && !page.records.is_empty() {
+                page.next = Some(key.to_bytes());
+                break;
+            }
+            if self.damaged.contains(key) {
+                page.damaged.push(key.clone());
+                continue;
+            }
+            bytes += record.weight();
+            page.records.push((key.clone(), Arc::clone(record)));
+        }
+        page
+    }
+
     pub fn scrub(&mut self, from: &[u8], bytes_max: u64) -> Scrubbed {
         let mut part = Scrubbed {
             corrupt: self.corrupt.clone(),

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use torc_core::base::id::BucketId;
 use torc_core::model::command::{Command, Get, Keys, KeysStart, KeysWant, List, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -68,12 +69,31 @@ impl Run {
             }
         }
         listing::check_keys(&self.history, shown, &listed)?;
+        listing::check_count(&listed, self.count(bucket, options)?)?;
         let keys = self.history.keys.iter().filter(|key| key.keeps_siblings());
         let names: BTreeSet<Bytes> = keys.map(|key| key.target.key.clone()).collect();
         for key in names {
             self.list(&key, options, shown)?;
         }
         Ok(())
+    }
+
+    fn count(&mut self, bucket: BucketId, options: Options) -> Result<u64, Violation> {
+        let (mut counted, mut next) = (0, Some(KeysStart::Beginning));
+        while let Some(start) = next {
+            let command = Command::Keys(Keys {
+                bucket,
+                start,
+                want: KeysWant::Count { end: None },
+                options,
+            });
+            let Outcome::Keys(page) = self.ask(2, &command)? else {
+                return Violation::new("listing", "a count was answered something else".into());
+            };
+            counted += page.counted;
+            next = page.next.map(KeysStart::At);
+        }
+        Ok(counted)
     }
 
     fn list(&mut self, key: &Bytes, options: Options, shown: &[Shown]) -> Result<(), Violation> {

@@ -1,6 +1,8 @@
 //! Listing checker: a listing of a cluster at rest returns every live key exactly once, in order, however small its
 //! pages are.
 
+use std::collections::BTreeSet;
+
 use crate::checkers::Violation;
 use crate::history::History;
 use crate::history::shown::Shown;
@@ -11,6 +13,15 @@ pub(crate) type Listed = (Vec<u8>, Vec<u8>);
 /// Judges a walk over the bucket with siblings, by what reads of its keys showed.
 pub(crate) fn check_keys(history: &History, shown: &[Shown], listed: &[Listed]) -> Result<(), Violation> {
     compare("a walk over the keys", &expected(history, shown, None), listed)
+}
+
+/// Judges a count of that bucket's keys, by a walk that has passed.
+pub(crate) fn check_count(listed: &[Listed], counted: u64) -> Result<(), Violation> {
+    let keys = BTreeSet::from_iter(listed.iter().map(|(key, _)| key)).len();
+    if counted == keys as u64 {
+        return Ok(());
+    }
+    Violation::new("listing", format!("a count gave {counted}, not {keys}"))
 }
 
 /// Judges the sort keys of one key, in the order in which they came.

@@ -105,6 +105,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::VotersShareMachine, machines::the_machine_of_the_founder_crashes),
     (Mutant::MachineUnplanned, machines::the_nodes_name_other_machines),
     (Mutant::NoRest, members::the_load_swings_across_the_thresholds),
+    (Mutant::LinkFlooded, pacing::a_move_shares_a_narrow_link),
     (Mutant::NeverYields, pacing::a_move_shares_a_narrow_disk),
     (Mutant::BudgetStaysLow, pacing::a_move_meets_busy_threads),
     (Mutant::NoFloor, pacing::a_move_meets_busy_threads),

@@ -438,6 +438,7 @@ impl World {
                         StoreOp::Discard(corrupt) => self.discard(host, corrupt),
                         StoreOp::Get { .. }
                         | StoreOp::Scan { .. }
+                        | StoreOp::Summarize(_)
                         | StoreOp::ReadLog { .. }
                         | StoreOp::Scrub { .. }
                         | StoreOp::Commit { .. }

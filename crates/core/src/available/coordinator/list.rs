@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::found::found;
-use crate::available::coordinator::keys::field_is_visible;
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -16,6 +15,7 @@ use crate::model::bucket::Conflict;
 use crate::model::causality::Record;
 use crate::model::command;
 use crate::model::key::{RecordKey, after_prefix};
+use crate::model::keyspace::listed::field_is_visible;
 use crate::model::outcome::{Answered, Cause, Failure, Item, Listed, Outcome};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
@@ -208,6 +208,7 @@ fn page(plan: &CheckedTarget, start: &Bytes, end: &Option<Bytes>, limit: u32, is
             PAGE_BYTES_MAX as u32
         },
         above: Hlc::ZERO,
+        summary: None,
     }
 }
 

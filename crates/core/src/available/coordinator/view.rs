@@ -196,6 +196,7 @@ impl Gathering {
             records_max,
             bytes_max,
             above,
+            ..
         }) = &mut self.range
         else {
             return RoundState::Ready;

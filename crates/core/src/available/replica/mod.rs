@@ -7,6 +7,7 @@ pub(crate) mod clears;
 pub(crate) mod held;
 pub(crate) mod reads;
 pub(crate) mod service;
+mod summaries;
 pub(crate) mod writes;
 
 pub(crate) use asker::Asker;

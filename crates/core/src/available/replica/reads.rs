@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::available::replica::Asker;
 use crate::available::replica::held::{CommitId, Current, Held, JobId};
 use crate::available::replica::service::{Awaited, Job, LocalReplica};
+use crate::available::replica::summaries::summarize;
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
@@ -13,7 +14,7 @@ use crate::model::bucket::Bucket;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{AtHand, Direction, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{AtHand, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::protocol::message::{Message, ReadAnswer, ReadReply, Refusal};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
@@ -33,6 +34,8 @@ pub(crate) struct ReadJob {
     pub is_late: bool,
     /// Of a range: records without a clock above this are left out.
     pub above: Hlc,
+    /// The range of which the store makes a summary.
+    pub summarized: Option<Range>,
     pub limit: AnswerLimit,
     /// The memory that it holds, except for records that writes hold too.
     pub charge: Charge,
@@ -48,6 +51,7 @@ impl ReadJob {
             failed: false,
             is_late: false,
             above: Hlc::ZERO,
+            summarized: None,
             limit,
             charge,
         }
@@ -57,6 +61,22 @@ impl ReadJob {
     pub(crate) fn add(&mut self, key: RecordKey, record: Option<Arc<Record>>) {
         if let Some(record) = record {
             self.answer.records.push((key, record));
+        }
+    }
+
+    /// Adds the records of a page that no clear hides.
+    fn add_uncleared(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &Site) {
+        for (key, record) in records {
+            // Use the clears in the answer: a later one may never become durable.
+            let cleared = &self.answer.cleared;
+            let at = cleared.binary_search_by_key(&site.routing.place_of(&key).0, |entry| entry.0);
+            let cleared_at = at.map_or(Hlc::ZERO, |at| cleared[at].2);
+            let hidden_up_to = cleared_at.max(self.above);
+            let is_gone = record.as_lww().is_some_and(|lww| lww.highest() <= hidden_up_to);
+            if !is_gone || key.is_partition_head() {
+                self.charge.add(bytes_of(&key, Some(&record)));
+                self.answer.records.push((key, record));
+            }
         }
     }
 
@@ -79,7 +99,9 @@ impl LocalReplica {
     /// Reads; answers the asker with a `ReadAnswer` or refuses.
     pub(crate) fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
         // A read of what is being written waits for the commit. On a sound disk that is over before many have gathered.
-        if site.health.slow && site.backlog.is_full(Account::Reads) {
+        // A scan goes on at the pace of its fastest replicas, so summaries would pile up at any other.
+        let is_summary = matches!(want, ReadWant::Range { summary: Some(_), .. });
+        if (site.health.slow || is_summary) && site.backlog.is_full(Account::Reads) {
             return asker.refuse_as(Refusal::Busy, site);
         }
         let mut job = ReadJob::new(asker, want.limit(), site.backlog.charge(Account::Reads, JOB_BYTES));
@@ -99,6 +121,7 @@ impl LocalReplica {
                 records_max,
                 bytes_max,
                 above,
+                summary,
             } => {
                 job.above = above;
                 let class = site.class_of(range.bucket);
@@ -111,17 +134,20 @@ impl LocalReplica {
                     job.answer.cleared.push((partition, range.bucket, at));
                     self.wait_if_unanswered(id, &mut job, commit);
                 }
-                // One step's records plus the key's head. A peer asks for more only through a bug.
-                let records_max = records_max.min(STEP_RECORDS_MAX + 1);
-                let bytes_max = (bytes_max as usize).min(PAGE_BYTES_MAX);
-                let token = site.ask_store(StoreOp::Scan {
-                    range: self.cleared.without_gone(range),
-                    direction: Direction::Forwards,
-                    class,
-                    records_max,
-                    bytes_max,
-                    is_background: false,
-                });
+                let range = self.cleared.without_gone(range);
+                let scan = match summary {
+                    Some(detail) => summarize(&mut job, range, records_max, detail, site),
+                    None => StoreOp::Scan {
+                        range,
+                        direction: Direction::Forwards,
+                        class,
+                        // One step's records plus the key's head. A peer asks for more only through a bug.
+                        records_max: records_max.min(STEP_RECORDS_MAX + 1),
+                        bytes_max: (bytes_max as usize).min(PAGE_BYTES_MAX),
+                        is_background: false,
+                    },
+                };
+                let token = site.ask_store(scan);
                 self.awaited.insert(token, Awaited::ReadPage(id));
             }
         }
@@ -242,9 +268,13 @@ impl LocalReplica {
 
     pub(super) fn on_page(&mut self, id: JobId, page: Option<ScanPage>, site: &mut Site) {
         // Commits of one bucket are answered in order, so waiting for the last covers the whole page.
-        let records = page.iter().flat_map(|page| &page.records);
-        let held = records.filter_map(|record| self.held.find(&record.0));
-        let commit = held.filter_map(|held| self.unanswered_commit_of(held)).max();
+        let commit = page.as_ref().and_then(|page| match page.summary {
+            Some(_) => self.commit_in_summary(id, page.next.as_deref()),
+            None => {
+                let held = page.records.iter().filter_map(|record| self.held.find(&record.0));
+                held.filter_map(|held| self.unanswered_commit_of(held)).max()
+            }
+        });
         let Some(Job::Read(job)) = self.jobs.get_mut(&id) else {
             return;
         };
@@ -260,17 +290,9 @@ impl LocalReplica {
                 job.answer.damaged.push(key);
             }
         }
-        for (key, record) in page.records {
-            // Use the clears in the answer: a later one may never become durable.
-            let cleared = &job.answer.cleared;
-            let at = cleared.binary_search_by_key(&site.routing.place_of(&key).0, |entry| entry.0);
-            let cleared_at = at.map_or(Hlc::ZERO, |at| cleared[at].2);
-            let hidden_up_to = cleared_at.max(job.above);
-            let is_gone = record.as_lww().is_some_and(|lww| lww.highest() <= hidden_up_to);
-            if !is_gone || key.is_partition_head() {
-                job.charge.add(bytes_of(&key, Some(&record)));
-                job.answer.records.push((key, record));
-            }
+        match page.summary {
+            Some(_) => (job.answer.records, job.answer.summary) = (page.records, page.summary),
+            None => job.add_uncleared(page.records, site),
         }
         self.wait_for_commit(id, commit);
         self.progress_read(id, site, |_| {});

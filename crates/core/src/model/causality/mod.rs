@@ -26,6 +26,6 @@ pub use pruning::ContextLimits;
 pub use record::Record;
 pub use request_marks::{Earlier, RequestMark, RequestMarks};
 pub use siblings::SiblingsRecord;
-pub(crate) use siblings::Version;
+pub use siblings::Version;
 pub use token::ClientContext;
 pub use value::{Payload, Value};

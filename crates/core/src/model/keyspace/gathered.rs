@@ -144,6 +144,7 @@ pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
             records_max,
             bytes_max: bytes_max as u32,
             above: position.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at),
+            summary: None,
         }
     };
     match want {

@@ -12,6 +12,7 @@ use crate::model::causality::LwwRecord;
 pub(crate) mod chain;
 pub(crate) mod gathered;
 mod head;
+pub(crate) mod listed;
 pub mod redis_key;
 pub(crate) mod update;
 pub(crate) mod view;

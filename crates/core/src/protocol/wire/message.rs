@@ -101,6 +101,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             epoch: Epoch(pull.epoch),
             op: OpId(pull.op),
             held: pull.held,
+            bytes_per_second: pull.bytes_per_second,
             range: unpack_range(pull.range.ok_or(WireError::Malformed)?),
         }),
         v1::Body::PullReply(reply) => Message::PullReply(PullReply {
@@ -196,6 +197,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             epoch: pull.epoch.0,
             op: pull.op.0,
             held: pull.held.clone(),
+            bytes_per_second: pull.bytes_per_second,
             range: Some(pack_range(&pull.range)),
         }),
         Message::PullReply(reply) => v1::Body::PullReply(v1::PullReply {

@@ -42,6 +42,7 @@ fn outcome_of(command: &Command) -> Outcome {
         }),
         Command::Keys(_) => Outcome::Keys(KeysPage {
             items: Vec::new(),
+            counted: 0,
             next: Some(Bytes::from_static(b"\xff")),
             next_hash: Some(1),
             answered: Answered::default(),

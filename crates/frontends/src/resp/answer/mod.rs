@@ -1,6 +1,7 @@
 //! Answers: the state machines that turn outcomes into Redis replies. Most take one outcome; some submit further
 //! commands to the core. An answer writes only when it is complete: until then nothing of it may be in the output.
 
+mod count;
 mod early;
 mod gather;
 mod hash;
@@ -31,6 +32,7 @@ use crate::resp::scope::Scope;
 use crate::resp::session::Session;
 use crate::resp::writer::Writer;
 
+pub(crate) use count::Count;
 pub use early::EarlyReplies;
 pub(crate) use early::MISFIT;
 pub(crate) use gather::{Gather, Gathering};
@@ -144,8 +146,10 @@ pub(crate) enum Answer {
     FieldLength,
     /// HGETALL, HKEYS, HVALS, HLEN, HRANDFIELD, HSCAN.
     AllFields(Box<AllFields>),
-    /// SCAN, KEYS, DBSIZE, RANDOMKEY.
+    /// SCAN, KEYS, RANDOMKEY.
     Walk(Box<Walk>),
+    /// DBSIZE.
+    Count(Box<Count>),
     /// INFO.
     Keyspace(Box<Keyspace>),
     /// MGET, MSET, DEL, EXISTS; HMGET; HSET and HDEL of several fields.
@@ -186,6 +190,7 @@ impl Answer {
         match self {
             Self::AllFields(all) => Some(all.scope()),
             Self::Walk(walk) => Some(walk.scope()),
+            Self::Count(count) => Some(count.scope()),
             Self::Gather(gather) => Some(gather.scope()),
             _ => None,
         }
@@ -212,6 +217,9 @@ impl Answer {
         }
         if let Self::Joined(joined) = self {
             return Ok(joined.on(outcome, turn));
+        }
+        if let Self::Count(count) = self {
+            return count.on(outcome, turn);
         }
         if let Self::Keyspace(keyspace) = self {
             return keyspace.on(outcome, turn);

@@ -1,10 +1,10 @@
-//! Walks over a bucket's keys, for SCAN, KEYS, DBSIZE and RANDOMKEY; and a key's time to live.
+//! Walks over a bucket's keys, for SCAN, KEYS and RANDOMKEY; and a key's time to live.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
 use torc_core::base::features;
-use torc_core::base::limits::{CURSOR_DROPPED_BITS, STEP_RECORDS_MAX};
+use torc_core::base::limits::{CURSOR_DROPPED_BITS, PAGE_ITEMS_MAX};
 use torc_core::base::time::Wall;
 use torc_core::model::command::{Command, KeysStart};
 use torc_core::model::keyspace::{KeyKind, KeyView};
@@ -63,8 +63,6 @@ pub(crate) enum Keys {
     Scanned(Scan, Items),
     /// KEYS: those that match a pattern are shown.
     Matching(Bytes, Items),
-    /// DBSIZE.
-    Counted(u64),
     /// RANDOMKEY: the first key from a random position on, or else from the beginning.
     Any {
         /// It has begun at the beginning.
@@ -90,7 +88,7 @@ impl Walk {
         let count = match &self.keys {
             Keys::Scanned(scan, _) => scan.count,
             Keys::Any { .. } => 1,
-            Keys::Matching(..) | Keys::Counted(_) => STEP_RECORDS_MAX,
+            Keys::Matching(..) => PAGE_ITEMS_MAX,
         };
         self.scope.keys(start, count)
     }
@@ -104,7 +102,7 @@ impl Walk {
     pub(crate) fn held_bytes(&self) -> usize {
         match &self.keys {
             Keys::Scanned(_, items) | Keys::Matching(_, items) => items.held_bytes(),
-            Keys::Counted(_) | Keys::Any { .. } => 0,
+            Keys::Any { .. } => 0,
         }
     }
 
@@ -136,7 +134,6 @@ impl Walk {
                     items.add(protocol, |writer| writer.bulk(&item.key))?;
                 }
             }
-            Keys::Counted(count) => *count += page.items.len() as u64,
             Keys::Any { .. } => {
                 if let Some(found) = page.items.first() {
                     turn.reply.bulk(&found.key);
@@ -176,7 +173,6 @@ impl Walk {
                 items.write(false, reply);
             }
             Keys::Matching(_, items) => items.write(false, reply),
-            Keys::Counted(count) => reply.integer(count as i64),
             Keys::Any { .. } => reply.nil(),
         }
     }

@@ -6,7 +6,7 @@ use torc_core::model::command::{Clear, Command, KeysStart};
 use torc_core::model::keyspace::KeyKind;
 use torc_redis::number;
 
-use crate::resp::answer::{Answer, Items, Keys, Scan, Walk};
+use crate::resp::answer::{Answer, Count, Items, Keys, Scan, Walk};
 use crate::resp::call::{Call, Plan};
 use crate::resp::refused::Refused;
 
@@ -98,7 +98,8 @@ pub(crate) fn randomkey(call: &mut Call<'_>) -> Result<Plan, Refused> {
 
 /// `DBSIZE`
 pub(crate) fn dbsize(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    walk(call, KeysStart::Beginning, Keys::Counted(0))
+    let (command, answer) = Count::start(call.scope()?);
+    Ok(Plan::Barrier(command, answer))
 }
 
 /// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`

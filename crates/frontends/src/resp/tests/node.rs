@@ -140,6 +140,7 @@ impl World {
     fn store(&mut self, op: StoreOp) -> StoreReply {
         match op {
             StoreOp::Get { key, .. } => StoreReply::Record(self.records.get(&key).cloned()),
+            StoreOp::Summarize(ask) => ask.reduce(self.store(ask.scan())),
             StoreOp::Scan { range, records_max, .. } => {
                 let mut page = ScanPage::default();
                 for (key, record) in &self.records {

@@ -33,6 +33,7 @@ impl Disk {
                 Ok(page) => StoreReply::Page(page),
                 Err(error) => StoreReply::Failed(error),
             },
+            StoreOp::Summarize(ask) => ask.reduce(self.read(&ask.scan())),
             StoreOp::ReadLog { group, after, upto } => {
                 let log = self.durable.logs.get(group);
                 log.map_or(StoreReply::Entries(Vec::new()), |log| log.read(*after, *upto))

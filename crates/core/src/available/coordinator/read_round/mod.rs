@@ -395,7 +395,8 @@ impl ReadRound {
     }
 
     fn on_answer(&mut self, from: NodeId, answer: ReadAnswer, site: &mut Site) {
-        if !self.tally.waiting().any(|node| node == from) {
+        // A summary is a late answer to a digest round of the same number. Read repair must never store its records.
+        if answer.summary.is_some() || !self.tally.waiting().any(|node| node == from) {
             return;
         }
         if answer.withheld_bytes > 0 {

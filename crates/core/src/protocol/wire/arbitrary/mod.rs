@@ -1,6 +1,7 @@
 //! Proptest strategies for all messages between nodes.
 
 mod raft;
+mod reads;
 mod tombstone_gc;
 
 use std::sync::Arc;
@@ -8,7 +9,6 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId};
-use crate::base::limits::{FRAME_BYTES_MAX, SUMMARY_RECORDS_MAX};
 use crate::base::time::Wall;
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Witnesses};
@@ -23,14 +23,13 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::{ExpireIf, ExpiryChange, Update, UpdateReply};
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::model::quorum::{DcId, QuorumSize};
-use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
-use crate::model::summary::{Detail, Summary};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::{
-    Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
-    ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
+    Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadReply, Refusal,
+    Refused, WriteRecords, WriteReply, WriteResult,
 };
+use crate::protocol::wire::arbitrary::reads::{read_answer, read_want};
 use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
 
 fn epoch() -> impl Strategy<Value = Epoch> {
@@ -203,34 +202,6 @@ fn outcome() -> impl Strategy<Value = Outcome> {
     ]
 }
 
-fn read_answer() -> impl Strategy<Value = ReadAnswer> {
-    let cleared = (any::<u16>(), any::<u32>(), hlc())
-        .prop_map(|(partition, bucket, hlc)| (PartitionId(partition), BucketId(bucket), hlc));
-    let damaged = prop::collection::vec(record_key(), 0..3);
-    (
-        records(),
-        damaged,
-        prop::option::of(bytes()),
-        prop::collection::vec(cleared, 0..3),
-        hlc(),
-        any::<bool>(),
-        0..=FRAME_BYTES_MAX,
-        prop::option::of((any::<u128>(), 0..=SUMMARY_RECORDS_MAX)),
-    )
-        .prop_map(
-            |(records, damaged, complete_up_to, cleared, highest, rebuilding, withheld_bytes, summary)| ReadAnswer {
-                records,
-                damaged,
-                complete_up_to,
-                cleared,
-                highest,
-                rebuilding,
-                withheld_bytes,
-                summary: summary.map(|(digest, counted)| Box::new(Summary { digest, counted })),
-            },
-        )
-}
-
 /// A number that a node may have counted to.
 pub(crate) fn counted() -> impl Strategy<Value = u64> {
     0..=1_u64 << 62
@@ -303,23 +274,7 @@ fn gossip_message() -> impl Strategy<Value = GossipMessage> {
 }
 
 fn message() -> impl Strategy<Value = Message> {
-    let count = any::<u64>().prop_map(|ms| Detail::Count(Wall(ms)));
-    let detail = prop::option::of(prop_oneof![Just(Detail::Nothing), Just(Detail::Keys), count]);
-    let want = prop_oneof![
-        (prop::collection::vec(record_key(), 0..4), 1..=u32::MAX)
-            .prop_map(|(keys, bytes_max)| ReadWant::Records { keys, bytes_max }),
-        (range(), any::<u32>(), any::<u32>(), hlc(), detail).prop_map(
-            |(range, records_max, bytes_max, above, summary)| {
-                ReadWant::Range {
-                    range,
-                    records_max,
-                    bytes_max,
-                    above,
-                    summary,
-                }
-            }
-        ),
-    ];
+    let want = read_want();
     let sessions = prop::collection::vec((any::<u32>().prop_map(NodeId), any::<u64>()), 0..5);
     let result = prop_oneof![
         prop::option::of(timestamp()).prop_map(|winner| WriteResult::Done { winner }),
@@ -418,7 +373,13 @@ fn message() -> impl Strategy<Value = Message> {
         ),
         (op(), any::<u64>(), range(), any::<Vec<u64>>()).prop_map(|(op, epoch, range, held)| {
             let epoch = Epoch(epoch);
-            Message::Pull(Pull { op, epoch, range, held })
+            Message::Pull(Pull {
+                bytes_per_second: op.0.checked_sub(1 << 63),
+                op,
+                epoch,
+                range,
+                held,
+            })
         }),
         (
             op(),

@@ -408,6 +408,8 @@ pub(super) struct Pull {
     #[prost(fixed64, repeated, tag = "4")]
     pub(super) held: Vec<u64>,
     // Release 0.3.0 sends tag 5 to ask for a short page, and takes a long one too.
+    #[prost(uint64, optional, tag = "6")]
+    pub(super) bytes_per_second: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

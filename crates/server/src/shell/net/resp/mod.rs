@@ -191,6 +191,10 @@ impl Talk {
         if !self.delivery.is_in_line() {
             self.granted = 0;
         }
+        let now = || self.shard.common.agreed_wall(self.shard.now());
+        if self.connection.has_long_walk(now) && self.has_hung_up(context) {
+            return Poll::Ready(Ok(()));
+        }
         if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
             self.connection.give_up_wait();
             self.shard.abandon(&self.client);

@@ -58,6 +58,7 @@ fn read(op: u64, bytes: usize) -> Box<Envelope> {
         records_max: 1,
         bytes_max: 1,
         above: Hlc(0),
+        summary: None,
     };
     let (op, attempt, epoch) = (OpId(op), 0, Epoch(0));
     Box::new(envelope(Message::Read(Read {

@@ -1,0 +1,229 @@
+//! Digest read of a range: one replica, the *lister*, sends its keys or their count, and the others only a digest. If
+//! the lister's digest is that of a quorum, its answer is that quorum's merge. Otherwise the caller merges the records,
+//! which also repairs them, and follows a change of the ring.
+
+use smallvec::SmallVec;
+
+use crate::available::coordinator::Meta;
+use crate::available::coordinator::merged::Merged;
+use crate::base::id::NodeId;
+use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Time};
+use crate::model::outcome::{Answered, Cause};
+use crate::model::quorum::{QuorumSize, Replicas, Tally, Verdict};
+use crate::model::read::ReadWant;
+use crate::model::storage::Range;
+use crate::model::summary::{Detail, Summary};
+use crate::protocol::message::{Attempt, ReadAnswer, Refusal};
+use crate::site::Site;
+use crate::site::event::Event;
+use crate::site::memory_budget::Share;
+
+/// Once a merge could have been answered, a round waits twice as long as that took, and so many milliseconds more.
+const PATIENCE_MS: u64 = 20;
+/// It waits no longer than the time until its deadline, divided by this, so that the merge still fits.
+const PATIENCE_PARTS: u64 = 4;
+
+#[derive(Debug)]
+pub(crate) enum Agreement {
+    Pending,
+    /// The lister's records, and how many visible keys it has counted beside those.
+    Reached(Merged, u32),
+    /// The range must be merged record by record.
+    Missed,
+    /// The same, because a replica is slow. It would hold up the next range too.
+    TimedOut,
+    Failed(Cause),
+}
+
+#[derive(Debug)]
+pub(crate) struct DigestRound {
+    attempt: Attempt,
+    asked_at: Time,
+    deadline: Time,
+    want: ReadWant,
+    lister: NodeId,
+    listed: Option<(ReadAnswer, Summary)>,
+    digests: SmallVec<[(NodeId, u128); 3]>,
+    /// Counts the replicas whose records a merge would count.
+    heard: Tally,
+    /// Counts those whose digest is the lister's.
+    agreed: Tally,
+    /// Once a merge could have been answered, the others are awaited only until then.
+    given_up_at: Time,
+    /// The memory for a long answer.
+    _share: Option<Share>,
+}
+
+impl DigestRound {
+    /// Asks all reachable replicas. `None` if those are too few, or if there is no memory for the lister's answer.
+    #[must_use]
+    pub(crate) fn start(
+        meta: Meta,
+        (replicas, r): (&Replicas, QuorumSize),
+        (range, records_max): (&Range, u32),
+        detail: Detail,
+        site: &mut Site,
+    ) -> Option<Self> {
+        let mut tally = Tally::new(replicas, r.need_or_all(replicas, site.routing.own_dc()));
+        for replica in replicas.iter().filter(|replica| !site.is_reachable(replica.node)) {
+            tally.fail(replica.node);
+        }
+        if tally.verdict() != Verdict::Pending {
+            return None;
+        }
+        let bytes = records_max as usize * RECORD_BYTES_EXPECTED;
+        let share = if bytes > site.memory_budget.short_bytes_max {
+            Some(site.memory_budget.take(bytes)?)
+        } else {
+            None
+        };
+        let lister = choose_lister(replicas, range, site)?;
+        let want = |detail| ReadWant::Range {
+            range: range.clone(),
+            records_max,
+            bytes_max: PAGE_BYTES_MAX as u32,
+            above: Hlc::ZERO,
+            summary: Some(detail),
+        };
+        let (of_lister, of_others) = (want(detail), want(Detail::Nothing));
+        let attempt = Attempt {
+            op: meta.id,
+            number: site.next_attempt(),
+            epoch: site.routing.epoch_of(&of_lister),
+        };
+        let others: SmallVec<[NodeId; 3]> = tally.waiting().filter(|node| *node != lister).collect();
+        site.ask_reads(&[lister], attempt, &of_lister);
+        site.ask_reads(&others, attempt, &of_others);
+        Some(Self {
+            attempt,
+            asked_at: site.now.time,
+            deadline: meta.deadline,
+            want: of_lister,
+            lister,
+            listed: None,
+            digests: SmallVec::new(),
+            heard: tally.clone(),
+            agreed: tally,
+            given_up_at: Time::NEVER,
+            _share: share,
+        })
+    }
+
+    /// Handles an event. Unrelated events change nothing.
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> Agreement {
+        let own = self.attempt.number;
+        match event {
+            Event::Read(from, attempt, answer) if attempt == own => self.on_answer(from, answer),
+            Event::Refused(_, attempt, _) if attempt != 0 && attempt != own => {}
+            Event::Refused(_, _, Refusal::WrongEpoch) => return Agreement::Missed,
+            Event::Refused(node, ..) | Event::PeerDown(node) => self.on_failed(node),
+            Event::Deadline => {
+                let (needed, answered, n) = (self.agreed.needed(), self.agreed.answered(), self.agreed.n());
+                return Agreement::Failed(Cause::Deadline { needed, answered, n });
+            }
+            Event::Read(..)
+            | Event::Look
+            | Event::Wrote(..)
+            | Event::Changed(_)
+            | Event::Forwarded(..)
+            | Event::LockGranted
+            | Event::Coalesced(_)
+            | Event::Child(..) => {}
+        }
+        self.agreement(site)
+    }
+
+    /// The replicas that agree.
+    #[must_use]
+    pub(crate) fn answered(&self) -> Answered {
+        Answered {
+            answered: self.agreed.answered(),
+            n: self.agreed.n(),
+            sloppy: false,
+        }
+    }
+
+    fn is_awaited(&self, node: NodeId) -> bool {
+        self.heard.waiting().any(|waiting| waiting == node)
+    }
+
+    fn on_answer(&mut self, from: NodeId, answer: ReadAnswer) {
+        if !self.is_awaited(from) {
+            return;
+        }
+        let is_rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
+        let summary = answer.summary.as_deref().copied();
+        let Some(summary) = summary.filter(|_| !is_rebuilding && answer.damaged.is_empty()) else {
+            return self.on_failed(from);
+        };
+        self.heard.count(from);
+        self.digests.push((from, summary.digest));
+        if from == self.lister {
+            self.listed = Some((answer, summary));
+        }
+        let Some((_, listed)) = &self.listed else { return };
+        for (node, digest) in self.digests.drain(..) {
+            if digest == listed.digest || active(Mutant::DigestsUncompared) {
+                self.agreed.count(node);
+            } else {
+                self.agreed.fail(node);
+            }
+        }
+    }
+
+    fn on_failed(&mut self, node: NodeId) {
+        if self.is_awaited(node) {
+            self.heard.fail(node);
+            self.agreed.fail(node);
+        }
+    }
+
+    fn agreement(&mut self, site: &mut Site) -> Agreement {
+        let has_no_lister = self.listed.is_none() && !self.is_awaited(self.lister);
+        if has_no_lister || site.routing.epoch_of(&self.want) != self.attempt.epoch {
+            return Agreement::Missed;
+        }
+        let verdict = self.agreed.verdict();
+        if let Some((mut answer, summary)) = self.listed.take_if(|_| verdict == Verdict::Reached) {
+            answer.cleared.sort_unstable();
+            let merged = Merged {
+                partitions: site.routing.partitions(),
+                records: answer.records,
+                complete_up_to: answer.complete_up_to,
+                highest: Hlc::ZERO,
+                cleared: answer.cleared,
+            };
+            return Agreement::Reached(merged, summary.counted);
+        }
+        let now = site.now.time;
+        if verdict == Verdict::Unreachable {
+            return Agreement::Missed;
+        } else if now >= self.given_up_at {
+            return Agreement::TimedOut;
+        }
+        if self.given_up_at == Time::NEVER && self.heard.verdict() == Verdict::Reached {
+            let wait_ms = PATIENCE_MS + 2 * self.asked_at.ms_until(now);
+            self.given_up_at = now.plus_ms(wait_ms.min(now.ms_until(self.deadline) / PATIENCE_PARTS));
+            site.looks.insert(self.given_up_at, self.attempt.op);
+        }
+        Agreement::Pending
+    }
+}
+
+/// This node if it is fit, since its keys then cross no link. Otherwise a near replica that is not slow.
+fn choose_lister(replicas: &Replicas, range: &Range, site: &mut Site) -> Option<NodeId> {
+    let is_replica = replicas.iter().any(|replica| replica.node == site.id);
+    if is_replica && !site.health.slow && site.replica_states.are_complete(range, site.routing.partitions()) {
+        return Some(site.id);
+    }
+    let mut ranked: SmallVec<[_; 3]> = SmallVec::new();
+    for (rank, replica) in replicas.iter().enumerate() {
+        if replica.node != site.id && site.is_reachable(replica.node) {
+            let is_slow = site.circuits.is_avoided(replica.node, site.now.time);
+            ranked.push((is_slow, replica.dc != site.routing.own_dc(), rank, replica.node));
+        }
+    }
+    ranked.into_iter().min().map(|(.., node)| node)
+}

@@ -1,0 +1,273 @@
+//! Reads the ranges of a key scan, one after another. A range covers the partitions that have the same replicas. It is
+//! first [read by digests](super::digest_round), and merged record by record only if those don't agree.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::available::coordinator::digest_round::{Agreement, DigestRound};
+use crate::available::coordinator::merged::Merged;
+use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::{Meta, validate};
+use crate::base::features;
+use crate::base::id::PartitionId;
+use crate::base::limits::{PAGE_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};
+use crate::base::time::Hlc;
+use crate::model::bucket::Bucket;
+use crate::model::command::{KeysWant, Options};
+use crate::model::key::RecordKey;
+use crate::model::outcome::{Answered, Cause, Failure};
+use crate::model::quorum::{Replica, Replicas};
+use crate::model::read::ReadWant;
+use crate::model::storage::Range;
+use crate::model::summary::Detail;
+use crate::protocol::message::Refusal;
+use crate::site::Site;
+use crate::site::event::Event;
+
+pub(super) const NO_CURSOR: &str = "the cursor is not one that a page of this bucket gave; start without it";
+
+#[derive(Debug)]
+pub(super) enum RangeState {
+    Pending,
+    Failed(Failure),
+    Read(RangeRead),
+}
+
+/// What a quorum holds in a range.
+#[derive(Debug)]
+pub(super) struct RangeRead {
+    pub merged: Merged,
+    /// Visible keys whose records are left out.
+    pub counted: u32,
+    pub answered: Answered,
+    /// Where the next range begins; `None` at the end of the scan.
+    pub next: Option<Bytes>,
+}
+
+#[derive(Debug)]
+pub(super) struct KeyRanges {
+    meta: Meta,
+    bucket: Arc<Bucket>,
+    want: KeysWant,
+    options: Options,
+    /// The range that is being read: its first name, and the most records of a summary.
+    start: Bytes,
+    records_max: u32,
+    /// The first name after its partitions; `None` if the scan ends with them.
+    window_end: Option<Bytes>,
+    round: Option<Round>,
+    is_first: bool,
+    /// After digests have missed, so many records are merged before digests are tried again.
+    records_to_merge: u32,
+    /// A slow replica has held up the digests, so the rest of the page is merged.
+    has_waited: bool,
+}
+
+#[derive(Debug)]
+enum Round {
+    Digests(Box<DigestRound>),
+    Merge(Box<ReadRound>),
+}
+
+/// How many partitions one round reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Width {
+    SameReplicas,
+    OnePartition,
+}
+
+impl KeyRanges {
+    #[must_use]
+    pub(super) fn new(meta: Meta, bucket: Arc<Bucket>, want: KeysWant, options: Options) -> Self {
+        Self {
+            meta,
+            bucket,
+            want,
+            options,
+            start: Bytes::new(),
+            records_max: 0,
+            window_end: None,
+            round: None,
+            is_first: true,
+            records_to_merge: 0,
+            has_waited: false,
+        }
+    }
+
+    /// Begins to read about so many records from `start` on.
+    pub(super) fn read(&mut self, start: Bytes, records_max: u32, site: &mut Site) -> RangeState {
+        (self.start, self.records_max, self.is_first) = (start, records_max, self.round.is_none());
+        self.begin(site)
+    }
+
+    pub(super) fn on(&mut self, event: Event, site: &mut Site) -> RangeState {
+        if self.must_narrow(&event, site)
+            && let Err(failure) = self.ask(Width::OnePartition, site)
+        {
+            return RangeState::Failed(failure);
+        }
+        match self.round.as_mut().expect("a range is being read") {
+            Round::Merge(round) => {
+                let state = round.on(event, site);
+                self.on_merge(state, site)
+            }
+            Round::Digests(round) => match round.on(event, site) {
+                Agreement::Pending => RangeState::Pending,
+                Agreement::Failed(cause) => RangeState::Failed(Failure::refused(cause)),
+                Agreement::Reached(merged, counted) => {
+                    let answered = round.answered();
+                    self.result(merged, counted, answered)
+                }
+                Agreement::TimedOut => {
+                    self.has_waited = true;
+                    self.begin(site)
+                }
+                Agreement::Missed => {
+                    self.records_to_merge = self.records_max;
+                    self.begin(site)
+                }
+            },
+        }
+    }
+
+    fn begin(&mut self, site: &mut Site) -> RangeState {
+        if let Err(failure) = self.ask(Width::SameReplicas, site) {
+            return RangeState::Failed(failure);
+        }
+        let Some(Round::Merge(round)) = &mut self.round else {
+            return RangeState::Pending;
+        };
+        let state = round.state(site);
+        self.on_merge(state, site)
+    }
+
+    /// A merge over several partitions can't follow a ring change, after which they may have different replicas, nor
+    /// write back where their epochs differ.
+    fn must_narrow(&self, event: &Event, site: &Site) -> bool {
+        let Some(Round::Merge(round)) = &self.round else {
+            return false;
+        };
+        let (want @ ReadWant::Range { range, .. }, epoch) = round.question() else {
+            return false;
+        };
+        let touched = site.routing.partitions().touched(range);
+        let is_wide = touched.is_some_and(|(first, last)| first != last);
+        let is_refused = matches!(event, Event::Refused(_, _, Refusal::WrongEpoch));
+        is_wide && (is_refused || site.routing.epoch_of(want) != epoch)
+    }
+
+    fn on_merge(&mut self, state: RoundState, site: &mut Site) -> RangeState {
+        match (state, &self.round) {
+            (RoundState::Failed(cause), _) => RangeState::Failed(Failure::refused(cause)),
+            (RoundState::Ready, Some(Round::Merge(round))) => {
+                let (merged, answered) = (round.merged(), round.answered());
+                round.repair(site);
+                self.records_to_merge = match merged.complete_up_to {
+                    Some(_) => self.records_to_merge.saturating_sub(STEP_RECORDS_MAX),
+                    None => 0,
+                };
+                self.result(merged, 0, answered)
+            }
+            (RoundState::Pending | RoundState::Ready, _) => RangeState::Pending,
+        }
+    }
+
+    fn result(&self, merged: Merged, counted: u32, answered: Answered) -> RangeState {
+        RangeState::Read(RangeRead {
+            next: merged.complete_up_to.clone().or_else(|| self.window_end.clone()),
+            merged,
+            counted,
+            answered,
+        })
+    }
+
+    /// Starts a round for the partitions from `start` on.
+    fn ask(&mut self, width: Width, site: &mut Site) -> Result<(), Failure> {
+        let bucket = self.bucket.id;
+        validate::bucket(bucket, site)?;
+        // `start` may come from the peer that answered the previous page.
+        let scan_end = self.want.end().map(|hash| RecordKey::range_start(bucket, hash));
+        let is_in_scan = |name: &Bytes| scan_end.as_ref().is_none_or(|end| name < end);
+        let hash = RecordKey::hash_from(bucket, &self.start).filter(|_| is_in_scan(&self.start));
+        let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
+        let partitions = site.routing.partitions();
+        let first = partitions.of_hash(hash);
+        let mut replicas = site.routing.replicas((first, bucket));
+        let r = self.options.read.unwrap_or(self.bucket.r);
+        validate::need("r", r, &replicas, site)?;
+        let after = end_of_window(first, &replicas, width, &self.bucket, site);
+        let after = after.map(|partition| partitions.range((partition, bucket)).start);
+        self.window_end = after.filter(is_in_scan);
+        let range = Range {
+            bucket,
+            start: self.start.clone(),
+            end: self.window_end.clone().or(scan_end),
+        };
+        let records_max = self.records_max.min(SUMMARY_RECORDS_MAX);
+        let detail = self.detail(site).filter(|_| width == Width::SameReplicas);
+        let start = |detail| DigestRound::start(self.meta, (&replicas, r), (&range, records_max), detail, site);
+        if let Some(round) = detail.and_then(start) {
+            self.round = Some(Round::Digests(Box::new(round)));
+            return Ok(());
+        }
+        let want = self.records_of(range);
+        replicas.epoch = site.routing.epoch_of(&want);
+        let round = ReadRound::start(self.meta, &replicas, r, want, self.options.strict, site);
+        self.round = Some(Round::Merge(Box::new(round)));
+        Ok(())
+    }
+
+    /// What to ask of the lister; `None` if the records are needed. A strict scan may have to write them back.
+    fn detail(&self, site: &Site) -> Option<Detail> {
+        let may_summarize = site.routing.ring().cluster().has_feature(features::UPKEEP);
+        match self.want {
+            _ if !may_summarize || self.options.strict || self.has_waited || self.records_to_merge > 0 => None,
+            KeysWant::Whole(_) => None,
+            KeysWant::Keys(_) | KeysWant::Records(_) => Some(Detail::Keys),
+            KeysWant::Count { .. } => Some(Detail::Count(site.expiry_wall())),
+        }
+    }
+
+    /// The first range of a page expects short records, so that a short page needs no memory budget.
+    fn records_of(&self, range: Range) -> ReadWant {
+        let (records_max, bytes_max) = if self.is_first {
+            let records_max = self.records_max.min(STEP_RECORDS_MAX);
+            (records_max, records_max * RECORD_BYTES_EXPECTED as u32)
+        } else {
+            (STEP_RECORDS_MAX, PAGE_BYTES_MAX as u32)
+        };
+        ReadWant::Range {
+            range,
+            records_max,
+            bytes_max,
+            above: Hlc::ZERO,
+            summary: None,
+        }
+    }
+}
+
+fn end_of_window(
+    first: PartitionId,
+    replicas: &Replicas,
+    width: Width,
+    bucket: &Bucket,
+    site: &Site,
+) -> Option<PartitionId> {
+    let set = |replicas: &[Replica]| -> SmallVec<[u32; 8]> {
+        let mut nodes: SmallVec<[u32; 8]> = replicas.iter().map(|replica| replica.node.0).collect();
+        nodes.sort_unstable();
+        nodes
+    };
+    let sides = |replicas: &Replicas| (set(replicas), set(replicas.others()));
+    let wanted = sides(replicas);
+    let is_other = |partition: &PartitionId| {
+        width == Width::OnePartition || sides(&site.routing.replicas((*partition, bucket.id))) != wanted
+    };
+    site.routing
+        .partitions()
+        .all()
+        .skip(usize::from(first.0) + 1)
+        .find(is_other)
+}

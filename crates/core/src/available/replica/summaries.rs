@@ -1,0 +1,54 @@
+//! A replica's summary of a range. Like any read, it is answered once all that it shows is durable.
+
+use crate::available::replica::held::{CommitId, JobId};
+use crate::available::replica::reads::ReadJob;
+use crate::available::replica::service::{Job, LocalReplica};
+use crate::base::id::PartitionId;
+use crate::base::limits::{RECORD_BYTES_EXPECTED, SUMMARY_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Hlc;
+use crate::model::read::AnswerLimit;
+use crate::model::storage::{Range, StoreOp};
+use crate::model::summary::{Detail, Summarize};
+use crate::site::Site;
+
+/// The request to the store. The job's answer must have the clears of the range already.
+pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detail: Detail, site: &Site) -> StoreOp {
+    let (partitions, mut clears) = (site.routing.partitions(), Vec::new());
+    for &(partition, _, at) in &job.answer.cleared {
+        clears.push((partitions.first_hash(partition), at));
+        let next = partition.0.checked_add(1).map(PartitionId);
+        let next = next.filter(|next| partitions.has(*next));
+        clears.extend(next.map(|next| (partitions.first_hash(next), Hlc::ZERO)));
+    }
+    let records_max = records_max.min(SUMMARY_RECORDS_MAX);
+    job.charge.add(records_max as usize * RECORD_BYTES_EXPECTED);
+    // An answer that was cut would not match its digest.
+    job.limit = AnswerLimit::Each(usize::MAX);
+    job.summarized = Some(range.clone());
+    StoreOp::Summarize(Box::new(Summarize {
+        class: site.class_of(range.bucket),
+        range,
+        records_max,
+        detail,
+        clears,
+    }))
+}
+
+impl LocalReplica {
+    /// The last commit under way within the page that a job summarizes, which ends before `next`.
+    pub(super) fn commit_in_summary(&self, id: JobId, next: Option<&[u8]>) -> Option<CommitId> {
+        let Some(Job::Read(job)) = self.jobs.get(&id) else {
+            return None;
+        };
+        let range = job.summarized.as_ref()?;
+        if active(Mutant::SummaryUndurable) {
+            return None;
+        }
+        let end = next.or(range.end.as_deref());
+        let is_within = |name: &[u8]| name >= &range.start[..] && end.is_none_or(|end| name < end);
+        let held = self.held.iter();
+        let within = held.filter(|(key, _)| key.bucket() == range.bucket && is_within(key.as_bytes()));
+        within.filter_map(|(_, held)| self.unanswered_commit_of(held)).max()
+    }
+}

@@ -1,0 +1,283 @@
+//! Counts and listings by digests: they give what a merge gives, and send no records where the replicas agree.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::base::limits::{STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};
+use torc_core::base::random::Random;
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{
+    Context, Dot, LwwRecord, Payload, Record, SiblingsRecord, Timestamp, Value, Version,
+};
+use torc_core::model::command::{Clear, Command, Keys, KeysStart, KeysWant, Options};
+use torc_core::model::outcome::{KeyItem, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::message::Message;
+use torc_core::protocol::work::Work;
+
+use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS};
+
+const COUNT: KeysWant = KeysWant::Count { end: None };
+/// Before the cluster's time.
+const PAST_MS: u64 = 1_600_000_000_000;
+
+#[derive(Default, Debug)]
+struct Scanned {
+    items: Vec<KeyItem>,
+    counted: u64,
+    /// What has crossed a link: records, and the bytes of their values.
+    records_sent: usize,
+    value_bytes_sent: usize,
+    answers: usize,
+}
+
+fn quiet_cluster(nodes: usize, partitions: u32) -> Cluster {
+    let mut cluster = Cluster::upgraded(nodes, partitions);
+    for node in cluster.names.clone() {
+        cluster.control(node, Work::AntiEntropy, PAUSE);
+    }
+    cluster
+}
+
+fn scan(cluster: &mut Cluster, bucket: BucketId, want: KeysWant, options: Options) -> Scanned {
+    scan_from(cluster, KeysStart::Beginning, bucket, want, options)
+}
+
+fn scan_from(cluster: &mut Cluster, start: KeysStart, bucket: BucketId, want: KeysWant, options: Options) -> Scanned {
+    let (mut scanned, mut next) = (Scanned::default(), Some(start));
+    while let Some(start) = next {
+        let keys = Keys {
+            bucket,
+            start,
+            want,
+            options,
+        };
+        let id = cluster.begin(cluster.names[0], Command::Keys(keys));
+        while let Some((from, to, envelope)) = cluster.wire.pop_front() {
+            if let Message::ReadReply(reply) = &envelope.message {
+                let values = reply.answer.records.iter().filter_map(|(_, record)| record.as_lww());
+                scanned.value_bytes_sent += values.map(|record| record.payload.bytes()).sum::<usize>();
+                scanned.records_sent += reply.answer.records.len();
+                scanned.answers += 1;
+            }
+            cluster.step(to, Input::Message { from, envelope });
+        }
+        let Some(Outcome::Keys(page)) = cluster.outcome(id) else {
+            panic!("no page of {want:?}")
+        };
+        scanned.items.extend(page.items);
+        scanned.counted += page.counted;
+        next = page.next.map(KeysStart::At);
+    }
+    scanned
+}
+
+fn at_all(strict: bool) -> Options {
+    Options {
+        read: Some(QuorumSize::All),
+        strict,
+        ..Options::default()
+    }
+}
+
+fn stamp(ms: u64) -> Timestamp {
+    let hlc = Hlc::at(Wall(ms));
+    Timestamp { hlc, ..Timestamp::ZERO }
+}
+
+fn value() -> Payload {
+    Payload::Value(Value::plain(Bytes::from_static(b"value")))
+}
+
+fn plant(cluster: &mut Cluster, nodes: &[NodeId], bucket: BucketId, (key, sort): (&str, &[u8]), record: Record) {
+    let (name, record) = (cluster.name(bucket, key).with_sort_key(sort), Arc::new(record));
+    for node in nodes {
+        let disk = cluster.disks.get_mut(node).expect("a disk");
+        disk.records.insert(name.clone(), Arc::clone(&record));
+    }
+}
+
+fn plant_strings(cluster: &mut Cluster, count: usize) {
+    let record = LwwRecord {
+        timestamp: stamp(PAST_MS),
+        payload: value(),
+        ..LwwRecord::default()
+    };
+    for key in (0..count).map(|at| format!("k{at}")) {
+        let (replicas, _) = cluster.preference_list(REDIS, &key);
+        plant(cluster, &replicas, REDIS, (&key, b""), Record::Lww(record.clone()));
+    }
+}
+
+/// Any record, with clocks and expiries on both sides of the cluster's time, and so of a clear.
+fn any_record(bucket: BucketId, random: &mut Random, now: Wall) -> Record {
+    let mut draw = |bound: u64| random.next_u64() % bound;
+    let times = [PAST_MS, PAST_MS + 1, now.0 + 4_000, now.0 + 4_001, now.0 + 4_002];
+    let [written, expiry_set, cleared] = [(); 3].map(|()| times[draw(5) as usize]);
+    let expires_at = [None, None, Some(Wall(PAST_MS)), Some(Wall(now.0 + 3_600_000))][draw(4) as usize];
+    let payload = [value(), value(), Payload::Tombstone, Payload::HashHead][draw(4) as usize].clone();
+    if bucket == REDIS {
+        let mut expiry = LwwRecord::default().expiry;
+        (expiry.timestamp, expiry.at) = (stamp(expiry_set), expires_at);
+        return Record::Lww(LwwRecord {
+            timestamp: stamp(written),
+            payload,
+            cleared_at: if draw(3) == 0 { stamp(cleared).hlc } else { Hlc::ZERO },
+            expiry,
+            ..LwwRecord::default()
+        });
+    }
+    let mut dot = Dot {
+        counter: 1,
+        ..Timestamp::ZERO.dot
+    };
+    dot.actor.node = NodeId(1 + draw(1 << 30) as u32);
+    let version = Version {
+        payload: if payload == Payload::HashHead { value() } else { payload },
+        written_at: stamp(written).hlc,
+        expires_at,
+    };
+    let mut record = SiblingsRecord::default();
+    record.put(&Context::new(), dot, version);
+    Record::Siblings(record)
+}
+
+/// Strings, hashes and sort keys. One key has more records than a range, and a few differ between their replicas.
+fn mixed_cluster(seed: u64, bucket: BucketId) -> Cluster {
+    let mut cluster = quiet_cluster([3, 4][seed as usize % 2], [1, 4][seed as usize / 2 % 2]);
+    let (mut random, now) = (Random::new(seed), cluster.now.wall);
+    if bucket == REDIS && seed.is_multiple_of(3) {
+        let options = Options::default();
+        let cleared = cluster.ask(cluster.names[0], Command::Clear(Clear { bucket, options }));
+        assert!(matches!(cleared, Outcome::Written(_)), "{cleared:?}");
+        // A replica that has surveyed a partition skips it while nothing is written there.
+        for at in 0..40 {
+            cluster.put(cluster.names[0], REDIS, &format!("new{at}"), "v", None);
+        }
+    }
+    for at in 0..1_200 {
+        let key = format!("k{at}");
+        let (replicas, _) = cluster.preference_list(bucket, &key);
+        let fields = if at == 0 { 1_500 } else { random.next_u64() % 4 };
+        let sorts = (0..fields).map(|field| format!("\x01{field}"));
+        for sort in sorts.chain((at % 7 != 1).then(String::new)) {
+            let record = any_record(bucket, &mut random, now);
+            plant(&mut cluster, &replicas, bucket, (&key, sort.as_bytes()), record);
+            if random.next_u64().is_multiple_of(1_500) {
+                let (other, node) = (any_record(bucket, &mut random, now), [replicas[at % 3]]);
+                plant(&mut cluster, &node, bucket, (&key, sort.as_bytes()), other);
+            }
+        }
+    }
+    cluster
+}
+
+/// A strict scan merges every record. Each scan may repair, so each goes first in some cluster.
+#[test]
+fn digests_give_what_a_merge_of_all_records_gives() {
+    for (seed, bucket) in (0..6).flat_map(|seed| [(seed, REDIS), (seed, DEFAULT)]) {
+        let mut cluster = mixed_cluster(seed, bucket);
+        let mut wants = [COUNT, KeysWant::Keys(700), KeysWant::Records(900)];
+        wants.rotate_left(seed as usize / 2);
+        let by_digests = wants.map(|want| (want, scan(&mut cluster, bucket, want, at_all(false))));
+        let keys = scan(&mut cluster, bucket, KeysWant::Keys(1_000), at_all(true)).items;
+        let records = scan(&mut cluster, bucket, KeysWant::Records(1_000), at_all(true)).items;
+        assert!((100..1_200).contains(&keys.len()), "{} keys", keys.len());
+        let names = |items: &[KeyItem]| Vec::from_iter(items.iter().map(|it| (it.key.clone(), it.sort.clone())));
+        for (want, scanned) in by_digests {
+            match want {
+                KeysWant::Count { .. } => assert_eq!(scanned.counted, keys.len() as u64, "seed {seed}"),
+                KeysWant::Keys(_) => assert!(scanned.items == keys, "seed {seed}"),
+                _ => assert!(names(&scanned.items) == names(&records), "seed {seed}"),
+            }
+        }
+        assert_eq!(
+            scan(&mut cluster, bucket, COUNT, at_all(true)).counted,
+            keys.len() as u64
+        );
+    }
+}
+
+#[test]
+fn replicas_that_agree_send_no_values_and_a_count_sends_next_to_no_records() {
+    const KEYS: usize = 5_000;
+    for nodes in [3, 6] {
+        let mut cluster = quiet_cluster(nodes, 4);
+        plant_strings(&mut cluster, KEYS);
+        let count = scan(&mut cluster, REDIS, COUNT, Options::default());
+        assert_eq!((count.counted, count.value_bytes_sent), (KEYS as u64, 0));
+        assert!(count.records_sent <= 20 && count.answers <= 30, "{count:?}");
+        let listing = scan(&mut cluster, REDIS, KeysWant::Keys(1_000), Options::default());
+        assert_eq!((listing.items.len(), listing.value_bytes_sent), (KEYS, 0));
+        let sent_max = if nodes == 3 { 0 } else { KEYS * 3 / 2 };
+        assert!(listing.records_sent <= sent_max, "{} records", listing.records_sent);
+    }
+}
+
+#[test]
+fn only_the_range_whose_digests_differ_is_merged_and_repaired() {
+    let mut cluster = quiet_cluster(3, 4);
+    plant_strings(&mut cluster, 8_000);
+    let (own, name) = (cluster.names[0], cluster.name(REDIS, "k7"));
+    cluster.disks.get_mut(&own).expect("a disk").records.remove(&name);
+    let count = scan(&mut cluster, REDIS, COUNT, Options::default());
+    assert_eq!(count.counted, 8_000);
+    let merged = 2 * STEP_RECORDS_MAX as usize..=2 * SUMMARY_RECORDS_MAX as usize;
+    assert!(merged.contains(&count.records_sent), "{count:?}");
+    assert!(cluster.disks[&own].records.contains_key(&name));
+}
+
+#[test]
+fn a_damaged_record_is_not_counted_as_absent() {
+    for damaged_at in 0..3 {
+        let mut cluster = quiet_cluster(3, 4);
+        plant_strings(&mut cluster, 50);
+        let (node, name) = (cluster.names[damaged_at], cluster.name(REDIS, "k7"));
+        // The next replica has missed the key, so its digest is that of the damaged replica's sound records.
+        let next = cluster.names[(damaged_at + 1) % 3];
+        cluster.disks.get_mut(&next).expect("a disk").records.remove(&name);
+        cluster.disks.get_mut(&node).expect("a disk").damaged.insert(name);
+        assert_eq!(scan(&mut cluster, REDIS, COUNT, Options::default()).counted, 50);
+    }
+}
+
+#[test]
+fn slices_of_the_ring_count_each_key_once() {
+    let mut cluster = quiet_cluster(4, 4);
+    plant_strings(&mut cluster, 300);
+    let of_key = cluster.name(REDIS, "k7").hash64();
+    for border in [1, 1 << 62, of_key, of_key + 1, u64::MAX] {
+        let (lower, options) = (KeysWant::Count { end: Some(border) }, Options::default());
+        let below = scan(&mut cluster, REDIS, lower, options).counted;
+        let above = scan_from(&mut cluster, KeysStart::AboveHash(border - 1), REDIS, COUNT, options).counted;
+        assert_eq!(below + above, 300, "at {border}");
+    }
+}
+
+#[test]
+fn a_silent_replica_holds_up_no_count() {
+    let mut cluster = quiet_cluster(4, 1);
+    plant_strings(&mut cluster, 50);
+    let (replicas, _) = cluster.preference_list(REDIS, "k0");
+    let asked = *cluster.names.iter().find(|node| !replicas.contains(node)).expect("one");
+    for silent in replicas {
+        cluster.silent = vec![silent];
+        let id = cluster.begin(asked, crate::cluster::keys(REDIS, KeysStart::Beginning, COUNT));
+        cluster.run_for_ms(100);
+        let outcome = cluster.outcome(id);
+        assert!(
+            matches!(&outcome, Some(Outcome::Keys(page)) if page.counted == 50),
+            "{outcome:?}"
+        );
+    }
+}
+
+#[test]
+fn nodes_of_the_previous_release_are_asked_for_records() {
+    let mut cluster = Cluster::with_partitions(3, 4);
+    plant_strings(&mut cluster, 700);
+    let count = scan(&mut cluster, REDIS, COUNT, Options::default());
+    assert_eq!((count.counted, count.records_sent), (700, 1_400));
+}

@@ -1,0 +1,131 @@
+//! DBSIZE of an available bucket. Its first page counts a small bucket whole. The rest of a large one is divided into
+//! slices of the ring, which are counted side by side. Each page has its own deadline, and the command has none.
+
+use std::borrow::Cow;
+
+use torc_core::model::command::{Batch, Command, Keys, KeysStart, KeysWant};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::{Cause, Outcome};
+
+use crate::resp::answer::{Answer, Next, Turn, misfit};
+use crate::resp::refused;
+use crate::resp::scope::Scope;
+
+/// As many as a batch runs at a time.
+const SLICES_MAX: u64 = 32;
+/// A count that is under way asks so often in a row for a page that came too late, or met a busy node.
+const RETRIES_MAX: u8 = 3;
+
+#[derive(Debug)]
+pub(crate) struct Count {
+    scope: Scope,
+    keys: u64,
+    /// What is left to count.
+    slices: Vec<Slice>,
+    is_divided: bool,
+}
+
+#[derive(Debug)]
+struct Slice {
+    start: KeysStart,
+    /// The first placement hash of the next slice.
+    end: Option<u64>,
+    retries: u8,
+}
+
+impl Slice {
+    fn new(start: KeysStart, end: Option<u64>) -> Self {
+        Self { start, end, retries: 0 }
+    }
+}
+
+impl Count {
+    /// The first page, and the answer that asks for the others.
+    pub(crate) fn start(scope: Scope) -> (Command, Answer) {
+        let count = Box::new(Self {
+            scope,
+            keys: 0,
+            slices: vec![Slice::new(KeysStart::Beginning, None)],
+            is_divided: false,
+        });
+        (count.pages(), Answer::Count(count))
+    }
+
+    /// Where and how it runs.
+    pub(crate) fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
+    /// Takes the next page of each slice.
+    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        let mut outcomes = match outcome {
+            Outcome::Batch(outcomes) => outcomes.into_iter(),
+            one => vec![one; self.slices.len()].into_iter(),
+        };
+        for mut slice in std::mem::take(&mut self.slices) {
+            let page = match outcomes.next() {
+                Some(Outcome::Keys(page)) => page,
+                Some(Outcome::Failed(failure))
+                    if self.is_divided && slice.retries < RETRIES_MAX && passes(&failure.cause) =>
+                {
+                    slice.retries += 1;
+                    self.slices.push(slice);
+                    continue;
+                }
+                Some(Outcome::Failed(failure)) => return Err(refused::of_failure(&failure)),
+                Some(_) | None => return Err(misfit(&Answer::Count(self))),
+            };
+            self.keys = self.keys.saturating_add(page.counted);
+            let start = page.next.map(KeysStart::At);
+            self.slices.extend(start.map(|start| Slice::new(start, slice.end)));
+        }
+        if self.slices.is_empty() {
+            turn.reply.integer(i64::try_from(self.keys).unwrap_or(i64::MAX));
+            return Ok(Next::Done);
+        }
+        if !std::mem::replace(&mut self.is_divided, true) {
+            // With three replicas, a node then has about two ranges to read: one runs, and one waits.
+            let nodes = turn.host.discovery().nodes.len() as u64;
+            self.divide((nodes * 2 / 3).clamp(2, SLICES_MAX));
+        }
+        Ok(Next::Ask(self.pages(), Answer::Count(self)))
+    }
+
+    /// Cuts the only slice into equal ones.
+    fn divide(&mut self, slices: u64) {
+        let bucket = self.scope.bucket;
+        let KeysStart::At(name) = &self.slices[0].start else {
+            return;
+        };
+        let first = RecordKey::hash_from(bucket, name).unwrap_or(u64::MAX);
+        let width = (u64::MAX - first) / slices;
+        for number in (1..slices).filter(|_| width > 0) {
+            let border = first + number * width;
+            self.slices[number as usize - 1].end = Some(border);
+            let start = KeysStart::At(RecordKey::range_start(bucket, border));
+            self.slices.push(Slice::new(start, None));
+        }
+    }
+
+    fn pages(&self) -> Command {
+        let page = |slice: &Slice| {
+            Command::Keys(Keys {
+                bucket: self.scope.bucket,
+                start: slice.start.clone(),
+                want: KeysWant::Count { end: slice.end },
+                options: self.scope.options,
+            })
+        };
+        match &self.slices[..] {
+            [only] => page(only),
+            slices => Command::Batch(Batch {
+                commands: slices.iter().map(page).collect(),
+            }),
+        }
+    }
+}
+
+/// True if the same page may well succeed a moment later.
+fn passes(cause: &Cause) -> bool {
+    matches!(cause, Cause::Deadline { .. } | Cause::Busy { .. } | Cause::NoMemory)
+}
