@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use torc_txn::keys_in_root;
 
 use crate::base::features;
 use crate::base::id::{NodeId, Token};
@@ -32,6 +33,8 @@ const RETRY_MS: u64 = 100;
 const CROWDED_MS: u64 = 20;
 /// Records that are only compared count so many times less for the pace.
 const EQUAL_SHARE: u64 = 8;
+/// The most records of a page beside busy writers.
+const PAGE_RECORDS_MAX: u32 = 8 * STEP_RECORDS_MAX;
 
 /// The progress of the next page.
 #[derive(Debug)]
@@ -66,6 +69,11 @@ pub(crate) struct SnapshotTransfer {
     failures: usize,
     /// Other members' pulls, each with its scan once that has begun, and with its digests.
     pulls: BTreeMap<NodeId, (Pull, Option<Token>, Bytes)>,
+    /// When the last page was read, and [`Journal::applied_records`] then.
+    last_read: Option<(Time, u64)>,
+    page_began_at: Time,
+    /// The keys that the group's root has counted, less the records that have come since.
+    keys_left: u64,
 }
 
 impl SnapshotTransfer {
@@ -76,6 +84,9 @@ impl SnapshotTransfer {
             state: State::Resting { until: Time(0) },
             failures: 0,
             pulls: BTreeMap::new(),
+            last_read: None,
+            page_began_at: Time(0),
+            keys_left: 0,
         }
     }
 
@@ -105,7 +116,11 @@ impl SnapshotTransfer {
                 ..
             } if journal.stored() == journal.applied() => {
                 let range = (lack.next.clone(), page.end.clone());
-                *token = Some(records::scan(journal.bucket(), range, 2 * STEP_RECORDS_MAX, site));
+                let records = page
+                    .records
+                    .len()
+                    .clamp(STEP_RECORDS_MAX as usize, PAGE_RECORDS_MAX as usize);
+                *token = Some(records::scan(journal.bucket(), range, 2 * records as u32, site));
             }
             State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
             State::Reading(_) | State::Writing(..) => {}
@@ -122,6 +137,12 @@ impl SnapshotTransfer {
         }
     }
 
+    /// An estimate, which leaves out the expiries of keys and the elements of large collections.
+    pub(crate) fn records_left(&self, journal: &Journal) -> u64 {
+        let lack = journal.lack.as_ref().filter(|lack| lack.next < lack.end);
+        lack.map_or(0, |_| self.keys_left.max(STEP_RECORDS_MAX.into()))
+    }
+
     /// When `go_on` is due.
     pub(crate) fn due(&self, journal: &Journal) -> Time {
         let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
@@ -132,7 +153,9 @@ impl SnapshotTransfer {
     }
 
     fn begin_page(&mut self, journal: &mut Journal, site: &mut Site) {
-        if !journal.share.for_pages().admits(0) {
+        // A page is paid for afterwards, so groups of one page each would otherwise never wait for the pace.
+        let is_in_debt = site.snapshots_paid_until > site.now.time.plus_ms(LOST_MS);
+        if !journal.share.for_pages().admits(0) || (is_in_debt && self.page_began_at == Time(0)) {
             let until = site.now.time.plus_ms(CROWDED_MS);
             self.state = State::Resting { until };
             return;
@@ -141,11 +164,13 @@ impl SnapshotTransfer {
         if journal.applied() < journal.raft.committed() {
             return;
         }
+        self.page_began_at = site.now.time;
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
         match journal.lack.as_ref().filter(|_| may_compare) {
             Some(lack) => {
                 let range = (lack.next.clone(), lack.end.clone());
-                self.state = State::Reading(records::scan(journal.bucket(), range, STEP_RECORDS_MAX, site));
+                let records_max = page_records(&mut self.last_read, journal, site);
+                self.state = State::Reading(records::scan(journal.bucket(), range, records_max, site));
             }
             None => self.ask(None, journal, site),
         }
@@ -222,7 +247,7 @@ impl SnapshotTransfer {
             && pull.end <= end
             && is_short(&pull.start)
             && is_short(&pull.end)
-            && digests.len() <= 8 * STEP_RECORDS_MAX as usize;
+            && digests.len() <= 8 * PAGE_RECORDS_MAX as usize;
         let is_reading = self.pulls.get(&from).is_some_and(|entry| entry.1.is_some());
         if is_sound && pull.era == journal.era && !is_reading {
             self.pulls.insert(from, (pull, None, digests));
@@ -232,10 +257,13 @@ impl SnapshotTransfer {
     }
 
     fn give(&mut self, journal: &mut Journal, site: &mut Site) {
-        for (pull, token, _) in self.pulls.values_mut().filter(|entry| entry.1.is_none()) {
+        for (pull, token, digests) in self.pulls.values_mut().filter(|entry| entry.1.is_none()) {
             if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
-                *token = Some(records::scan(journal.bucket(), range, STEP_RECORDS_MAX, site));
+                // The asking member has chosen a range for the records of which it sends digests.
+                let records_max = page_records(&mut self.last_read, journal, site);
+                let records_max = records_max.max(digests.len() as u32 / 8);
+                *token = Some(records::scan(journal.bucket(), range, records_max, site));
             } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
                 journal.apply_now(site);
             }
@@ -259,6 +287,8 @@ impl SnapshotTransfer {
             Some(mut page) => {
                 let sent = page.records.len();
                 page.records.extend(digests::known(std::mem::take(own), bits));
+                let root = (page.records.iter()).find_map(|(name, record)| keys_in_root(name, record));
+                self.keys_left = root.unwrap_or(self.keys_left).saturating_sub(page.records.len() as u64);
                 self.state = State::Comparing {
                     page,
                     sent,
@@ -306,7 +336,7 @@ impl SnapshotTransfer {
                 sent,
                 token: asked,
             } if *asked == Some(token) => match records::page_in(reply, site) {
-                Some(own) => self.state = replace(own, page, *sent, journal, site),
+                Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, journal, site),
                 None => self.retry(journal, site),
             },
             State::Writing(asked, until, _) if *asked == token => {
@@ -321,13 +351,32 @@ impl SnapshotTransfer {
     }
 }
 
+/// The size of the next page. Each page waits behind the entries of the clients, so enough writers would outrun pages
+/// of a fixed size. It has twice the records that were applied since the last one, unless that was long ago.
+fn page_records(last_read: &mut Option<(Time, u64)>, journal: &Journal, site: &Site) -> u32 {
+    let last = last_read.replace((site.now.time, journal.applied_records));
+    let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
+    let applied = recent.map_or(0, |(_, before)| journal.applied_records - before);
+    // A member of release 0.3.0 refuses the digests of a longer page.
+    if !site.routing.ring().cluster().has_feature(features::UPKEEP) {
+        return STEP_RECORDS_MAX;
+    }
+    (2 * applied).clamp(STEP_RECORDS_MAX.into(), PAGE_RECORDS_MAX.into()) as u32
+}
+
 /// True if the store accepts a range bound of this length.
 fn is_short(bound: &[u8]) -> bool {
     bound.len() <= RecordKey::BYTES_MAX
 }
 
 /// Makes the member's own records equal to a page, as far as both were read.
-fn replace(own: ScanPage, page: &Pulled, sent: usize, journal: &mut Journal, site: &mut Site) -> State {
+fn replace(
+    own: ScanPage,
+    (page, sent): (&Pulled, usize),
+    began_at: Time,
+    journal: &mut Journal,
+    site: &mut Site,
+) -> State {
     let bucket = journal.bucket();
     let lack = journal.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
@@ -349,9 +398,7 @@ fn replace(own: ScanPage, page: &Pulled, sent: usize, journal: &mut Journal, sit
         .background
         .pace(Work::Transfers)
         .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
-    State::Writing(
-        records::commit(changes, true, site),
-        Time(site.now.time.0 + pause_us.min(LOST_MS * 1_000)),
-        bytes,
-    )
+    let until = Time(site.snapshots_paid_until.max(began_at).0 + pause_us.min(LOST_MS * 1_000));
+    site.snapshots_paid_until = until;
+    State::Writing(records::commit(changes, true, site), until, bytes)
 }

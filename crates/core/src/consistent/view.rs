@@ -21,6 +21,15 @@ impl Groups {
         views
     }
 
+    /// About how many records this node's members have yet to get by snapshot transfers.
+    #[must_use]
+    pub(crate) fn records_left(&self) -> u64 {
+        let members = self.groups.values().filter_map(|group| group.member.as_ref());
+        members
+            .map(|member| member.transfer.records_left(&member.journal))
+            .sum()
+    }
+
     /// Those that this node knows of, and of which it is no voter with all records. It is asked for often, and most
     /// groups are sound.
     pub(crate) fn unsound_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {

@@ -3,6 +3,7 @@
 mod leaders;
 mod memory;
 mod quiescence;
+mod snapshots;
 mod stale_reads;
 mod stopping;
 mod turns;

@@ -27,6 +27,14 @@ use crate::tx::{State, Tx};
 
 /// An attempt ends if writers are so many records ahead of it.
 const WRITTEN_MAX: usize = 1 << 20;
+/// The records of one page of a piece. Clients wait while it is read, and while the child's members store it.
+const PAGE_RECORDS: u32 = 500;
+/// A piece has one more page for so many writes to its slots since the last piece. Each of its calls waits behind those
+/// of the clients, so enough writers would outrun pieces of a fixed size.
+const WRITES_PER_PAGE: usize = PAGE_RECORDS as usize / 2;
+/// The most pages of a piece, and the most records in it that were written after their copy.
+const PAGES_MAX: usize = 16;
+const REWRITTEN_MAX: usize = 16_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Piece {
@@ -63,6 +71,8 @@ pub(super) struct Copy {
     /// The records from this name on are yet to be read.
     next: Option<Name>,
     written: BTreeSet<Name>,
+    /// The writes to its slots since the last piece, also those ahead of `next`.
+    recent_writes: usize,
     /// The size of the records below `next`.
     bytes: u64,
     /// The last piece and its number, for a call that is repeated.
@@ -100,8 +110,11 @@ impl State {
         let Some(group) = self.scope.group_mut() else { return };
         let Some(copy) = &mut group.copy else { return };
         for (name, _) in writes.iter().filter(|_| !active(Mutant::SplitMissesWrites)) {
-            if copy.next.as_ref().is_none_or(|next| name < next) && is_copied(name, copy.slots, self.root.generation())
-            {
+            if !is_copied(name, copy.slots, self.root.generation()) {
+                continue;
+            }
+            copy.recent_writes += 1;
+            if copy.next.as_ref().is_none_or(|next| name < next) {
                 // The name may share the memory of a whole job.
                 copy.written.insert(Bytes::copy_from_slice(name));
             }
@@ -192,38 +205,46 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
         flushes: state.root.flushes,
         next: Some(Name::new()),
         written: BTreeSet::new(),
+        recent_writes: 0,
         bytes: 0,
         last: Default::default(),
     });
     Reply::Begun { attempt, slots }
 }
 
-/// A page of the records that are yet to be read, and then some that were written since.
+/// Some pages of the records that are yet to be read, and then some that were written since.
 pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     tx.state().draft.is_provisional = true;
-    let (slots, flushes, mut next, written) = match tx.state().copy_of(attempt) {
+    let (slots, flushes, mut next, written, pages) = match tx.state().copy_of(attempt) {
         Some(copy) if number == copy.last.0 => return Reply::Piece(copy.last.1.clone()),
         Some(copy) if number == copy.last.0 + 1 => {
-            let written = Vec::from_iter(copy.written.iter().take(PAGE_RECORDS_MAX as usize).cloned());
-            (copy.slots, copy.flushes, copy.next.clone(), written)
+            let written = Vec::from_iter(copy.written.iter().take(REWRITTEN_MAX).cloned());
+            let pages = PAGES_MAX.min(1 + std::mem::take(&mut copy.recent_writes) / WRITES_PER_PAGE);
+            (copy.slots, copy.flushes, copy.next.clone(), written, pages)
         }
         _ => return Reply::Lost,
     };
-    let (generation, mut writes) = (tx.state().root.generation(), Vec::new());
-    if let Some(from) = next.take() {
-        let (range, after) = slotted_from(skip_to(from, slots));
+    let length = |(name, record): &Write| name.len() + record.as_ref().map_or(0, Bytes::len);
+    let (generation, mut writes, mut bytes) = (tx.state().root.generation(), Vec::new(), 0);
+    for _ in 0..pages {
+        let Some(from) = next.take_if(|_| bytes < PAGE_BYTES) else {
+            break;
+        };
+        let (mut range, after) = slotted_from(skip_to(from, slots));
+        range.records_max = PAGE_RECORDS;
         let page = tx.scan(range).await;
         next = page.next.or(after);
         let copied = page
             .records
             .into_iter()
             .filter(|(name, _)| is_copied(name, slots, generation));
-        writes.extend(copied.map(|(name, record)| (name, Some(record))));
+        let copied = copied.map(|(name, record)| (name, Some(record)));
+        writes.extend(copied.inspect(|write| bytes += length(write)));
     }
-    let length = |(name, record): &Write| name.len() + record.as_ref().map_or(0, Bytes::len);
-    let (new, mut bytes) = (writes.len(), writes.iter().map(length).sum::<usize>());
+    // The new records must not crowd these out, or the writers would get ever further ahead.
+    let (new, bytes_max) = (writes.len(), bytes.max(PAGE_BYTES) + PAGE_BYTES);
     for name in written {
-        if bytes >= 2 * PAGE_BYTES {
+        if bytes >= bytes_max {
             break;
         }
         let write = (name.clone(), tx.get(&name).await);

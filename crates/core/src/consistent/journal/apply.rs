@@ -28,6 +28,7 @@ impl Journal {
         changes.reverse();
         changes.sort_by_key(|&(front, name, _)| (front, name));
         changes.dedup_by_key(|&mut (front, name, _)| (front, name));
+        self.applied_records += changes.len() as u64;
         let changes = changes
             .into_iter()
             .map(|(_, name, value)| (records::key_of(self.bucket(), name), value));

@@ -98,6 +98,8 @@ pub(crate) struct Journal {
     pub share: Share,
     /// The last entry that could not be read back from the disk.
     pub unreadable: u64,
+    /// How many records it has applied since the node's start.
+    pub applied_records: u64,
     /// The leader was told that there is no memory for entries.
     said_crowded: bool,
     /// When it last stopped being quiescent.
@@ -176,6 +178,7 @@ impl Journal {
             reaches_all: true,
             share: Share::default(),
             unreadable: 0,
+            applied_records: 0,
             said_crowded: false,
             resumed_at: Time(0),
             news: Vec::new(),
