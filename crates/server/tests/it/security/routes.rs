@@ -35,7 +35,7 @@ const TABLE: [(&str, &str); 9] = [
     ("ba", "importRecord importRecords putBucket dropBucket"),
     (
         "ma",
-        "metrics status showSecurity cluster mayStop ring partitions stats slow showBackup \
+        "metrics status showSecurity cluster mayStop machineMayStop ring partitions stats slow showBackup \
          showHintsPace showAntiEntropyPace showScrubPace \
          showReapingPace showTransfersPace",
     ),
