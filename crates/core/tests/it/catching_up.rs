@@ -113,7 +113,12 @@ fn missed_writes_that_got_lost_on_their_way_are_sent_again_without_a_listing() {
     cluster.is_slow = true;
     cluster.repair();
     cluster.run_until(|cluster| cluster.nodes[&replicas[0]].stats().entropy_keys_repaired > 100);
-    assert!(!cluster.hold_back(replicas[2]).is_empty());
+    // Its messages are lost for a moment, while its connections stay up.
+    cluster.down.push(replicas[2]);
+    cluster.run_for_ms(100);
+    cluster.down.clear();
     cluster.run_until(|cluster| cluster.disks[&replicas[2]].records.len() == 500);
+    let sent = cluster.nodes[&replicas[0]].stats().entropy_keys_repaired;
+    assert!(sent > 500, "none was lost");
     assert_eq!(cluster.named, 0);
 }
