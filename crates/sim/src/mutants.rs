@@ -87,6 +87,7 @@ impl Bug {
                 mutant @ (Mutant::GcEarly
                 | Mutant::GcWithHint
                 | Mutant::GcWithoutAReplica
+                | Mutant::GcUnderGoal
                 | Mutant::ExpiryDecidedLocally),
             ) => match judge_by_run(mutant, seed) {
                 None if is_planted => None,

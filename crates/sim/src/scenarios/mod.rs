@@ -61,6 +61,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         tombstones::a_replica_misses_a_delete_for_long,
     ),
     (Mutant::GcWithHint, tombstones::a_hint_outlasts_the_wait),
+    (Mutant::GcUnderGoal, tombstones::a_copy_stands_still),
     (Mutant::AgeOutlastsMove, tombstones::a_former_replica_cleans_up_late),
     (Mutant::FieldJudgedByPrimary, tombstones::the_primary_misses_a_persist),
     (Mutant::HeadGoesWithFields, tombstones::a_hash_is_deleted),

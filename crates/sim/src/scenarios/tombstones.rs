@@ -37,6 +37,7 @@ pub(crate) fn a_replica_misses_a_delete_for_long(seed: u64) {
     let mut set = upgraded(seed, Conflict::Siblings);
     delete_at_the_primary_alone(&mut set, |set| set.kill(B));
     collect_for(&mut set, TOO_SOON_S + THEN_S);
+    assert!(set.holds(A), "the tombstone outlasts the value");
     set.start(B);
     assert!(set.get(A, All, &[]).is_empty(), "the value is back");
 }
@@ -55,6 +56,18 @@ pub(crate) fn a_hint_outlasts_the_wait(seed: u64) {
     set.until(|set| set.world.hosts[TARGET].disk.hints() == 0);
     assert!(set.get(A, All, &[]).is_empty(), "the value is back");
     assert_goes_after_the_wait(&mut set);
+}
+
+/// What the target has copied may hold the value, and it is asked nothing.
+pub(crate) fn a_copy_stands_still(seed: u64) {
+    let mut set = upgraded(seed, Conflict::Siblings);
+    set.put(A, "v", All, &[]);
+    set.world.pause_work(SOURCE, Work::Transfers, true);
+    set.decide(goal(&[A, SOURCE], &[]));
+    set.ask(A, set.to_write(None, All), &[]);
+    collect_for(&mut set, TOO_SOON_S + THEN_S);
+    assert!(set.part().goal.is_some() && set.part().change.is_none());
+    assert!(set.holds(A), "the tombstone outlasts the move");
 }
 
 /// Until it has cleaned up, a node that began to copy the partition holds the value.
