@@ -1,0 +1,45 @@
+//! The keys of an available bucket are counted, and listed in pages of the largest size.
+
+use anyhow::{Context, ensure};
+use serde::Deserialize;
+
+use super::{Bench, Connection, Loaded, Row};
+use crate::server::Kind;
+
+const AIM: f64 = 5.0;
+
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<serde::de::IgnoredAny>,
+    next: Option<String>,
+}
+
+pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
+    let mut cluster = Loaded::new(bench, Kind::TorcDev)?;
+    let rows = vec![
+        cluster.time("DBSIZE", AIM, |cluster| count(cluster))?,
+        cluster.time("listing over HTTP", AIM, |cluster| list(cluster))?,
+    ];
+    // The light client has keys too.
+    for row in &rows {
+        ensure!(row.records >= cluster.generator.keys, "{} missed keys", row.work);
+    }
+    Ok(rows)
+}
+
+fn count(cluster: &Loaded) -> anyhow::Result<u64> {
+    let mut connection = Connection::open(&cluster.server.addresses[1], 0)?;
+    Ok(connection.ask(&["DBSIZE"])?.parse()?)
+}
+
+fn list(cluster: &Loaded) -> anyhow::Result<u64> {
+    let first = format!("http://{}/v1/keys/redis?limit=1000", cluster.server.http[1]);
+    let (mut keys, mut next) = (0, Some(first.clone()));
+    while let Some(url) = next {
+        let answer = cluster.client.get(&url).map_err(anyhow::Error::msg)?;
+        let page: Page = serde_json::from_str(&answer.body).with_context(|| answer.error())?;
+        keys += page.items.len() as u64;
+        next = page.next.map(|cursor| format!("{first}&start={cursor}"));
+    }
+    Ok(keys)
+}
