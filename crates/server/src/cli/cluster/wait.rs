@@ -1,6 +1,7 @@
 //! Commands that wait: until the cluster is settled, until nodes have left, until a node may stop.
 
 use std::io::IsTerminal;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -125,12 +126,10 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // Leaving nodes that were last seen dead and still held records. Only `torc cluster remove` takes such a node off
     // the list.
     let mut lost: Vec<NodeRow> = Vec::new();
-    // Whether the end of the node that is asked tells of all. Leavers without data or votes are dismissed together.
-    let mut end_together = names.len() == 1;
     loop {
         let cluster = match watch.look(session) {
             Ok(cluster) => cluster,
-            Err(_) if end_together && has_left_itself(session) => break,
+            Err(_) if have_left_here(names, session) => break,
             Err(failure) => return Err(failure.with_advice("the change goes on without this command")),
         };
         let is_member = |node: &&NodeRow| listed(cluster).any(|member| member.id == node.id);
@@ -145,8 +144,6 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
             return Err(Failure::local("removed", message));
         }
         lost = lost_now;
-        let is_needed = |node: &NodeRow| node.voter || node.moves.holds != 0 || node.moves.to_clear != 0;
-        end_together = names.len() == 1 || !listed(cluster).any(|node| ids.contains(&node.id) && is_needed(node));
         let Some(node) = listed(cluster).find(|node| ids.contains(&node.id)) else {
             break;
         };
@@ -165,16 +162,24 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
 }
 
 /// A node that leaves takes its admin socket with it, and no other member knows the caller. But its directory says how
-/// it has ended.
-fn has_left_itself(session: &Session) -> bool {
-    let Endpoint::Unix(socket) = session.nodes.endpoint() else {
+/// it has ended. So do those of the machine's further nodes, to which `torc setup` gives the suffixes of their names.
+fn have_left_here(names: &[String], session: &Session) -> bool {
+    let (Endpoint::Unix(socket), Some(first)) = (session.nodes.endpoint(), names.iter().min()) else {
         return false;
     };
-    let (dir, give_up) = (socket.parent().unwrap_or(socket), Instant::now() + STOP_TIME_MAX);
-    while Departure::of(dir).is_none() && Instant::now() < give_up {
-        std::thread::sleep(POLL);
-    }
-    Departure::of(dir) == Some(Departure::Left)
+    let give_up = Instant::now() + STOP_TIME_MAX;
+    names.iter().all(|name| {
+        let Some(suffix) = name.strip_prefix(first.as_str()) else {
+            return false;
+        };
+        let mut dir = socket.parent().unwrap_or(socket).as_os_str().to_owned();
+        dir.push(suffix);
+        let dir = Path::new(&dir);
+        while dir.is_dir() && Departure::of(dir).is_none() && Instant::now() < give_up {
+            std::thread::sleep(POLL);
+        }
+        Departure::of(dir) == Some(Departure::Left)
+    })
 }
 
 fn is_dead_with_records(node: &NodeRow) -> bool {
