@@ -254,8 +254,10 @@ pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: imp
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use torc_core::base::id::BucketId;
+
     use super::*;
-    use crate::shared::tests::new_log_in;
+    use crate::shared::tests::{new_log, new_log_in};
 
     /// What the kernel has fetched from devices for this thread.
     fn fetched_bytes() -> Option<u64> {
@@ -296,14 +298,6 @@ mod tests {
         assert!(fetched >= Some(3 << 20), "{fetched:?} bytes of 3 MiB");
         Ok(())
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use torc_core::base::id::BucketId;
-
-    use super::*;
-    use crate::shared::tests::new_log;
 
     #[test]
     fn a_pass_ends_although_tables_are_written_faster_than_it_reads_them() {

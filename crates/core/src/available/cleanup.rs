@@ -19,16 +19,16 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
 use crate::site::background::density::{Density, share_between};
-use crate::site::background::microseconds_at;
+use crate::site::background::{microseconds_at, page_at};
 
 /// Most records in a page.
 const PAGE_RECORDS_MAX: u32 = 250;
 /// Most payload bytes in a page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// The least that a page with a successor costs: it may be short because the store has passed many tombstones.
-const PAGE_COST_BYTES_MIN: u64 = 32 << 10;
+const PAGE_COST_BYTES_MIN: u64 = 16 << 10;
 /// Most pages whose removal is not durable yet.
-const REMOVING_MAX: usize = 4;
+const REMOVING_MAX: usize = 8;
 /// How soon to check whether a page is removed, in milliseconds.
 const AGAIN_MS: u64 = 1;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
@@ -108,12 +108,13 @@ impl Cleanup {
         }
         let whole = site.routing.partitions().range(place);
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
+        let (records_max, bytes_max) = page_at(site.background.transfers.share(), PAGE_RECORDS_MAX, PAGE_BYTES_MAX);
         let scan = StoreOp::Scan {
             range: Range { start, ..whole },
             direction: Direction::Forwards,
             class: site.class_of(place.1),
-            records_max: PAGE_RECORDS_MAX,
-            bytes_max: PAGE_BYTES_MAX,
+            records_max,
+            bytes_max,
             is_background: true,
         };
         self.reading = Some((place, site.ask_store(scan)));

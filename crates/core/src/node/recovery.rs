@@ -35,7 +35,13 @@ pub(super) struct Giving {
 impl Node {
     /// A peer asks for a page.
     pub(super) fn on_pull(&mut self, from: NodeId, pull: Pull) {
-        let Pull { op, epoch, range, held } = pull;
+        let Pull {
+            op,
+            epoch,
+            range,
+            held,
+            bytes_per_second,
+        } = pull;
         let partitions = self.site.routing.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
         // A replica that does not know of a change yet may still acknowledge writes, or collect what the asking node
@@ -48,7 +54,9 @@ impl Node {
         if self.pulls.len() >= PULLS_GIVEN_MAX {
             return self.site.refuse(from, Some(op), 0, Refusal::Busy);
         }
-        let token = ask_page(range.clone(), &mut self.site);
+        let own_rate = self.site.background.transfers.share();
+        let rate = bytes_per_second.map_or(own_rate, |rate| rate.min(own_rate));
+        let token = ask_page(range.clone(), rate, &mut self.site);
         let giving = Giving {
             to: from,
             held: held.into_iter().take(PULL_RECORDS_MAX as usize).collect(),

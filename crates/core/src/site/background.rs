@@ -25,6 +25,11 @@ const GC_DOUBLINGS_MAX: u64 = 3;
 /// The rate of a scrub that is in no hurry, in bytes a second.
 const SCRUB_LEISURE: u64 = 4 << 20;
 
+/// A page holds what its work may do in this part of a second.
+const PAGES_PER_SECOND: u64 = 64;
+/// For a page's size, a record counts as at least so many bytes: small ones cost processor time by their number.
+const PAGE_RECORD_BYTES: u64 = 1 << 10;
+
 /// The settings and the rate of one kind of work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pace {
@@ -73,6 +78,15 @@ impl Pace {
     pub(crate) fn microseconds_for(&self, bytes: u64) -> u64 {
         microseconds_at(self.rate(), bytes)
     }
+}
+
+/// The most records and bytes of a page at a rate, within these bounds. A request waits for a whole page, however
+/// seldom one comes, so a lower rate alone would not shorten its wait.
+#[must_use]
+pub(crate) fn page_at(bytes_per_second: u64, records_max: u32, bytes_max: usize) -> (u32, usize) {
+    let bytes = bytes_per_second.max(TRANSFERS_FLOOR) / PAGES_PER_SECOND;
+    let records = (bytes / PAGE_RECORD_BYTES).min(records_max.into());
+    (records as u32, bytes.min(bytes_max as u64) as usize)
 }
 
 /// How long `bytes` take at a rate.
@@ -174,6 +188,8 @@ pub struct Background {
     pub(crate) restores_redundancy: bool,
     scrub_needs: ScrubNeeds,
     gc_doublings: u64,
+    /// The backlog of tombstone GC when its floor was last doubled.
+    gc_raised_at_records: u64,
     trends: [Trend; Work::ALL.len()],
 }
 
@@ -189,6 +205,7 @@ impl Default for Background {
             restores_redundancy: false,
             scrub_needs: ScrubNeeds::default(),
             gc_doublings: 0,
+            gc_raised_at_records: 0,
             trends: Default::default(),
         };
         background.share_out();
@@ -230,9 +247,23 @@ impl Background {
     pub(crate) fn go_on(&mut self, now: Time, requests: u64, are_queueing: bool) {
         if self.controller.go_on(now, requests, are_queueing) {
             self.trends.iter_mut().for_each(|trend| trend.go_on(now));
-            let spans = self.trends[Work::TombstoneGc as usize].spans_of_growth(now);
-            self.gc_doublings = spans.min(GC_DOUBLINGS_MAX);
+            self.follow_gc_backlog(now);
             self.share_out();
+        }
+    }
+
+    /// A raised floor stays until half of the backlog is gone. If it fell as soon as the growth ended, the backlog
+    /// would grow in fits for ever.
+    fn follow_gc_backlog(&mut self, now: Time) {
+        let trend = &self.trends[Work::TombstoneGc as usize];
+        let (spans, records) = (
+            trend.spans_of_growth(now).min(GC_DOUBLINGS_MAX),
+            trend.backlog(now).records,
+        );
+        if spans > self.gc_doublings {
+            (self.gc_doublings, self.gc_raised_at_records) = (spans, records);
+        } else if spans == 0 && records <= self.gc_raised_at_records / 2 {
+            self.gc_doublings = 0;
         }
     }
 
@@ -352,6 +383,26 @@ mod tests {
     }
 
     #[test]
+    fn pages_shrink_with_the_rate_down_to_its_floor() {
+        let pages = [0, 8 << 20, u64::MAX].map(|rate| page_at(rate, 250, 1 << 20));
+        assert_eq!(pages, [(64, 64 << 10), (128, 128 << 10), (250, 1 << 20)]);
+    }
+
+    /// Clients queue all the time, and leave 20 MiB of dead records of 1 KiB a second.
+    #[test]
+    fn a_backlog_that_the_highest_floor_can_work_off_stays_bounded() {
+        let (mut background, mut dead, mut highest) = (Background::default(), 0_u64, [0; 2]);
+        for second in 0..40_000 {
+            dead = (dead + (20 << 10)).saturating_sub(background.tombstone_gc.rate() >> 10);
+            background.set_backlog(Work::TombstoneGc, dead);
+            background.go_on(Time(second * 1_000_000), second, true);
+            let half = &mut highest[second as usize / 20_000];
+            *half = dead.max(*half);
+        }
+        assert!(highest[1] < highest[0] * 3 / 2, "{highest:?}");
+    }
+
+    #[test]
     fn redundancy_gets_the_most_and_every_kind_its_floor() {
         assert_eq!(rates_after(60, false, |_| 0), [1024.0, 1024.0, 4.0, 256.0, 1024.0]);
         assert_eq!(rates_after(60, true, |_| 0), [2.0, 2.0, 0.5, 4.0, 4.0]);
@@ -361,6 +412,10 @@ mod tests {
     fn tombstone_gc_takes_more_from_clients_only_while_they_outrun_it() {
         let gc = Work::TombstoneGc as usize;
         assert_eq!(rates_after(1_500, true, |second| 1 + second * 1_000)[gc], 32.0);
-        assert_eq!(rates_after(1_500, true, |second| 1 + second.min(200) * 1_000)[gc], 4.0);
+        let worked_off = |second: u64| 1 + second.min(2_500 - second) * 1_000;
+        assert_eq!(
+            [1_600, 2_300].map(|seconds| rates_after(seconds, true, worked_off)[gc]),
+            [32.0, 4.0]
+        );
     }
 }

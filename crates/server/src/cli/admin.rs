@@ -77,7 +77,7 @@ pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
     };
     let pace: PaceView = typed(&answer)?;
     let ceiling = match pace.bytes_per_second {
-        BUDGET_MAX => "without a ceiling".into(),
+        BUDGET_MAX.. => "without a ceiling".into(),
         rate => format!("at most {}/s", ByteSize(rate)),
     };
     let words = format!(

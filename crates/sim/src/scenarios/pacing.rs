@@ -13,6 +13,7 @@ use torc_core::protocol::work::Work;
 use torc_core::site::background::TRANSFERS_FLOOR;
 
 use crate::scenarios::set::{BUCKET, PLACE, Set, id};
+use crate::world::bandwidth::Bandwidth;
 
 const GIVES: usize = 0;
 const TAKES: usize = 1;
@@ -27,16 +28,32 @@ const THINK_MS: u64 = 10;
 pub(crate) fn a_move_shares_a_narrow_disk(seed: u64) {
     let mut set = ready_to_move(seed);
     set.world.hosts[TAKES].disk.bytes_per_second = Some(10_000_000);
+    assert_median_rises_at_most(6, 1_800, set);
+}
+
+/// The links carry 10 MB a second, and the client's puts queue behind pages of full size.
+pub(crate) fn a_move_shares_a_narrow_link(seed: u64) {
+    let mut set = ready_to_move(seed);
+    set.world.network.bandwidth = Some(Bandwidth::new(10_000));
+    set.world
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.disk.page_records_max = u32::MAX);
+    assert_median_rises_at_most(30, 900, set);
+}
+
+/// Compares the client's puts before the move with those in its first `watched_ms`.
+fn assert_median_rises_at_most(ms: u64, watched_ms: u64, mut set: Set) {
     let mut alone_ms = set.serve_client(1_000, None);
     set.resume(None);
-    let mut beside_ms = set.serve_client(1_800, None);
+    let mut beside_ms = set.serve_client(watched_ms, None);
     let [alone_ms, beside_ms] = [&mut alone_ms, &mut beside_ms].map(|times| {
         times.sort_unstable();
         times[times.len() / 2]
     });
     assert!(set.copied() > TRANSFERS_FLOOR, "{} bytes were copied", set.copied());
     assert!(
-        beside_ms <= alone_ms + 6,
+        beside_ms <= alone_ms + ms,
         "the median put took {beside_ms} ms beside the move, and {alone_ms} ms before"
     );
     set.come_to_rest();

@@ -193,6 +193,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     );
     let envelope = Envelope {
         message: Message::Pull(Pull {
+            bytes_per_second: None,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),
@@ -216,6 +217,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     };
     let envelope = Envelope {
         message: Message::Pull(Pull {
+            bytes_per_second: None,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),

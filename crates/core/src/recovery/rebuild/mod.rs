@@ -6,12 +6,13 @@
 //! read a local page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas read──▶ pulled
 //! ```
 
+mod link;
 mod sources;
 
 use std::collections::BTreeMap;
 
 use crate::base::id::{BucketId, NodeId, OpId, Place, Token};
-use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
+use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_GIVEN_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::Record;
@@ -19,13 +20,14 @@ use crate::model::causality::codec::{self, record_hash};
 use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
+use crate::recovery::rebuild::link::{Link, Trip};
 pub(crate) use crate::recovery::rebuild::sources::Aim;
 pub use crate::recovery::rebuild::sources::Shortfall;
 use crate::recovery::rebuild::sources::Sources;
 use crate::site::Site;
 use crate::site::background::density::{Density, share_between};
 use crate::site::background::pacer::Pacer;
-use crate::site::background::{Runs, microseconds_at};
+use crate::site::background::{Runs, microseconds_at, page_at};
 use crate::site::backlog::Account;
 
 /// How long an unanswered pull is waited for, in milliseconds.
@@ -49,6 +51,8 @@ struct Pulling {
     looking: Option<Token>,
     op: OpId,
     deadline: Time,
+    /// The rate that sizes the page at both nodes.
+    bytes_per_second: u64,
     /// The records that this node has there, and their weight.
     own_records: usize,
     own_bytes: u64,
@@ -79,6 +83,9 @@ pub struct Rebuild {
     share: Pacer,
     /// Keeps them below the operator's ceiling, except for catching up: writes need both sides until that is done.
     ceiling: Pacer,
+    /// The rate that the source of the last page can bear.
+    of_source: Option<u64>,
+    link: Link,
     density: Density,
     runs: Runs,
     due: Time,
@@ -91,13 +98,14 @@ pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
 }
 
 /// Reads the first page of a range, as both sides of a pull do.
-pub(crate) fn ask_page(range: Range, site: &mut Site) -> Token {
+pub(crate) fn ask_page(range: Range, bytes_per_second: u64, site: &mut Site) -> Token {
+    let (records_max, bytes_max) = page_at(bytes_per_second, PULL_RECORDS_MAX, PULL_BYTES_MAX);
     site.ask_store(StoreOp::Scan {
         class: site.class_of(range.bucket),
         range,
         direction: Direction::Forwards,
-        records_max: PULL_RECORDS_MAX,
-        bytes_max: PULL_BYTES_MAX,
+        records_max,
+        bytes_max,
         is_background: true,
     })
 }
@@ -151,6 +159,10 @@ impl Rebuild {
         let late = self.pulling.extract_if(.., |_, pulling| pulling.deadline <= now);
         for (place, pulling) in late.collect::<Vec<_>>() {
             self.rest(pulling.aim, place, Some(pulling.from), site);
+            self.link.on_timeout();
+        }
+        if self.left.is_empty() {
+            self.link = Link::default();
         }
         self.refused.retain(|_, until| *until > now);
         self.begun
@@ -176,6 +188,10 @@ impl Rebuild {
         } else {
             PULLS_MAX_REBUILDING
         };
+        // The shorter the pages, the more of them are needed to bridge a round trip.
+        let bytes_per_second = self.rate(site);
+        let (records, _) = page_at(bytes_per_second, PULL_RECORDS_MAX, PULL_BYTES_MAX);
+        let pulls_max = (pulls_max * PULL_RECORDS_MAX as usize / records as usize).min(PULLS_GIVEN_MAX);
         while self.pulling.len() + merging < pulls_max
             && !site.backlog.is_full(Account::Copied)
             && self.share.due() <= now
@@ -184,7 +200,8 @@ impl Rebuild {
             let pulling = Pulling {
                 aim,
                 from,
-                looking: Some(ask_page(range.clone(), site)),
+                looking: Some(ask_page(range.clone(), bytes_per_second, site)),
+                bytes_per_second,
                 range,
                 op: OpId(site.random.next_u64()),
                 deadline: now.plus_ms(PULL_TIMEOUT_MS),
@@ -239,6 +256,7 @@ impl Rebuild {
             op: pulling.op,
             epoch: site.routing.epoch_at(place),
             range: pulling.range.clone(),
+            bytes_per_second: Some(pulling.bytes_per_second),
             held: own
                 .records
                 .iter()
@@ -274,8 +292,11 @@ impl Rebuild {
         let partitions = site.routing.partitions();
         let page_end = reply.next.clone().or_else(|| range.end.clone());
         let share = share_between(place.1, &range.start, page_end.as_deref(), partitions);
-        let records = reply.records.len().max(pulling.own_records);
-        self.density.note(place.1, records, share);
+        // If the source's page ended first, it is not known how many of this node's records lie in it.
+        if pulling.own_records == 0 || reply.next.is_none() {
+            let records = reply.records.len().max(pulling.own_records);
+            self.density.note(place.1, records, share);
+        }
         let end = partitions.range(place).end;
         let next = page_end.filter(|next| end.is_none_or(|end| *next < end));
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
@@ -317,22 +338,31 @@ impl Rebuild {
             let pause_us = microseconds_at(background.transfers.bytes_per_second, cost);
             self.ceiling.end(pulling.ceiling_us, pause_us);
         }
-        // The two nodes may share a machine, and the source's clients are about to become this node's.
+        let now = site.now.time;
         if reply.has_clients {
-            background.controller.note_client(site.now.time);
+            background.controller.note_client_of_source(now);
         }
-        let of_source = match reply.bytes_per_second {
-            _ if active(Mutant::SourceNotSpared) => u64::MAX,
-            Some(bytes_per_second) => bytes_per_second,
-            None if reply.has_clients => 0,
-            None => u64::MAX,
+        let trip = Trip {
+            from: pulling.from,
+            took_us: now.plus_ms(PULL_TIMEOUT_MS).0.saturating_sub(pulling.deadline.0),
+            in_flight_bytes: (cost + pulling.own_bytes / 2) * (self.pulling.len() as u64 + 1),
         };
-        let rate = of_source
-            .max(background.transfers_floor())
-            .min(background.transfers.share());
+        self.link.on_page(trip, background.controller.is_felt(now));
+        // A source of release 0.3.0 names no rate, and gets the floor if it has clients.
+        self.of_source = reply.bytes_per_second.or(reply.has_clients.then_some(0));
         // Records that both nodes have are read, but neither sent nor written.
-        let pause_us = microseconds_at(rate, cost + pulling.own_bytes / 2);
+        let pause_us = microseconds_at(self.rate(site), cost + pulling.own_bytes / 2);
         self.share.end(pulling.share_us, pause_us);
+    }
+
+    /// What the clients leave of this node, of the last source and of the network, in bytes a second.
+    fn rate(&self, site: &Site) -> u64 {
+        let of_source = self.of_source.filter(|_| !active(Mutant::SourceNotSpared));
+        let of_others = of_source.unwrap_or(u64::MAX).min(self.link.bytes_per_second);
+        let background = &site.background;
+        of_others
+            .max(background.transfers_floor())
+            .min(background.transfers.share())
     }
 
     /// About how many records the places hold that are still to be read.

@@ -84,6 +84,8 @@ pub struct Controller {
     syncs: Syncs,
     requests_before: u64,
     has_clients_until: Time,
+    /// Kept apart, or nodes that pull from one another would report their clients back and forth for ever.
+    source_has_clients_until: Time,
     is_yielding_until: Time,
 }
 
@@ -97,6 +99,7 @@ impl Default for Controller {
             syncs: Syncs::default(),
             requests_before: 0,
             has_clients_until: Time(0),
+            source_has_clients_until: Time(0),
             is_yielding_until: Time(0),
         }
     }
@@ -121,7 +124,18 @@ impl Controller {
         now < self.is_yielding_until
     }
 
-    /// True if delays at this node would be felt by a client.
+    /// True if a client may feel delays at this node. A source may share its machine, or its link.
+    #[must_use]
+    pub(crate) fn is_felt(&self, now: Time) -> bool {
+        self.has_clients(now) || now < self.source_has_clients_until
+    }
+
+    /// A node from which this one pulls has clients.
+    pub(crate) fn note_client_of_source(&mut self, now: Time) {
+        self.source_has_clients_until = now.plus_ms(CLIENTS_MS);
+    }
+
+    /// True if this node has taken part in a request a moment ago.
     #[must_use]
     pub(crate) fn has_clients(&self, now: Time) -> bool {
         now < self.has_clients_until
@@ -166,7 +180,7 @@ impl Controller {
         } else {
             self.delayed_us(now) * 100 / length_us
         };
-        if delayed_percent > CONGESTED_PERCENT && self.has_clients(now) && !active(Mutant::NeverYields) {
+        if delayed_percent > CONGESTED_PERCENT && self.is_felt(now) && !active(Mutant::NeverYields) {
             let divisor = if delayed_percent > JAMMED_PERCENT { 4 } else { 2 };
             let least = if active(Mutant::NoFloor) { 0 } else { BUDGET_MIN };
             self.budget = (self.budget / divisor).max(least);

@@ -77,7 +77,12 @@ fn a_scrub_is_overdue_until_one_has_finished() {
 fn a_backlog_is_found_growing_until_it_is_worked_off() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
-    node.admin("reaping", r#"{"paused":true}"#);
+    // The estimate of dead records begins with the first walk.
+    node.admin("reaping", r#"{"paused":true,"run_now":true}"#);
+    eventually("a walk is over", WAIT, || {
+        let reaping = &node.json("/v1/status")["reaping"];
+        reaping["walks"] != 0 && reaping["run_going"] == false
+    });
     node.faults(r#"{"age_seconds":7200,"reap_age_ms":100}"#);
     let (mut client, mut keys) = (node.database(1), 0..);
     let mut write_thousand = || {
@@ -89,7 +94,7 @@ fn a_backlog_is_found_growing_until_it_is_worked_off() {
     let backlog = || node.json("/v1/status")["background"][3]["backlog"].as_u64();
     write_thousand();
     eventually("a backlog is seen", WAIT, || backlog() > Some(0));
-    (0..14).for_each(|_| write_thousand());
+    (0..20).for_each(|_| write_thousand());
     let grows = come(node, &[&table::BACKLOG_GROWS]);
     assert_eq!(grows.findings[0]["subject"]["work"], "reaping");
     assert!(backlog() >= Some(10_000));
