@@ -84,7 +84,7 @@ fn a_backlog_is_found_growing_until_it_is_worked_off() {
         reaping["walks"] != 0 && reaping["run_going"] == false
     });
     node.faults(r#"{"age_seconds":7200,"reap_age_ms":100}"#);
-    let (mut client, mut keys) = (node.database(1), 0..);
+    let (mut client, mut keys) = (node.resp(), 0..);
     let mut write_thousand = || {
         let set = |key: u32| command(&[b"SET", key.to_string().as_bytes(), b"v", b"PX", b"1"]);
         let pipeline = Vec::from_iter(keys.by_ref().take(1_000).flat_map(set));
