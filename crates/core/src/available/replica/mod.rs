@@ -4,6 +4,7 @@
 mod asker;
 mod backpressure;
 pub(crate) mod clears;
+mod commits;
 pub(crate) mod held;
 pub(crate) mod reads;
 pub(crate) mod service;

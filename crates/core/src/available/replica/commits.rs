@@ -1,0 +1,96 @@
+//! A replica's commits: asking the store for one, and answering the jobs that have waited for it.
+
+use crate::available::replica::held::{CommitId, JobId};
+use crate::available::replica::service::{Awaited, Committer, Job, LocalReplica};
+use crate::available::replica::writes::{Purpose, WriteJob, answer_write};
+use crate::base::mutants::{Mutant, active};
+use crate::model::bucket::Durability;
+use crate::model::storage::{StoreOp, StoreReply, Write};
+use crate::protocol::message::WriteResult;
+use crate::site::Site;
+use crate::site::backlog::{JOB_BYTES, bytes_of};
+use crate::site::event::Event;
+
+impl LocalReplica {
+    /// Asks the store to commit what a job wrote; the job is answered when that is done.
+    pub(super) fn commit(
+        &mut self,
+        id: JobId,
+        mut job: WriteJob,
+        writes: Vec<Write>,
+        durability: Durability,
+        site: &mut Site,
+    ) {
+        job.charge = None;
+        self.ask_commit(Committer::Job(id), job.purpose, writes, durability, site);
+        if active(Mutant::AcknowledgeBeforeDurable) {
+            answer_write(job.asker.take(), job.result.clone(), site);
+        }
+        self.jobs.insert(id, Job::Write(job));
+    }
+
+    pub(super) fn ask_commit(
+        &mut self,
+        committer: Committer,
+        purpose: Purpose,
+        writes: Vec<Write>,
+        durability: Durability,
+        site: &mut Site,
+    ) {
+        let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
+        let bytes: usize = counted.map(|write| bytes_of(&write.key, write.record.as_deref())).sum();
+        let charge = site.backlog.charge(purpose.account(), JOB_BYTES + bytes);
+        self.last_commit += 1;
+        self.unanswered.insert(self.last_commit);
+        site.recent_writes.on_commit(&writes, site.routing.partitions());
+        site.expect_deaths(&writes);
+        site.mark_clock_before_commit(writes.iter().map(|write| write.class));
+        let token = site.ask_store(StoreOp::Commit {
+            writes,
+            durability,
+            // Copied records would push those that clients use out of the cache.
+            is_cold: purpose == Purpose::Rebuild,
+        });
+        self.awaited
+            .insert(token, Awaited::Commit(self.last_commit, committer, charge));
+        site.stats.commits += 1;
+    }
+
+    pub(super) fn on_committed(&mut self, commit: CommitId, committer: Committer, reply: &StoreReply, site: &mut Site) {
+        if matches!(reply, StoreReply::Failed(_)) {
+            site.on_commit_failed();
+        }
+        self.unanswered.remove(&commit);
+        site.trees.on_answered(commit, !site.out_of_service);
+        match committer {
+            Committer::Job(id) => self.on_commit_reached(id, site),
+            Committer::Put(op, key) => {
+                self.held.release(&key);
+                let result = if site.out_of_service {
+                    WriteResult::Failed
+                } else {
+                    WriteResult::Done { winner: None }
+                };
+                site.notify(op, Event::Wrote(site.id, 1, result));
+            }
+        }
+        for waiting in self.waiting_for_commit.remove(&commit).unwrap_or_default() {
+            self.on_commit_reached(waiting, site);
+        }
+    }
+
+    fn on_commit_reached(&mut self, id: JobId, site: &mut Site) {
+        match self.jobs.get(&id) {
+            Some(Job::Read(_)) => self.progress_read(id, site, |_| {}),
+            Some(Job::Write(_)) => {
+                if let Some(Job::Write(mut job)) = self.jobs.remove(&id) {
+                    if site.out_of_service {
+                        job.result = WriteResult::Failed;
+                    }
+                    self.complete(job, false, site);
+                }
+            }
+            None => {}
+        }
+    }
+}
