@@ -124,6 +124,14 @@ groups:
           summary: "buckets ask for more copies than there are nodes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Add nodes, or lower the buckets' n."
           manual: "docs/operations/cluster-changes.md#grow"
+      - alert: TorcReplicasShareMachine
+        expr: max by (job, bucket) (torc_finding{finding="replicas_share_machine"} > 0)
+        for: 1h
+        labels: { severity: ticket, finding: replicas_share_machine }
+        annotations:
+          summary: "several replicas of a partition are on one machine, and fail together{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Wait if partitions are moving. Otherwise add machines, so that each data centre and rack has one for each of its replicas. Nodes of one machine must name the same dc and rack."
+          manual: "docs/operations/machines.md#placement"
       - alert: TorcJoinIgnored
         expr: torc_finding{finding="join_ignored"} > 0
         for: 15m
@@ -258,8 +266,16 @@ groups:
         labels: { severity: ticket, finding: scrub_overdue }
         annotations:
           summary: "{{ $labels.instance }}: no scrub has finished at the node for a week{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "`torc admin scrub` shows whether it is paused, and its --rate makes it faster."
+          action: "`torc admin scrub` shows whether it is paused, or held back by its --rate."
           manual: "docs/operations/recovery.md#scrub"
+      - alert: TorcBacklogGrows
+        expr: torc_finding{finding="backlog_grows"} > 0
+        for: 10m
+        labels: { severity: ticket, finding: backlog_grows }
+        annotations:
+          summary: "{{ $labels.instance }}: the backlog of background work has grown for an hour{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Bring back nodes that are down, and lift a pause or --rate of `torc admin WORK`. Otherwise add nodes."
+          manual: "docs/internals/pacing.md#backlogs"
       - alert: TorcBackgroundWorkPaused
         expr: torc_finding{finding="work_paused"} > 0
         for: 6h

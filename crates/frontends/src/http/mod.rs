@@ -43,7 +43,7 @@ pub use api::{
     TransferView, WaitView,
 };
 pub use backups::BackupRequest;
-pub use cluster::{BucketChange, Order, machine_may_stop, may_stop};
+pub use cluster::{BucketChange, MACHINES_UNKNOWN, Order, machine_may_stop, may_stop};
 pub use dates::rfc3339;
 pub use inspect::inspect_context;
 pub use origin::refuse_foreign;

@@ -123,7 +123,8 @@ function peers({ queues, hints }) {
  * Its data centre and rack, and its machine if it shares one.
  * @param {Member} member
  */
-export function placeOf({ name, dc, rack, machine = name }) {
+export function placeOf({ name, dc, rack, machine: told }) {
+  const machine = told || name;
   const isShared = machine !== name || cluster().data?.nodes.some((it) => it.machine === name && it.name !== name);
   return isShared ? `${dc} / ${rack} / ${machine}` : `${dc} / ${rack}`;
 }

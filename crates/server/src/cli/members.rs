@@ -3,6 +3,7 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use torc_frontends::http::MACHINES_UNKNOWN;
 use torc_frontends::http::api::{ClusterView, NodeLiveness, NodeRow, NodeState};
 
 use super::client::{Answer, CallError, Client};
@@ -97,10 +98,12 @@ pub fn alive(cluster: &ClusterView) -> impl Iterator<Item = &NodeRow> {
 /// The members of a machine.
 ///
 /// # Errors
-/// It has none.
+/// It has none, or the cluster knows no machines yet.
 pub fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a NodeRow>, Failure> {
-    // Nodes of release 0.3.0 tell of no machines, which leaves every name empty.
-    let nodes = Vec::from_iter(listed(cluster).filter(|node| node.machine == machine && !machine.is_empty()));
+    if listed(cluster).any(|node| node.machine.is_empty()) {
+        return Err(Failure::local("change_refused", MACHINES_UNKNOWN));
+    }
+    let nodes = Vec::from_iter(listed(cluster).filter(|node| node.machine == machine));
     if nodes.is_empty() {
         let message = format!("no member is on a machine named '{machine}'; `torc cluster status` lists them");
         return Err(Failure::local("not_found", message));

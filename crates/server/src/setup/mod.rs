@@ -216,6 +216,8 @@ fn apply(
         if let Some(backups) = &settings.backups {
             backups.write(account, made, changed)?;
         }
+        // First: a repeated run takes a node that has its configuration for complete.
+        unit.write(made, changed)?;
         match settings.file {
             ConfigFile::New => {
                 // The operator may add `secret`.
@@ -225,7 +227,6 @@ fn apply(
             ConfigFile::Changed => layout::replace(&layout.config(), settings.text.as_bytes(), changed)?,
             ConfigFile::Kept => {}
         }
-        unit.write(made, changed)?;
     }
     Ok(())
 }

@@ -145,7 +145,7 @@ impl Share {
         );
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(Self {
-            memory: bytes.map(|bytes| memory::share_of(bytes / nodes as u64)),
+            memory: bytes.map(|bytes| ByteSize((bytes / 2 / nodes as u64) >> 20 << 20)),
             shards: shards_for(processors / nodes),
         })
     }

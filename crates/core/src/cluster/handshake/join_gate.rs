@@ -82,15 +82,17 @@ impl JoinGate<'_> {
         if standing.cluster != self.cluster.id() {
             return Err(Rejection::OtherCluster);
         }
+        let is_too_old = self.cluster.features() & !caller.member.features != 0;
         if self.cluster.was_removed(standing.node) {
             let has_secrets = self.cluster.is_secured() && !active(Mutant::RemovedGetsSnapshot);
-            return Ok(if has_secrets {
+            // One that is too old could not decode the snapshot.
+            return Ok(if has_secrets || is_too_old {
                 JoinDecision::Dismiss
             } else {
                 JoinDecision::Tell
             });
         }
-        if self.cluster.features() & !caller.member.features != 0 {
+        if is_too_old {
             return Err(Rejection::TooOld);
         }
         if caller.process == self.own.process {

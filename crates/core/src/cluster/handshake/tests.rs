@@ -246,6 +246,8 @@ fn only_a_member_with_a_smaller_id_gets_a_link() {
     ] {
         assert_eq!(judge(caller.clone(), |_| {}), verdict, "{caller:?}");
     }
+    let removed_and_old = judge(member(4, ring, Some(2)), |it| it.member.features = 0);
+    assert_eq!(removed_and_old, Ok(JoinDecision::Dismiss));
     let elsewhere = |it: &mut Hello| it.standing.as_mut().expect("a member").cluster += 1;
     assert_eq!(judge(member(1, ring, Some(2)), elsewhere), Err(Rejection::OtherCluster));
     assert_eq!(

@@ -58,7 +58,7 @@ pub struct NodeRow {
     pub base_port: u16,
     pub dc: String,
     pub rack: String,
-    /// Its own name, unless it names a machine.
+    /// Its own name, unless it names a machine. Empty while a member runs release 0.3.0.
     #[serde(default)]
     pub machine: String,
     pub capacity: u32,

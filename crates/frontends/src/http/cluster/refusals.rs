@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use torc_core::access;
+use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
@@ -13,6 +14,9 @@ use torc_core::node::Node;
 use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::problem::{Code, Problem};
 use crate::http::reply::HttpReply;
+
+/// Why no command takes a machine beside a member of release 0.3.0.
+pub const MACHINES_UNKNOWN: &str = "machines are unknown until all members are upgraded; name one node at a time";
 
 impl Problem {
     /// 409: the cluster is in no state for this.
@@ -176,6 +180,9 @@ pub fn may_stop(node: &Node) -> HttpReply {
 #[must_use]
 pub fn machine_may_stop(node: &Node) -> HttpReply {
     let cluster = node.ring().cluster();
+    if !cluster.has_feature(features::UPKEEP) {
+        return Problem::change_refused(MACHINES_UNKNOWN).reply();
+    }
     let machine = cluster.member(node.id()).map_or("", |member| member.machine());
     may_stop_together(node, &cluster.nodes_beside(node.id()), &format!("machine {machine}"))
 }

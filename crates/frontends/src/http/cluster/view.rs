@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::split_address;
 use torc_core::cluster::ring::Ring;
@@ -108,6 +109,7 @@ impl NodeRow {
     fn of(id: NodeId, member: &Member, moves: MovesView, virtual_nodes: usize, node: &Node, survey: &Survey) -> Self {
         let (ring, usage) = (node.ring(), survey.usage.get(&id));
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
+        let machine = (ring.cluster().has_feature(features::UPKEEP)).then(|| member.machine());
         let state = if member.is_gone {
             NodeState::Removed
         } else if member.is_leaving() {
@@ -124,7 +126,7 @@ impl NodeRow {
             base_port,
             dc: member.dc.to_string(),
             rack: member.rack.to_string(),
-            machine: member.machine().to_string(),
+            machine: machine.map(ToString::to_string).unwrap_or_default(),
             capacity: member.capacity,
             liveness: if member.is_gone {
                 NodeLiveness::Left

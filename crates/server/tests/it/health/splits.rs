@@ -1,10 +1,11 @@
-//! Findings about groups that can't split.
+//! Findings about the groups of split buckets.
 
 use serde_json::json;
 use torc_frontends::findings::table;
 
-use super::{WAIT, come, small};
-use crate::harness::{Cluster, Settings, eventually, torc};
+use super::{WAIT, come, come_while, small};
+use crate::harness::{Cluster, Settings, eventually, torc, torc_with};
+use crate::split_buckets::rescue::voters;
 
 #[test]
 fn a_split_that_no_other_nodes_can_take_is_blocked() {
@@ -72,4 +73,33 @@ fn a_cache_that_is_too_uneven_to_split_says_so_until_its_size_is_taken_away() {
     set_size("0");
     cluster.await_groups(|count| count > 1);
     seen.go(&cluster[0]);
+}
+
+/// Seven nodes: the two groups share none, and the cluster group keeps its majority throughout.
+#[test]
+fn a_rescued_group_waits_for_one_that_is_down() {
+    let mut cluster = Cluster::start(&small(7));
+    cluster.split_strong(2);
+    let (mut lower, mut upper) = (Vec::new(), Vec::new());
+    eventually("both groups have their voters", WAIT, || {
+        let groups = cluster[0].groups();
+        [lower, upper] = [0, 1].map(|at| groups.get(at).map(voters).unwrap_or_default());
+        lower.len() == 3 && upper.len() == 3 && lower.iter().all(|at| !upper.contains(at))
+    });
+    cluster[upper[0]].database(1).insist(&[b"MSET", b"a", b"1", b"b", b"2"]);
+    let run = |cluster: &Cluster, words: &[&str]| torc_with(cluster, upper[0], words, b"");
+    let lost = [1, 2].map(|at| cluster[upper[at]].name.clone());
+    upper[1..].iter().for_each(|at| cluster[*at].kill());
+    eventually("the cluster group has five new voters", WAIT, || {
+        run(&cluster, &["cluster", "remove", &lost[0], &lost[1], "--yes"]);
+        let voters = cluster[upper[0]].json("/v1/status")["group"]["voters"].take();
+        (voters.as_array()).is_some_and(|all| all.len() == 5 && lost.iter().all(|name| !all.contains(&json!(name))))
+    });
+
+    lower[1..].iter().for_each(|at| cluster[*at].kill());
+    let rescue = || drop(run(&cluster, &["cluster", "rescue", "--yes"]));
+    let seen = come_while(&cluster[upper[0]], &[&table::GROUP_UNRECONCILED], rescue);
+    assert!(seen.cause(0).contains("(slots 8192-16383) serves no client"));
+    lower[1..].iter().for_each(|at| cluster[*at].start());
+    seen.go(&cluster[upper[0]]);
 }

@@ -7,7 +7,7 @@ mod isolation;
 mod leaders;
 mod loads;
 mod pipelines;
-mod rescue;
+pub mod rescue;
 mod scans;
 mod splitting;
 mod stored;

@@ -8,7 +8,7 @@ use crate::harness::torc_with;
 const KEYS: i64 = 1_000;
 
 /// The positions of a group's voters in the cluster.
-fn voters(group: &Value) -> Vec<usize> {
+pub fn voters(group: &Value) -> Vec<usize> {
     let names = group["voters"].as_array().into_iter().flatten();
     let number = |name: &Value| name.as_str()?.strip_prefix('n')?.parse::<usize>().ok();
     names.filter_map(|name| Some(number(name)? - 1)).collect()
