@@ -31,7 +31,7 @@ pub(super) struct Question {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
-    /// The record's highest clock, once it was found as the question names it.
+    /// The highest clock of what makes the record dead, once it was found as the question names it.
     clock: Option<Hlc>,
     has_fields: bool,
 }
@@ -83,7 +83,7 @@ impl Check {
                 self.head = Some((key.clone(), Arc::clone(record)));
             }
             if entries.get(at).is_some_and(is_held) && !self.is_live_field(key, record, copies, wall) {
-                self.seen[at].clock = Some(record.highest_hlc());
+                self.seen[at].clock = Some(record.highest_hlc().max(self.expired_head_clock(key, wall)));
             }
         }
         let names = page.records.iter().map(|record| &record.0).chain(&page.damaged);
@@ -109,6 +109,14 @@ impl Check {
             }
         }
         differing
+    }
+
+    /// A field that an expiry hides has been dead only for as long as that head has been here. Until then a `PERSIST`
+    /// could still read the hash as alive.
+    fn expired_head_clock(&self, key: &RecordKey, wall: Wall) -> Hlc {
+        let head = (self.head.as_ref()).filter(|head| key.is_field() && head.0.as_bytes() == key.group());
+        let expired = head.filter(|head| head.1.as_lww().is_some_and(|head| head.is_expired(wall)));
+        expired.map_or(Hlc::ZERO, |head| head.1.highest_hlc())
     }
 
     /// Each replica judges a field by its own head: the primary's may lack a later EXPIRE or PERSIST.
@@ -167,7 +175,7 @@ mod tests {
     use super::*;
     use crate::available::tombstone_gc::tests::NoCopies;
     use crate::base::id::{BucketId, PartitionId};
-    use crate::model::causality::{LwwRecord, Payload, Timestamp, Value};
+    use crate::model::causality::{Expiry, LwwRecord, Payload, Timestamp, Value};
     use crate::site::tests::alone;
 
     /// Heads, fields, and the sort keys before and after the fields.
@@ -186,6 +194,45 @@ mod tests {
         };
         let record = prop_oneof![Just(Record::partition_head(Hlc(1))), Just(Record::Lww(value))].prop_map(Arc::new);
         btree_map(key, record, 0..20)
+    }
+
+    #[test]
+    fn a_field_of_an_expired_hash_is_no_older_than_the_expiry() {
+        let at = |hlc| Timestamp {
+            hlc: Hlc(hlc),
+            ..Timestamp::ZERO
+        };
+        let record = |payload, expiry| {
+            Arc::new(Record::Lww(LwwRecord {
+                timestamp: at(5),
+                payload,
+                expiry,
+                ..LwwRecord::default()
+            }))
+        };
+        let expiry = Expiry {
+            timestamp: at(9),
+            at: Some(Wall(1)),
+        };
+        let (head, value) = (RecordKey::new(BucketId(1), 7, b"k", b""), Value::plain("v".into()));
+        let field = head.with_sort_key(&[FIELD_PREFIX, b'f']);
+        let stored = record(Payload::Value(value), Expiry::default());
+        let site = alone();
+        let question = Question {
+            asker: site.id,
+            op: OpId(1),
+            place: (PartitionId(0), BucketId(1)),
+            generation: 1,
+            is_aged: true,
+            entries: vec![(field.clone(), record_hash(&field, &stored))],
+        };
+        let page = ScanPage {
+            records: vec![(head, record(Payload::HashHead, expiry)), (field, stored)],
+            ..ScanPage::default()
+        };
+        let mut check = Check::new(question, &site);
+        check.on_page(&page, &NoCopies, Wall(1 << 40));
+        assert_eq!(check.seen[0].clock, Some(Hlc(9)));
     }
 
     proptest! {

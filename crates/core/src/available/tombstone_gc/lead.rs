@@ -6,7 +6,7 @@
 //!   ▲ a replica was down, or holds something else: dropped, and found again by a later scan
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smallvec::SmallVec;
 
@@ -342,6 +342,7 @@ impl Lead {
         if batch.records.is_empty() {
             return;
         }
+        self.leave_heads_of(&batch, site);
         // The head of a hash goes once its fields are gone.
         self.has_left_some |= batch.kind != Kind::Long && batch.records.iter().any(|record| record.key.is_field());
         self.agreements.retain(|earlier| earlier.place != batch.place);
@@ -353,6 +354,23 @@ impl Lead {
             due: site.now.time,
         };
         self.tell(agreement, site, questions);
+    }
+
+    /// A copy of a removed field may be in flight, and only its head hides it. So a head that waits in a list must
+    /// begin its wait again.
+    fn leave_heads_of(&mut self, pinned: &Batch, site: &mut Site) {
+        let fields = pinned.records.iter().filter(|record| record.key.is_field());
+        let heads = BTreeSet::from_iter(fields.map(|record| record.key.group()));
+        self.batches.retain_mut(|other| {
+            // The answers to a comparison name records by their positions. Its wait has yet to begin.
+            if other.place != pinned.place || other.kind != Kind::Listed || other.stage == Stage::Comparing {
+                return true;
+            }
+            let is_head = |record: &mut Candidate| heads.contains(record.key.as_bytes());
+            let left = Vec::from_iter(other.records.extract_if(.., is_head));
+            leave_for_later(other.kind, &left, site);
+            !other.records.is_empty()
+        });
     }
 
     /// Tells all replicas to collect or fold.
@@ -436,7 +454,7 @@ mod tests {
     use super::*;
     use crate::base::id::{BucketId, PartitionId};
     use crate::base::time::Wall;
-    use crate::model::key::RecordKey;
+    use crate::model::key::{FIELD_PREFIX, RecordKey};
     use crate::site::tests::alone;
 
     const PLACE: Place = (PartitionId(3), BucketId(1));
@@ -464,6 +482,18 @@ mod tests {
     fn pinning(questions: &Questions) -> usize {
         let is_pinning = |message: &GcMessage| matches!(message, GcMessage::Ask { generation, .. } if *generation > 0);
         questions.iter().filter(|(_, message)| is_pinning(message)).count()
+    }
+
+    #[test]
+    fn a_listed_head_waits_again_once_a_field_of_it_is_collected() {
+        let mut site = alone();
+        let mut lead = Lead::new(1);
+        compared(1, &site, &mut lead);
+        compared(2, &site, &mut lead);
+        let mut of_field = batch(1, Kind::Aged, &site);
+        of_field.records[0].key = of_field.records[0].key.with_sort_key(&[FIELD_PREFIX, b'f']);
+        lead.on_pinned(of_field, &mut site, &mut Vec::new());
+        assert_eq!(Vec::from_iter(lead.batches.iter().map(|batch| batch.op)), [OpId(2)]);
     }
 
     /// If both took the same generation, one would overwrite the other's pin or be dropped after three minutes.
