@@ -21,7 +21,7 @@ use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::Message;
 use crate::protocol::work::Work;
 use crate::site::Site;
-use crate::site::background::Runs;
+use crate::site::background::{Runs, page_at};
 use crate::site::event::Event;
 use crate::site::merkle::trees::TreeId;
 
@@ -190,12 +190,14 @@ impl AntiEntropy {
         let Some((range, group)) = site.trees.next_page() else {
             return;
         };
+        let share = site.background.anti_entropy.share();
+        let (records_max, bytes_max) = page_at(share, COUNTED_RECORDS_MAX, COUNTED_BYTES_MAX);
         let token = site.ask_store(StoreOp::Scan {
             range,
             direction: Direction::Forwards,
             class: group.class,
-            records_max: COUNTED_RECORDS_MAX,
-            bytes_max: COUNTED_BYTES_MAX,
+            records_max,
+            bytes_max,
             is_background: true,
         });
         self.counting = Some(token);
@@ -207,7 +209,13 @@ impl AntiEntropy {
             match &mut self.exchange {
                 // It may have a million records before it.
                 Some(_) if !may_begin => self.end_early(site),
-                Some(exchange) if exchange.deadline() <= now => self.break_off(site),
+                Some(exchange) if exchange.deadline() <= now => {
+                    // A batch that can't arrive in time is left to the trees, or it would hold up every exchange.
+                    if !exchange.flow.has_repaired {
+                        exchange.replay = replay::Replay::default();
+                    }
+                    self.break_off(site);
+                }
                 Some(exchange) => {
                     if exchange.go_on(site) {
                         return;

@@ -118,6 +118,11 @@ impl DigestRound {
             Event::Read(from, attempt, answer) if attempt == own => self.on_answer(from, answer),
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != own => {}
             Event::Refused(_, _, Refusal::WrongEpoch) => return Agreement::Missed,
+            // A replica refuses summaries sooner than records, so a merge might count it.
+            Event::Refused(node, _, Refusal::Busy) if self.is_awaited(node) => {
+                self.heard.count(node);
+                self.agreed.fail(node);
+            }
             Event::Refused(node, ..) | Event::PeerDown(node) => self.on_failed(node),
             Event::Deadline => {
                 let (needed, answered, n) = (self.agreed.needed(), self.agreed.answered(), self.agreed.n());
