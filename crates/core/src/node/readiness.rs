@@ -1,7 +1,10 @@
 //! Readiness: whether this node can serve clients, and if not, what it waits for. `/readyz` and `TORC.READY` say this.
 
+use std::collections::BTreeMap;
+
 use super::Node;
 use crate::base::id::NodeId;
+use crate::cluster::Member;
 use crate::gossip::liveness::Liveness;
 
 impl Node {
@@ -47,23 +50,7 @@ impl Node {
         if let Some(name) = self.group_being_copied() {
             return Err(format!("bucket '{name}' is being copied from its leader"));
         }
-        // If another data centre is lost, a load balancer must still find the nodes of this one.
-        let places = &self.site.routing;
-        let near = || {
-            places
-                .members()
-                .iter()
-                .filter(|member| places.dc_of(member.id) == places.own_dc())
-        };
-        let (up, members) = (
-            near().filter(|member| self.is_reachable(member.id)).count(),
-            near().count(),
-        );
-        if up < members / 2 + 1 {
-            return Err(format!(
-                "{up} of {members} nodes of this data centre are connected, which is less than a majority"
-            ));
-        }
+        self.majority_nearby()?;
         // A rolling restart stops the next node once this one is ready, and relies on the remaining nodes using one
         // another.
         let is_missed = |peer: NodeId| {
@@ -77,6 +64,34 @@ impl Node {
         }
         Ok(())
     }
+
+    /// Only this data centre counts: if another is lost, a load balancer must still find the nodes of this one. From
+    /// three machines on it counts machines, so that the one with the most nodes may stop.
+    fn majority_nearby(&self) -> Result<(), String> {
+        let places = &self.site.routing;
+        let near = (places.members().iter()).filter(|member| places.dc_of(member.id) == places.own_dc());
+        let (mut nodes, mut machines) = (Vec::new(), BTreeMap::<_, Vec<bool>>::new());
+        for id in near.map(|member| member.id) {
+            let machine = self.ring().cluster().member(id).map(Member::machine);
+            nodes.push(self.is_reachable(id));
+            machines.entry(machine).or_default().push(self.is_reachable(id));
+        }
+        let count = |all: &[bool]| all.iter().filter(|is_up| **is_up).count();
+        let is_majority = |all: &[bool]| count(all) > all.len() / 2;
+        let (what, all) = if (3..nodes.len()).contains(&machines.len()) {
+            ("machines", machines.values().map(|nodes| is_majority(nodes)).collect())
+        } else {
+            ("nodes", nodes)
+        };
+        if is_majority(&all) {
+            return Ok(());
+        }
+        let (up, all) = (count(&all), all.len());
+        Err(format!(
+            "{up} of {all} {what} of this data centre are connected, which is less than a majority"
+        ))
+    }
+
     fn name_of(&self, node: NodeId) -> &str {
         self.site.routing.ring().member(node).map_or("", |member| &member.name)
     }

@@ -105,3 +105,18 @@ fn a_member_that_is_given_a_machine_hands_over_what_its_neighbour_holds_too() {
     eventually("the replicas move apart", SOON, || holdings(&cluster) == [16, 16, 8, 8]);
     eventually("no finding is left", SOON, || !finds_shared_machine(&cluster));
 }
+
+#[test]
+fn the_others_stay_ready_without_the_machine_that_has_half_of_the_nodes() {
+    let mut cluster = start(&["a", "b", "c", "c"]);
+    done(&run(&cluster, "cluster may-stop --machine c --timeout 120"));
+    (2..4).for_each(|at| cluster[at].kill());
+    eventually("both are dead", SOON, || {
+        cluster[0].members("liveness")[2..].iter().all(|it| it == "dead")
+    });
+    cluster[0].await_ready();
+    cluster[1].kill();
+    eventually("one machine is too few", SOON, || {
+        cluster[0].get("/readyz").text().contains("1 of 3 machines")
+    });
+}
