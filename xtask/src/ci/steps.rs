@@ -294,6 +294,8 @@ fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
     for (first, seeds) in [
         ("1000000000", SEARCH_SEEDS),
+        ("1200000000", SHORT_SEARCH_SEEDS),
+        ("1500000000", SHORT_SEARCH_SEEDS),
         ("3000000000", SEARCH_SEEDS),
         ("4500000000", SEARCH_SEEDS),
         ("6000000000", SEARCH_SEEDS),
@@ -308,7 +310,7 @@ fn search(root: &Path) -> anyhow::Result<String> {
     }
     Ok(format!(
         ": {SEARCH_SEEDS} seeds, and as many each about moves, securing, whole and split buckets, rescues and tables; \
-         {SHORT_SEARCH_SEEDS} each about pipelines, flushes and rescues of tables"
+         {SHORT_SEARCH_SEEDS} each about machines, tombstone GC, pipelines, flushes and rescues of tables"
     ))
 }
 

@@ -236,8 +236,14 @@ fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {
     cluster[1].start_with(&["--rebuild=always"]);
     cluster[1].await_ready();
     assert!(!files_with(&cluster[1].dir, "/damaged-1/store/").is_empty());
+    // A rebuild is not sent what anti-entropy has brought first.
+    let repaired = (0..3).map(|node| metric(&cluster, node, "torc_anti_entropy_keys_repaired_total"));
+    let (rebuilt, repaired) = (metric(&cluster, 1, "torc_rebuilt_records_total"), repaired.sum::<f64>());
+    assert!(
+        rebuilt > 0.0 && rebuilt + repaired >= COUNT as f64,
+        "{rebuilt} and {repaired}"
+    );
     assert_eq!(read_all(&cluster, 1), COUNT);
-    assert!(metric(&cluster, 1, "torc_rebuilt_records_total") >= COUNT as f64);
 }
 
 #[test]

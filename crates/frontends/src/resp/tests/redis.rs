@@ -403,8 +403,11 @@ fn what_needs_agreement_is_refused_by_name() {
 #[test]
 fn the_shell_is_told_of_commands_that_ran_in_parts() {
     let mut client = Client::new();
-    let keys: Vec<String> = (0..1_000).map(|at| format!("k{at} v")).collect();
-    client.ask(&format!("MSET {}", keys.join(" ")));
+    // More than the first page of DBSIZE counts.
+    for first in (0..20_000).step_by(1_000) {
+        let pairs = String::from_iter((first..first + 1_000).map(|at| format!(" k{at} v")));
+        client.ask(&format!("MSET{pairs}"));
+    }
     for line in ["GET k1", "KEYS k1", "DBSIZE", "EXISTS k1 k2"] {
         client.ask(line);
     }
