@@ -4,6 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{Bench, Loaded, Row};
+use crate::bench::connection::Connection;
 use crate::server::Kind;
 
 /// The index of the node that is cut off.
@@ -22,7 +23,11 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
         |cluster| {
             cluster.server.kill_node(1)?;
             cluster.until("the node ends", |cluster| cluster.get(1, "/v1/status").is_err())?;
-            cluster.server.start_node(1)
+            cluster.server.start_node(1)?;
+            cluster.until("the first node has a quorum again", |cluster| {
+                let connection = Connection::open(&cluster.server.addresses[0], 0);
+                connection.is_ok_and(|mut connection| connection.ask(&["SET", "light0", "value"]).is_ok())
+            })
         },
     )?;
     Ok(vec![named, searched])
