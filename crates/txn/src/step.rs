@@ -50,10 +50,44 @@ pub struct Moment {
     pub may_wait: bool,
     /// A key whose ttl has ended stays. For a reader that can't log its deletion.
     pub keeps_expired: bool,
+    /// The most records that a job of background work should read, because clients wait meanwhile. It counts records
+    /// of up to 1 KiB. `None` is no limit.
+    pub background_records_max: Option<u32>,
     /// `None` in a whole bucket.
     pub split: Option<Split>,
     /// The bucket may have been split before this node has heard of it. Its own records tell.
     pub may_split: bool,
+    pub asker: Asker,
+}
+
+/// Who has sent a job to its group's leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Asker {
+    /// The driver's number for the node.
+    pub node: u32,
+    /// Since when the client waits, by the leader's monotonic clock.
+    pub since_us: i64,
+    /// The same by its calendar.
+    pub since_wall_ms: u64,
+    pub blocking: Blocking,
+}
+
+/// Whether a job's client blocks until there is an element.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Blocking {
+    #[default]
+    No,
+    Yes,
+    /// It does, and the job's last run has ended with such a wait.
+    AfterWait,
+}
+
+impl Moment {
+    /// The records of a page of background work, which has so many at most.
+    pub(crate) fn background_page(&self, records_max: u32) -> u32 {
+        self.background_records_max
+            .map_or(records_max, |records| records.clamp(1, records_max))
+    }
 }
 
 /// What the cluster knows of a split bucket's group.

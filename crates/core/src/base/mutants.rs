@@ -17,6 +17,8 @@ pub enum Mutant {
     SummaryOfNamesAlone,
     /// A summary of a range shows writes that are not durable.
     SummaryUndurable,
+    /// A listing waits for the replicas that it has asked first, although others could answer.
+    SummarySparesUnasked,
     /// One answer is taken for a quorum.
     QuorumOfOne,
     /// Operation ids start at the same number at every boot.
@@ -189,6 +191,26 @@ pub enum Mutant {
     SourceNotSpared,
     /// A target ignores that its pages queue in the network.
     LinkFlooded,
+    /// A member gives the pages of a snapshot as fast as they are asked for.
+    SnapshotSourceNotSpared,
+    /// A split takes no pause between its pieces.
+    SplitUnpaced,
+    /// Balancing moves the leader of a group that is being split.
+    BalanceRestartsSplit,
+    /// Bulk requests ignore the controllers' budgets.
+    BulkUnpaced,
+    /// Any number of bulk requests run at once beside clients.
+    BulkFloods,
+    /// Bulk requests wait for their window, however long a round trip takes.
+    BulkHasNoFloor,
+    /// Bulk requests yield only to the clients of their coordinator.
+    BulkIgnoresPeers,
+    /// Bulk requests count as those of clients.
+    BulkIsItsOwnClient,
+    /// A bulk request waits for its turn beyond its deadline.
+    BulkWaitsUntilItFails,
+    /// A repair brings back a record that tombstone GC has just removed.
+    CollectedComesBack,
     /// A new bucket gets the id of a dropped one.
     BucketIdReused,
     /// A node with a member's name and another address is taken for that member.
@@ -357,6 +379,18 @@ pub enum Mutant {
     StaleReadExpires,
     /// A follower answers stale reads however long ago it has heard a leader.
     StaleForEver,
+    /// The members of a quiescent group save its time only with the leader's entries.
+    QuiescentTimeUnsaved,
+    /// The followers of a quiescent group are not told that they are still up to date.
+    QuiescenceUnreported,
+    /// A quiescent leader that has lost its majority goes on telling a follower that it is up to date.
+    ReportsWithoutMajority,
+    /// A follower trusts the reports of quiescence that have waited while it was paused.
+    StalledReportTrusted,
+    /// Later waiters take the element of a blocked client that a lock holds up.
+    ClaimsUnranked,
+    /// The locks of a node whose connection has broken stay until they lapse.
+    LocksOutlastConnection,
     /// A secured cluster tells a removed node of its removal by a snapshot, with all its secrets.
     RemovedGetsSnapshot,
     /// A cluster is secured while a member still takes plain links.
@@ -385,17 +419,22 @@ pub enum Mutant {
     CommitPassesClockMark,
     /// A node that commits nothing never renews its clock's mark.
     ClockMarkOnlyWithCommits,
+    /// A scrub goes no faster for having much to read.
+    ScrubAtLeisure,
+    /// A node that starts forgets how far its scrub has come.
+    ScrubBeginsAnew,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 128] = [
+    pub const ALL: [Self; 147] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
         Self::DigestsUncompared,
         Self::SummaryOfNamesAlone,
         Self::SummaryUndurable,
+        Self::SummarySparesUnasked,
         Self::QuorumOfOne,
         Self::OperationIdsRestart,
         Self::LocalQuorumElsewhere,
@@ -482,6 +521,16 @@ impl Mutant {
         Self::NoFloor,
         Self::SourceNotSpared,
         Self::LinkFlooded,
+        Self::SnapshotSourceNotSpared,
+        Self::SplitUnpaced,
+        Self::BalanceRestartsSplit,
+        Self::BulkUnpaced,
+        Self::BulkFloods,
+        Self::BulkHasNoFloor,
+        Self::BulkIgnoresPeers,
+        Self::BulkIsItsOwnClient,
+        Self::BulkWaitsUntilItFails,
+        Self::CollectedComesBack,
         Self::BucketIdReused,
         Self::NameTaken,
         Self::ReplicasShareMachine,
@@ -504,6 +553,12 @@ impl Mutant {
         Self::LastChangeUnnoticed,
         Self::DeadPrimaryNamed,
         Self::StaleForEver,
+        Self::QuiescentTimeUnsaved,
+        Self::QuiescenceUnreported,
+        Self::ReportsWithoutMajority,
+        Self::StalledReportTrusted,
+        Self::ClaimsUnranked,
+        Self::LocksOutlastConnection,
         Self::RemovedGetsSnapshot,
         Self::SecuredTooSoon,
         Self::BatchCheckedOnce,
@@ -518,6 +573,8 @@ impl Mutant {
         Self::StoppedClockForgotten,
         Self::CommitPassesClockMark,
         Self::ClockMarkOnlyWithCommits,
+        Self::ScrubAtLeisure,
+        Self::ScrubBeginsAnew,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

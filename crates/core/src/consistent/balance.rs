@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::id::{BucketId, GroupId, NodeId};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
 use crate::consistent::group::BucketGroup;
@@ -63,7 +64,15 @@ impl Balance {
         }
         // Transferring its only group would even out nothing.
         let steps_max = counts.values().sum::<usize>().saturating_sub(1).min(STEP_GROUPS_MAX);
-        let steps = leading.filter_map(|(member, (class, node))| {
+        // A split starts over at a new leader of its parent.
+        let splits = site.routing.ring().cluster().splits();
+        let parents = Vec::from_iter(
+            splits
+                .filter(|_| !active(Mutant::BalanceRestartsSplit))
+                .map(|(parent, ..)| parent),
+        );
+        let free = leading.filter(|(member, _)| !parents.contains(&member.journal.group));
+        let steps = free.filter_map(|(member, (class, node))| {
             let count = counts.get_mut(&class)?;
             let is_due = *count > self.shares.get(&class).copied().unwrap_or(0) && member.may_pass_to(node, now);
             *count -= usize::from(is_due);

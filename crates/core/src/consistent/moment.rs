@@ -1,7 +1,7 @@
 //! What the state machine is told of the node and the cluster: its language, and the circumstances of each job.
 
 use torc_txn::slots::SlotRange;
-use torc_txn::{Database, JobLimits, Languages, Moment, Split};
+use torc_txn::{Asker, Database, JobLimits, Languages, Moment, Split};
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -10,6 +10,7 @@ use crate::consistent::journal::Journal;
 use crate::model::bucket::{POOL_ID, language_of};
 use crate::model::storage::DiskSpace;
 use crate::site::Site;
+use crate::site::background::page_at;
 
 /// It knows only the language of its bucket: any other would misread the records.
 pub(crate) fn database_of(journal: &Journal, languages: &Languages, site: &Site) -> Database {
@@ -65,7 +66,9 @@ pub(crate) fn moment_in(bucket: BucketId, limits: JobLimits, site: &mut Site) ->
         lacks_feed: !cluster.has_feature(features::FEED),
         has_split_recovery: cluster.has_feature(features::SPLIT_RECOVERY),
         may_wait: false,
+        asker: Asker::default(),
         keeps_expired: false,
+        background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
         may_split: bucket.id == POOL_ID,
         split: (bucket.groups > 0).then(|| Split {
             salt: cluster.salt_of(bucket.id),

@@ -88,33 +88,34 @@ pub(crate) fn at_hand(key: &RecordKey, storage: &mut dyn AtHand) -> Option<Optio
     Some(storage.at_hand(key, CLASS)?.map(|record| value_of(record)))
 }
 
-/// Asks the store for a page between two of its names.
+/// Asks the store for a page between two of its names, as background work: the scans of jobs don't wait behind it.
 pub fn scan(bucket: BucketId, bounds: (Bytes, Bytes), records_max: u32, site: &mut Site) -> Token {
-    scan_towards(Direction::Forwards, bucket, bounds, records_max, site)
-}
-
-fn scan_towards(
-    direction: Direction,
-    bucket: BucketId,
-    (start, end): (Bytes, Bytes),
-    records_max: u32,
-    site: &mut Site,
-) -> Token {
-    let end = Some(end);
     site.ask_store(StoreOp::Scan {
-        range: Range { bucket, start, end },
-        direction,
+        range: range_of(bucket, bounds),
+        direction: Direction::Forwards,
         class: CLASS,
         records_max,
         bytes_max: PULL_BYTES_MAX,
-        is_background: false,
+        is_background: true,
     })
+}
+
+fn range_of(bucket: BucketId, (start, end): (Bytes, Bytes)) -> Range {
+    let end = Some(end);
+    Range { bucket, start, end }
 }
 
 /// Asks the store for the page that a job wants.
 pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut Site) -> Token {
     let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
-    scan_towards(range.direction, bucket, bounds.into(), range.records_max, site)
+    site.ask_store(StoreOp::Scan {
+        range: range_of(bucket, bounds.into()),
+        direction: range.direction,
+        class: CLASS,
+        records_max: range.records_max,
+        bytes_max: PULL_BYTES_MAX,
+        is_background: false,
+    })
 }
 
 /// The page in the store's answer to a scan. A damaged file calls for a scrub.

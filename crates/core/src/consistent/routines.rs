@@ -10,6 +10,7 @@ use torc_txn::groups::{Errand, Map, Needs, Outgoing, Report, Routine};
 
 use crate::base::id::{BucketId, GroupId, RequestId};
 use crate::base::limits::{CALLS_MAX, JOB_MS_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster;
 use crate::cluster::group_view::Oversize;
@@ -82,6 +83,17 @@ impl Routines {
 
     pub(crate) fn is_doing(&self, chore: &Chore) -> bool {
         self.chores.contains(chore)
+    }
+
+    /// Splits and their measurements share what the clients leave. An operator's ceiling could keep one from ending.
+    fn set_pace(&mut self, id: u64, site: &Site) {
+        let is_paced = |chore: &Chore| !matches!(chore, Chore::Errand(..)) && !active(Mutant::SplitUnpaced);
+        let running = self.running.get_mut(&id);
+        if let Some(running) = running.filter(|running| running.chore.as_ref().is_some_and(is_paced)) {
+            let sharers = self.chores.iter().filter(|chore| is_paced(chore)).count();
+            let share = site.background.transfers.share();
+            running.routine.set_pace(share / sharers.max(1) as u64);
+        }
     }
 
     fn add(&mut self, routine: Routine, bucket: BucketId, client: Option<Client>, chore: Option<Chore>, now: Time) {
@@ -180,9 +192,10 @@ impl Groups {
             self.routines.blocking.insert(id, self.routines.last_id + 1);
         }
         let wait_ms = request.waits_until.0.saturating_sub(now.0).div_ceil(1_000);
-        // A wait for an element gives no claim to locks.
-        let since_ms = (!request.may_block()).then_some(request.since.0 / 1_000);
+        let since_ms = Some(request.since.0 / 1_000);
         let routine = if request.job.language() == FEED_LANGUAGE {
+            // A wait for changes gives no precedence for locks.
+            let since_ms = since_ms.filter(|_| !request.may_block());
             Routine::feed(map, moment, request.job, since_ms, wait_ms)
         } else {
             site.stats.transactions += 1;
@@ -246,6 +259,7 @@ impl Groups {
     }
 
     fn run_routine(&mut self, id: u64, site: &mut Site) {
+        self.routines.set_pace(id, site);
         let Some(running) = self.routines.running.get_mut(&id) else {
             return;
         };

@@ -24,6 +24,7 @@ use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
 use crate::raft::Lag;
 use crate::site::Site;
+use crate::site::background::{microseconds_at, page_at};
 
 /// A page that has not arrived after this many milliseconds is requested from another member.
 const LOST_MS: u64 = 2_000;
@@ -31,6 +32,8 @@ const LOST_MS: u64 = 2_000;
 const RETRY_MS: u64 = 100;
 /// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
 const CROWDED_MS: u64 = 20;
+/// A pull waits at most so many milliseconds for the source's pace. Its sender applies no entries meanwhile.
+const GIVE_MS_MAX: u64 = 250;
 /// Records that are only compared count so many times less for the pace.
 const EQUAL_SHARE: u64 = 8;
 /// The most records of a page beside busy writers.
@@ -62,13 +65,23 @@ enum State {
     Writing(Token, Time, u64),
 }
 
+/// Another member's pull.
+#[derive(Debug)]
+struct Giving {
+    pull: Pull,
+    digests: Bytes,
+    /// It waits for this node's pace until then.
+    due: Option<Time>,
+    /// The scan and when it began.
+    reading: Option<(Token, Time)>,
+}
+
 #[derive(Debug)]
 pub(crate) struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
-    /// Other members' pulls, each with its scan once that has begun, and with its digests.
-    pulls: BTreeMap<NodeId, (Pull, Option<Token>, Bytes)>,
+    pulls: BTreeMap<NodeId, Giving>,
     /// When the last page was read, and [`Journal::applied_records`] then.
     last_read: Option<(Time, u64)>,
     page_began_at: Time,
@@ -146,10 +159,11 @@ impl SnapshotTransfer {
     /// When `go_on` is due.
     pub(crate) fn due(&self, journal: &Journal) -> Time {
         let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
-        match self.state {
+        let own = match self.state {
             State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
             _ => Time::NEVER,
-        }
+        };
+        self.pulls.values().filter_map(|giving| giving.due).fold(own, Time::min)
     }
 
     fn begin_page(&mut self, journal: &mut Journal, site: &mut Site) {
@@ -248,22 +262,36 @@ impl SnapshotTransfer {
             && is_short(&pull.start)
             && is_short(&pull.end)
             && digests.len() <= 8 * PAGE_RECORDS_MAX as usize;
-        let is_reading = self.pulls.get(&from).is_some_and(|entry| entry.1.is_some());
+        let is_reading = self.pulls.get(&from).is_some_and(|giving| giving.reading.is_some());
         if is_sound && pull.era == journal.era && !is_reading {
-            self.pulls.insert(from, (pull, None, digests));
+            let giving = Giving {
+                pull,
+                digests,
+                due: Some(site.snapshots_given_until).filter(|_| !active(Mutant::SnapshotSourceNotSpared)),
+                reading: None,
+            };
+            self.pulls.insert(from, giving);
         } else {
             say(&[from], journal.group, GroupMessage::Pulled(pull.nonce, None), site);
         }
     }
 
     fn give(&mut self, journal: &mut Journal, site: &mut Site) {
-        for (pull, token, digests) in self.pulls.values_mut().filter(|entry| entry.1.is_none()) {
+        let now = site.now.time;
+        for giving in self.pulls.values_mut() {
+            giving.due.take_if(|due| *due <= now);
+            if giving.due.is_some() || giving.reading.is_some() {
+                continue;
+            }
+            let Giving {
+                pull, digests, reading, ..
+            } = giving;
             if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
                 // The asking member has chosen a range for the records of which it sends digests.
                 let records_max = page_records(&mut self.last_read, journal, site);
                 let records_max = records_max.max(digests.len() as u32 / 8);
-                *token = Some(records::scan(journal.bucket(), range, records_max, site));
+                *reading = Some((records::scan(journal.bucket(), range, records_max, site), now));
             } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
                 journal.apply_now(site);
             }
@@ -307,7 +335,11 @@ impl SnapshotTransfer {
         journal: &mut Journal,
         site: &mut Site,
     ) -> Option<StoreReply> {
-        if let Some((to, (pull, _, digests))) = self.pulls.extract_if(.., |_, entry| entry.1 == Some(token)).next() {
+        let is_read = |giving: &Giving| giving.reading.is_some_and(|(asked, _)| asked == token);
+        if let Some((to, giving)) = self.pulls.extract_if(.., |_, giving| is_read(giving)).next() {
+            let Giving {
+                pull, digests, reading, ..
+            } = giving;
             // Damaged records of the only replica are lost. The rest must still be replicated.
             let is_given = |page: &ScanPage| page.damaged.is_empty() || !journal.has_others();
             let page = records::checked_page_in(reply, site).filter(is_given);
@@ -319,6 +351,9 @@ impl SnapshotTransfer {
                 end: page.next.unwrap_or(pull.end),
                 at_most: journal.touched(),
             });
+            if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
+                pay_for_giving(length_of(&page.records), began_at, site);
+            }
             let message = match page {
                 Some(mut page) if !digests.is_empty() => {
                     let bits = digests::remove_known(pull.nonce, &digests, &mut page.records);
@@ -351,17 +386,31 @@ impl SnapshotTransfer {
     }
 }
 
-/// The size of the next page. Each page waits behind the entries of the clients, so enough writers would outrun pages
-/// of a fixed size. It has twice the records that were applied since the last one, unless that was long ago.
+/// All groups of a source share the rate that its clients leave. An operator's ceiling is for the member that pulls.
+fn pay_for_giving(bytes: u64, began_at: Time, site: &mut Site) {
+    let pause_us = microseconds_at(site.background.transfers.share(), bytes);
+    let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
+    site.snapshots_given_until = until.min(site.now.time.plus_ms(GIVE_MS_MAX));
+}
+
+fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
+    records
+        .iter()
+        .map(|(name, value)| (name.len() + value.len()) as u64)
+        .sum()
+}
+
+/// The size of the next page: what the clients can bear. But each page waits behind their entries, so enough writers
+/// would outrun that. It has twice the records that were applied since the last one, unless that was long ago.
 fn page_records(last_read: &mut Option<(Time, u64)>, journal: &Journal, site: &Site) -> u32 {
     let last = last_read.replace((site.now.time, journal.applied_records));
     let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
     let applied = recent.map_or(0, |(_, before)| journal.applied_records - before);
+    let (bearable, _) = page_at(site.background.transfers.share(), STEP_RECORDS_MAX, PULL_BYTES_MAX);
     // A member of release 0.3.0 refuses the digests of a longer page.
-    if !site.routing.ring().cluster().has_feature(features::UPKEEP) {
-        return STEP_RECORDS_MAX;
-    }
-    (2 * applied).clamp(STEP_RECORDS_MAX.into(), PAGE_RECORDS_MAX.into()) as u32
+    let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
+    let records_max = if may_grow { PAGE_RECORDS_MAX } else { STEP_RECORDS_MAX };
+    (2 * applied).clamp(bearable.into(), records_max.into()) as u32
 }
 
 /// True if the store accepts a range bound of this length.
@@ -381,8 +430,7 @@ fn replace(
     let lack = journal.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
-    let length = |records: &[(Bytes, Bytes)]| records.iter().map(|it| (it.0.len() + it.1.len()) as u64).sum::<u64>();
-    let (bytes, equal_bytes) = (length(&page.records[..sent]), length(&page.records[sent..]));
+    let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
     for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
         changes.insert(records::key_of(bucket, name), Some(value.clone()));
     }

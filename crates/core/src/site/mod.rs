@@ -9,6 +9,7 @@ pub(crate) mod change;
 pub mod circuit;
 mod clock_offset;
 mod clocks;
+mod collected;
 pub(crate) mod damage;
 pub(crate) mod deaths;
 pub(crate) mod event;
@@ -54,6 +55,7 @@ use crate::site::background::Background;
 use crate::site::backlog::Backlog;
 use crate::site::change::{Change, PutToStamp};
 use crate::site::circuit::Circuits;
+use crate::site::collected::Collected;
 use crate::site::damage::{Damage, Repaired};
 use crate::site::deaths::Deaths;
 use crate::site::event::Event;
@@ -147,8 +149,12 @@ pub struct Site {
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all replicas must have held a dead record before it is collected, in milliseconds.
     pub gc_grace_ms: u64,
+    /// A summary has come late, so until then listings ask all replicas and not only a quorum.
+    pub summaries_late_until: Time,
     /// What proves to tombstone GC that a record has been here for that long.
     pub recent_writes: RecentWrites,
+    /// What tombstone GC has just removed.
+    pub(crate) collected: Collected,
     /// Where tombstone GC expects garbage.
     pub deaths: Deaths,
     /// What contexts may hold.
@@ -166,6 +172,8 @@ pub struct Site {
     full_disks: BTreeSet<NodeId>,
     /// The snapshot transfers of all groups share one pace, and have used it up until then.
     pub(crate) snapshots_paid_until: Time,
+    /// The same for the pages that this node has read for other members.
+    pub(crate) snapshots_given_until: Time,
     attempts: u16,
     next_token: u64,
 }
@@ -213,7 +221,9 @@ impl Site {
             replica_states: ReplicaStates::default(),
             generations: BTreeMap::new(),
             gc_grace_ms: crate::base::limits::GC_GRACE_MS,
+            summaries_late_until: Time(0),
             recent_writes: RecentWrites::default(),
+            collected: Collected::default(),
             deaths,
             context_limits: ContextLimits::default(),
             long_context: None,
@@ -223,6 +233,7 @@ impl Site {
             jumped_at: None,
             full_disks: BTreeSet::new(),
             snapshots_paid_until: Time(0),
+            snapshots_given_until: Time(0),
             attempts: 0,
             next_token: 0,
         }
@@ -265,6 +276,7 @@ impl Site {
     pub(crate) fn on_housekeeping(&mut self) {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
+        self.collected.go_on(self.now.time);
         self.judge_clock();
         self.mark_clock_if_lagging();
     }

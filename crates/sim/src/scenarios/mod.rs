@@ -1,19 +1,25 @@
 //! Scenarios: orders of events that random runs seldom or never make, staged step by step in the simulated world. The
 //! seed draws only the delays. Each scenario asserts what was promised, and fails with its planted bug.
 
+mod bulk;
 mod clock_steps;
 mod copies;
 mod fences;
 mod full_disks;
+mod idle_groups;
 mod listings;
+mod locks;
 mod machines;
 mod members;
+mod paced_groups;
 mod pacing;
 mod redis_port;
 mod repairs;
+mod scrubs;
 mod set;
 mod slow_disks;
 mod slow_links;
+mod split_bucket;
 mod splits;
 mod stale_reads;
 mod tombstones;
@@ -80,6 +86,9 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::FullStillCopies, copies::the_disk_of_the_target_fills),
     (Mutant::BucketIdReused, copies::a_bucket_is_dropped_and_made_again),
     (Mutant::FallbacksGoFirst, copies::n_is_lowered_while_replicas_are_down),
+    (Mutant::SummarySparesUnasked, listings::a_replica_hears_nothing),
+    (Mutant::ScrubAtLeisure, scrubs::clients_leave_no_time),
+    (Mutant::ScrubBeginsAnew, scrubs::a_node_restarts_in_every_pass),
     (Mutant::DigestsUncompared, listings::the_lister_has_missed_a_put),
     (Mutant::SummaryOfNamesAlone, listings::the_lister_has_missed_a_delete),
     (
@@ -109,8 +118,24 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::LinkFlooded, pacing::a_move_shares_a_narrow_link),
     (Mutant::NeverYields, pacing::a_move_shares_a_narrow_disk),
     (Mutant::BudgetStaysLow, pacing::a_move_meets_busy_threads),
-    (Mutant::NoFloor, pacing::a_move_meets_busy_threads),
+    (Mutant::NoFloor, pacing::a_move_ends_although_clients_always_wait),
+    (
+        Mutant::SnapshotSourceNotSpared,
+        paced_groups::a_snapshot_comes_from_busy_members,
+    ),
+    (Mutant::SplitUnpaced, paced_groups::a_split_meets_busy_threads),
+    (Mutant::BalanceRestartsSplit, paced_groups::a_split_meets_busy_threads),
     (Mutant::SourceNotSpared, pacing::a_move_meets_busy_threads),
+    (Mutant::BulkUnpaced, bulk::an_import_meets_a_busy_replica),
+    (Mutant::BulkIgnoresPeers, bulk::an_import_meets_a_busy_replica),
+    (Mutant::BulkIsItsOwnClient, bulk::an_import_meets_a_busy_replica),
+    (Mutant::BulkWaitsUntilItFails, bulk::an_import_meets_a_busy_replica),
+    (Mutant::BulkFloods, bulk::an_import_shares_a_narrow_link),
+    (Mutant::BulkHasNoFloor, bulk::an_import_waits_for_slow_syncs),
+    (
+        Mutant::CollectedComesBack,
+        repairs::replicas_are_compared_during_tombstone_gc,
+    ),
     (Mutant::MergesUnbounded, slow_disks::one_replica_of_three_is_slow),
     (Mutant::StampsUnbounded, slow_disks::the_only_replica_is_slow),
     (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),
@@ -140,6 +165,24 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::SlowPageGivenUp, slow_links::each_page_of_a_snapshot_takes_long),
     (Mutant::FoundedChildReplaced, splits::a_reassignment_comes_too_late),
     (Mutant::StaleForEver, stale_reads::a_follower_is_cut_off),
+    (
+        Mutant::QuiescentTimeUnsaved,
+        idle_groups::all_nodes_of_an_idle_group_crash,
+    ),
+    (
+        Mutant::QuiescenceUnreported,
+        idle_groups::the_leader_of_an_idle_group_is_cut_off,
+    ),
+    (
+        Mutant::ReportsWithoutMajority,
+        idle_groups::an_idle_leader_is_left_with_one_follower_of_four,
+    ),
+    (
+        Mutant::StalledReportTrusted,
+        idle_groups::a_follower_of_an_idle_group_is_paused,
+    ),
+    (Mutant::ClaimsUnranked, locks::a_lock_holds_up_the_first_waiter),
+    (Mutant::LocksOutlastConnection, locks::a_coordinator_dies_with_its_locks),
     (
         Mutant::OneFullDiskDropsFeed,
         full_disks::disks_fill_in_turn_and_then_together,

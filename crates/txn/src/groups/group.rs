@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::groups::backups::Rebuild;
+use crate::groups::claims::Claim;
 use crate::groups::handover::{Copy, Handover};
 use crate::groups::kept::Kept;
 use crate::groups::ledger::{ASK_MS, Ledger};
@@ -259,12 +260,15 @@ impl State {
         self.root.keys.saturating_sub(left.map_or(0, |(keys, _)| keys) + kept)
     }
 
-    /// Ends the locks of silent coordinators, and lists the transactions that have been in doubt for a while.
+    /// Ends the locks of silent or lost coordinators, and lists the transactions that have been in doubt for a while.
     pub(crate) fn look_at_locks(&mut self) {
         let now_ms = self.moment.time_ms;
         let Some(group) = self.scope.group_mut() else { return };
         group.locks.waiters.retain(|_, waiter| now_ms <= waiter.until_ms);
         let mut lapsed = Vec::from_iter(group.locks.abandoned(now_ms));
+        let lost_nodes = std::mem::take(&mut group.locks.lost_nodes);
+        let is_over = |claim: &Claim| claim.until_ms <= now_ms || lost_nodes.contains(&claim.asker.node);
+        group.locks.end_claims(is_over, &mut self.draft.plain_signals);
         for (&txn, lock) in &mut group.locks.held {
             let silent_ms = now_ms.saturating_sub(lock.heard_ms);
             match lock.prepared {
@@ -273,7 +277,7 @@ impl State {
                     lock.heard_ms = now_ms;
                     group.errands.push(Errand::Ask { txn, home });
                 }
-                None if silent_ms >= LAPSE_MS => lapsed.push(txn),
+                None if silent_ms >= LAPSE_MS || lost_nodes.contains(&lock.node) => lapsed.push(txn),
                 Some(_) | None => {}
             }
         }
@@ -291,7 +295,8 @@ pub(crate) async fn delete_leftovers(tx: &Tx) -> bool {
         Some(group) if group.stored.has_leftovers => (group.slots(), group.leftovers_from.clone()),
         _ => return false,
     };
-    let (range, after) = slotted_from(from);
+    let (mut range, after) = slotted_from(from);
+    range.records_max = tx.moment().background_page(range.records_max);
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
     // They have not changed: another group has them.

@@ -23,17 +23,17 @@ use crate::names::{self, Home, Name};
 use crate::root::{Feed, Restored, Root};
 use crate::scripts;
 use crate::slots::SlotRange;
+use crate::step::Moment;
 use crate::tx::{State, Tx};
 
 /// An attempt ends if writers are so many records ahead of it.
 const WRITTEN_MAX: usize = 1 << 20;
-/// The records of one page of a piece. Clients wait while it is read, and while the child's members store it.
+/// The most records of one page of a piece. Clients wait while it is read, and while the child's members store it.
 const PAGE_RECORDS: u32 = 500;
-/// A piece has one more page for so many writes to its slots since the last piece. Each of its calls waits behind those
-/// of the clients, so enough writers would outrun pieces of a fixed size.
-const WRITES_PER_PAGE: usize = PAGE_RECORDS as usize / 2;
-/// The most pages of a piece, and the most records in it that were written after their copy.
-const PAGES_MAX: usize = 16;
+/// Longer records than this make a page shorter; see [`Moment::background_records_max`].
+const RECORD_BYTES: usize = 1 << 10;
+/// The most records of a piece that are read for the first time, and the most that were written after their copy.
+const NEW_MAX: usize = 8_000;
 const REWRITTEN_MAX: usize = 16_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -91,11 +91,29 @@ impl Inheritance {
 }
 
 impl Copy {
+    /// How many records the next piece reads: a page that the clients can bear, and one more for each half page of
+    /// writes since the last piece. Each call waits behind those of the clients, so enough writers would outrun pieces
+    /// of a fixed size.
+    fn take_records_wanted(&mut self, moment: &Moment) -> usize {
+        let last = &self.last.1.writes;
+        let record_bytes = last.iter().map(length_of).sum::<usize>() / last.len().max(1);
+        let bearable = moment.background_records_max.map_or(usize::MAX, |records| {
+            records as usize * RECORD_BYTES / record_bytes.max(RECORD_BYTES)
+        });
+        let page = bearable.clamp(1, PAGE_RECORDS as usize);
+        let pages = 1 + 2 * std::mem::take(&mut self.recent_writes) / page;
+        NEW_MAX.min(pages * page)
+    }
+
     /// Scripts arrive in spite of the split's lock. The child has the cache as of the last piece, and fetches the rest.
     fn is_complete(&self) -> bool {
         let is_spared = |name: &Name| self.last.1.backlog == Some(0) && scripts::is_cached(name);
         self.next.is_none() && self.written.iter().all(is_spared)
     }
+}
+
+pub(super) fn length_of((name, record): &Write) -> usize {
+    name.len() + record.as_ref().map_or(0, Bytes::len)
 }
 
 pub(super) fn is_copied(name: &[u8], slots: SlotRange, generation: u16) -> bool {
@@ -165,7 +183,7 @@ impl State {
 }
 
 pub(super) async fn measure(tx: &Tx, from: Name) -> Reply {
-    let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
+    let (range, after) = names::data_from(from, tx.moment().background_page(PAGE_RECORDS_MAX));
     let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
     let state = &mut *tx.state();
     state.draft.is_provisional = true;
@@ -215,23 +233,23 @@ pub(super) fn begin(state: &mut State, first: u16) -> Reply {
 /// Some pages of the records that are yet to be read, and then some that were written since.
 pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     tx.state().draft.is_provisional = true;
-    let (slots, flushes, mut next, written, pages) = match tx.state().copy_of(attempt) {
+    let moment = tx.moment();
+    let (slots, flushes, mut next, written, wanted) = match tx.state().copy_of(attempt) {
         Some(copy) if number == copy.last.0 => return Reply::Piece(copy.last.1.clone()),
         Some(copy) if number == copy.last.0 + 1 => {
             let written = Vec::from_iter(copy.written.iter().take(REWRITTEN_MAX).cloned());
-            let pages = PAGES_MAX.min(1 + std::mem::take(&mut copy.recent_writes) / WRITES_PER_PAGE);
-            (copy.slots, copy.flushes, copy.next.clone(), written, pages)
+            let wanted = copy.take_records_wanted(&moment);
+            (copy.slots, copy.flushes, copy.next.clone(), written, wanted)
         }
         _ => return Reply::Lost,
     };
-    let length = |(name, record): &Write| name.len() + record.as_ref().map_or(0, Bytes::len);
     let (generation, mut writes, mut bytes) = (tx.state().root.generation(), Vec::new(), 0);
-    for _ in 0..pages {
+    for read in (0..wanted).step_by(PAGE_RECORDS as usize) {
         let Some(from) = next.take_if(|_| bytes < PAGE_BYTES) else {
             break;
         };
         let (mut range, after) = slotted_from(skip_to(from, slots));
-        range.records_max = PAGE_RECORDS;
+        range.records_max = PAGE_RECORDS.min((wanted - read) as u32);
         let page = tx.scan(range).await;
         next = page.next.or(after);
         let copied = page
@@ -239,7 +257,7 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
             .into_iter()
             .filter(|(name, _)| is_copied(name, slots, generation));
         let copied = copied.map(|(name, record)| (name, Some(record)));
-        writes.extend(copied.inspect(|write| bytes += length(write)));
+        writes.extend(copied.inspect(|write| bytes += length_of(write)));
     }
     // The new records must not crowd these out, or the writers would get ever further ahead.
     let (new, bytes_max) = (writes.len(), bytes.max(PAGE_BYTES) + PAGE_BYTES);
@@ -248,7 +266,7 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
             break;
         }
         let write = (name.clone(), tx.get(&name).await);
-        bytes += length(&write);
+        bytes += length_of(&write);
         writes.push(write);
     }
     let mut state = tx.state();
@@ -257,7 +275,7 @@ pub(super) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     let counted = writes[..new]
         .iter()
         .filter(|(name, _)| names::has_weight(name, generation));
-    copy.bytes += counted.map(length).sum::<usize>() as u64;
+    copy.bytes += counted.map(length_of).sum::<usize>() as u64;
     let piece = Piece {
         flushes,
         new: new as u32,

@@ -21,6 +21,8 @@ use crate::step::Moment;
 
 /// How long a call may take unless the routine knows better, in milliseconds: an election and a commit.
 pub(super) const TIMEOUT_MS: u64 = 5_000;
+/// The longest pause between two pages of background work, in microseconds. Writers get ahead of a split meanwhile.
+const PAUSE_US_MAX: u64 = 16_000;
 
 /// A call to make.
 #[derive(Debug)]
@@ -85,6 +87,9 @@ pub(super) struct Shared {
     calls: u32,
     draws: u64,
     due_ms: u64,
+    /// The pace of background work, and when its last page was free to begin.
+    bytes_per_second: u64,
+    page_began_us: u64,
 }
 
 impl Routine {
@@ -104,6 +109,8 @@ impl Routine {
             calls: 0,
             draws: 0,
             due_ms: 0,
+            bytes_per_second: u64::MAX,
+            page_began_us: 0,
         })));
         let future = Some(Box::pin(run(link.clone())) as _);
         Self { future, link }
@@ -127,6 +134,11 @@ impl Routine {
         if let Some(answer) = self.link.shared().answers.get_mut(&number) {
             *answer = Some(replies.and_then(|replies| Reply::from_bytes(&replies.0)));
         }
+    }
+
+    /// Sets how fast it reads and copies, if it is a split or a measurement. By default it takes no pause.
+    pub fn set_pace(&mut self, bytes_per_second: u64) {
+        self.link.shared().bytes_per_second = bytes_per_second.max(1);
     }
 
     pub fn held_bytes(&self) -> usize {
@@ -214,7 +226,7 @@ impl Link {
             job: request.job(),
             wait_ms,
             timeout_ms,
-            has_rank_of_client: matches!(request, Request::AwaitTurn(..)),
+            has_rank_of_client: matches!(request, Request::AwaitTurn(..) | Request::LockInTurn { .. }),
             is_optional,
         }));
         shared.calls
@@ -311,6 +323,19 @@ impl Link {
             Poll::Pending
         })
         .await;
+    }
+
+    /// Waits until a page of so many bytes has taken its time at [the pace](Routine::set_pace). No lock may be held.
+    pub(super) async fn keep_pace(&self, bytes: u64) {
+        let pause_ms = {
+            let shared = &mut *self.shared();
+            let page_us = (bytes.saturating_mul(1_000_000) / shared.bytes_per_second).min(PAUSE_US_MAX);
+            shared.page_began_us = (shared.page_began_us + page_us).max(shared.now_ms * 1_000);
+            shared.page_began_us / 1_000 - shared.now_ms
+        };
+        if pause_ms > 0 {
+            self.sleep(pause_ms).await;
+        }
     }
 
     /// A group has said where its slots end.

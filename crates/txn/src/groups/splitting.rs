@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use crate::feed::Write;
 use crate::groups::coordinator::Coordinator;
 use crate::groups::granted::Granted;
+use crate::groups::handover::length_of;
 use crate::groups::locks::Mode;
 use crate::groups::map::{GroupNumber, Map};
 use crate::groups::recovery::claim;
@@ -20,6 +22,8 @@ use crate::step::Moment;
 const BACKLOG_MAX: u64 = 500;
 /// Or after so many pieces of them, if the writers are as fast as the copy.
 const ROUNDS_MAX: u64 = 100;
+/// For the pace, each record counts as so many bytes more than it has: small ones cost processor time by their number.
+const RECORD_COST_BYTES: u64 = 128;
 const LOCK_ATTEMPTS_MAX: usize = 20;
 /// Each half of an automatic split has at least this share of the bytes.
 const HALF_SHARE_MIN: u64 = 10;
@@ -50,9 +54,12 @@ impl Routine {
                 let Some(Reply::Sizes(page, rest)) = link.call(group, &Request::Measure(from)).await else {
                     return;
                 };
+                let mut read_bytes = 0;
                 for (slot, bytes) in page {
                     *sizes.entry(slot).or_default() += bytes.min(1 << 32);
+                    read_bytes += bytes.min(1 << 32);
                 }
+                link.keep_pace(read_bytes).await;
                 next = rest;
             }
             let Some((&largest, _)) = sizes.iter().max_by_key(|(_, bytes)| **bytes) else {
@@ -228,11 +235,17 @@ impl Copy<'_> {
             return None;
         };
         let backlog = piece.backlog;
+        let cost = |write: &Write| length_of(write) as u64 + RECORD_COST_BYTES;
+        let bytes = piece.writes.iter().map(cost).sum();
         if !piece.writes.is_empty() {
             let Reply::Keys(keys) = self.link.call(self.child, &Request::Take { attempt, piece }).await? else {
                 return None;
             };
             self.keys = keys;
+        }
+        // Once all was read, the copy races the writers, and then holds their lock.
+        if backlog.is_none() {
+            self.link.keep_pace(bytes).await;
         }
         Some(backlog)
     }
