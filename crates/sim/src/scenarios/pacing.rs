@@ -81,6 +81,35 @@ pub(crate) fn a_move_meets_busy_threads(seed: u64) {
     assert!(bytes > TRANSFERS_FLOOR, "{bytes} bytes were copied in 250 calm ms");
 }
 
+/// Clients wait for the target's thread throughout. The move ends, and the time left that it gives is about right.
+pub(crate) fn a_move_ends_although_clients_always_wait(seed: u64) {
+    let mut set = ready_to_move(seed);
+    set.serve_client(1_000, Some(TAKES));
+    set.resume(Some(TAKES));
+    let bytes = (RECORDS * VALUE.len()) as u64;
+    let give_up_us = set.world.now_us + 4 * bytes * 1_000_000 / TRANSFERS_FLOOR;
+    let serve_until = |set: &mut Set, holds: &dyn Fn(&Set) -> bool| {
+        while !holds(set) {
+            assert!(set.world.now_us < give_up_us, "{} bytes were copied", set.copied());
+            set.serve_client(1, Some(TAKES));
+        }
+    };
+    let before = set.copied();
+    serve_until(&mut set, &|set| set.copied() > before + bytes * 2 / 3);
+    let (asked_us, now) = (
+        set.world.now_us,
+        set.world.hosts[TAKES].clock.now(set.world.now_us).time,
+    );
+    let node = set.world.hosts[TAKES].node.as_ref().expect("it runs");
+    let said = node.background().backlog(Work::Transfers, now).seconds_left;
+    serve_until(&mut set, &|set| set.cluster().is_at_rest());
+    let took = (set.world.now_us - asked_us) / 1_000_000;
+    assert!(
+        said.is_some_and(|said| said.abs_diff(took) <= 3),
+        "{said:?} seconds were said to be left, and it took {took}"
+    );
+}
+
 /// All partitions but the client's are planned to move, and the target is paused. A page holds one record.
 fn ready_to_move(seed: u64) -> Set {
     let bucket = Bucket {
