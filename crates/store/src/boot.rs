@@ -36,11 +36,10 @@ pub(crate) fn boot(
 }
 
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
-    let mut facts = Facts::default();
-    for item in Scan::new(meta::range(), Direction::Forwards, usize::MAX, shared).items {
-        if let (name, Some(value)) = item? {
-            facts.read(&name, &value).ok_or(StoreError::Damaged)?;
-        }
-    }
-    Ok(facts)
+    let (mut facts, mut is_sound) = (Facts::default(), true);
+    Scan::new(meta::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
+        is_sound = value.is_none_or(|value| facts.read(name, value).is_some());
+        is_sound
+    })?;
+    is_sound.then_some(facts).ok_or(StoreError::Damaged)
 }

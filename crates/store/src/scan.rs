@@ -1,30 +1,37 @@
 //! Range scans: a page of records in either direction, from the tables overlaid with what is still only in the WAL.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use itertools::Itertools;
+use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
 use torc_core::model::storage::{Direction, Range, ScanPage, StoreError};
+use torc_core::model::summary::{Summarize, Summarizer};
 
 use crate::memtable::Name;
-use crate::page_cache::Wait;
+use crate::priority::yield_if_due;
 use crate::shared::{Shared, lock};
+use crate::tables::Entry;
+use crate::unflushed::Found;
 
 /// A scan takes at most this many more names from the WAL than it needs records. They may all be removals; then the
 /// page ends early.
 const REMOVED_MAX: usize = 1_000;
 /// A page ends early when it has passed this many tombstones: about a millisecond's work.
 const TOMBSTONES_MAX: u64 = 4_000;
-
-/// A name and what is stored under it; `None` is a tombstone.
-pub(crate) type Read = Result<(Bytes, Option<Bytes>), StoreError>;
+/// A background scan passes so many names before it yields. Beside a saturating load pages are no longer, and their
+/// work must keep its floor.
+const UNYIELDING_NAMES: usize = 64;
 
 /// A range as it was when the scan was made. Any thread may read it later.
 pub(crate) struct Scan {
-    pub items: Box<dyn Iterator<Item = Read> + Send>,
+    in_log: Arc<[(Name, Found)]>,
+    /// It has none of the names in the log.
+    in_tables: Box<dyn Iterator<Item = Entry> + Send>,
     direction: Direction,
     records_max: usize,
     /// The range was cut here, because the log holds more names than the page needs.
@@ -49,11 +56,15 @@ impl Scan {
         // The tables may wait for the disk. The writer must not wait with them.
         drop(names);
         drop(unflushed);
-        let newer = Arc::clone(&in_log);
+        let (newer, mut passed) = (Arc::clone(&in_log), 0);
         let is_current = move |name: &[u8]| {
-            newer
-                .binary_search_by(|entry| direction.order(&entry.0[..], name))
-                .is_err()
+            while let Some((newer, _)) = newer.get(passed) {
+                match direction.order(&newer[..], name) {
+                    Ordering::Less => passed += 1,
+                    order => return order.is_gt(),
+                }
+            }
+            true
         };
         let (start, end) = match direction {
             Direction::Forwards => (&range.start, rest.as_deref().or(range.end.as_deref())),
@@ -64,55 +75,94 @@ impl Scan {
             // The tables may hold a later commit than the names.
             return Self::new(range.clone(), direction, records_max, shared);
         }
-        let in_log = (0..in_log.len()).map(move |at| {
-            let (name, found) = &in_log[at];
-            Ok((Bytes::copy_from_slice(name), found.read(Wait::Always)?))
-        });
-        // An error comes first, so no page has a hole.
-        let items = in_log.merge_by(in_tables, move |a: &Read, b: &Read| match (a, b) {
-            (Ok(a), Ok(b)) => direction.order(&a.0, &b.0).is_lt(),
-            (a, _) => a.is_err(),
-        });
         Self {
-            items: Box::new(items),
+            in_log,
+            in_tables: Box::new(in_tables),
             direction,
             records_max,
             rest,
         }
     }
 
-    /// Reads a page. A damaged record does not end it. Adds the tombstones that it has passed to `passed`.
-    pub(crate) fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
-        let (mut page, mut bytes, mut tombstones) = (ScanPage::default(), 0, 0);
-        page.next = self.rest;
-        let mut last = None;
-        for item in self.items {
-            let (name, stored) = item?;
-            let given = page.records.len() + page.damaged.len();
-            let is_full = given > 0 && (given >= self.records_max || bytes >= bytes_max);
-            if is_full && stored.is_some() || tombstones >= TOMBSTONES_MAX {
-                page.next = match self.direction {
-                    Direction::Forwards => Some(name),
-                    Direction::Backwards => last,
-                };
-                break;
-            }
-            let name = &*last.insert(name);
-            let Some(stored) = stored else {
-                tombstones += 1;
-                continue;
+    /// Lends each name and what is stored under it, in order, until `visit` answers false. `None` is a tombstone.
+    pub(crate) fn visit_while(mut self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
+        let (mut in_log, mut buffer) = (self.in_log.iter().peekable(), Vec::new());
+        loop {
+            // An error of the tables comes before any later name of the log, so no page has a hole.
+            let entry = self.in_tables.next().transpose()?;
+            let is_earlier = |name: &[u8]| {
+                let later = entry.as_ref().map(|(later, _)| &later[..]);
+                later.is_none_or(|later| self.direction.order(name, later).is_lt())
             };
-            bytes += stored.len();
-            // Nobody can ask for a malformed name, so it is left out.
-            if let Some(key) = RecordKey::from_bytes(name) {
-                match codec::read(&stored) {
-                    Ok(record) => page.records.push((key, record.into())),
-                    Err(_) => page.damaged.push(key),
+            while let Some((name, found)) = in_log.next_if(|(name, _)| is_earlier(name)) {
+                if !visit(name, found.read_into(&mut buffer)?) {
+                    return Ok(());
                 }
             }
+            if !entry.is_some_and(|(name, stored)| visit(&name, stored.as_deref())) {
+                return Ok(());
+            }
         }
-        passed.fetch_add(tombstones, Relaxed);
+    }
+
+    /// Reads a page. A damaged record does not end it. Adds the tombstones that it has passed to `passed`.
+    pub(crate) fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+        let mut page = ScanPage::default();
+        page.next = self.visit_page(bytes_max, passed, |name, stored| {
+            // Nobody can ask for a malformed name, so it is left out.
+            let Some(key) = RecordKey::from_bytes(name) else { return };
+            match codec::read(&Bytes::copy_from_slice(stored)) {
+                Ok(record) => page.records.push((key, record.into())),
+                Err(_) => page.damaged.push(key),
+            }
+        })?;
         Ok(page)
+    }
+
+    /// Reads a page, and keeps only its summary.
+    pub(crate) fn summary(self, ask: &Summarize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+        let mut summarizer = Summarizer::new(ask);
+        let next = self.visit_page(PAGE_BYTES_MAX, passed, |name, stored| summarizer.add(name, stored))?;
+        Ok(summarizer.finish(next))
+    }
+
+    /// Lends the names and stored forms of a page, and answers where the next page begins.
+    fn visit_page(
+        mut self,
+        bytes_max: usize,
+        passed: &AtomicU64,
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) -> Result<Option<Bytes>, StoreError> {
+        let (direction, records_max, mut next) = (self.direction, self.records_max, self.rest.take());
+        let (mut records, mut bytes, mut tombstones) = (0, 0, 0);
+        let mut last = Vec::new();
+        self.visit_while(|name, stored| {
+            let is_full = records > 0 && (records >= records_max || bytes >= bytes_max);
+            if is_full && stored.is_some() || tombstones >= TOMBSTONES_MAX {
+                next = Some(Bytes::copy_from_slice(match direction {
+                    Direction::Forwards => name,
+                    Direction::Backwards => &last,
+                }));
+                return false;
+            }
+            if records + tombstones as usize >= UNYIELDING_NAMES {
+                yield_if_due();
+            }
+            if direction == Direction::Backwards {
+                name.clone_into(&mut last);
+            }
+            match stored {
+                Some(stored) => {
+                    records += 1;
+                    bytes += stored.len();
+                    visit(name, stored);
+                }
+                None => tombstones += 1,
+            }
+            true
+        })?;
+        passed.fetch_add(tombstones, Relaxed);
+        Ok(next)
     }
 }
 
@@ -131,7 +181,11 @@ pub(crate) fn is_within(name: &[u8], range: &Range) -> bool {
 #[cfg(test)]
 mod tests {
     use torc_core::base::id::BucketId;
+    use torc_core::base::time::{Hlc, Wall};
+    use torc_core::model::bucket::StorageClass;
     use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
+    use torc_core::model::storage::StoreReply;
+    use torc_core::model::summary::Detail;
 
     use super::*;
     use crate::shared::tests::new_log;
@@ -197,6 +251,72 @@ mod tests {
         let (bucket, end) = (BucketId(2), None);
         let scan = Scan::new(Range { bucket, start, end }, Direction::Forwards, 10, &shared);
         flush("new");
-        assert_eq!(scan.items.flatten().flat_map(|item| item.1).collect_vec(), ["old"; 2]);
+        let mut shown = Vec::new();
+        let read = scan.visit_while(|_, stored| {
+            shown.extend(stored.map(Bytes::copy_from_slice));
+            true
+        });
+        assert_eq!((read, shown), (Ok(()), vec![Bytes::from("old"); 2]));
+    }
+
+    /// Of 300 names, the tables hold every second and the log every third. The log removes every fifth.
+    #[test]
+    fn a_summary_is_that_of_the_page_and_names_a_record_whose_value_is_damaged() {
+        let (_dir, shared, mut writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let stored = |number: u64, clock: u64| {
+            let mut record = LwwRecord {
+                payload: Payload::Value(Value::plain(vec![7; 10 + number as usize].into())),
+                ..LwwRecord::default()
+            };
+            record.timestamp.hlc = Hlc(clock);
+            let mut stored = codec::encode(&Record::Lww(record));
+            *stored.iter_mut().nth_back(5).expect("a value") ^= u8::from(number == 8);
+            stored
+        };
+        let in_tables = (0..300).step_by(2);
+        let in_tables = in_tables.map(|number| Ok((key(number).to_bytes(), Some(stored(number, 1).into()))));
+        shared.tables.flush(in_tables).expect("flushed");
+        let written = writer.write_now(|batch| {
+            for number in (0..300).step_by(3) {
+                batch.store(key(number).as_bytes(), |into| into.extend(stored(number, 2)));
+            }
+            (0..300)
+                .step_by(5)
+                .for_each(|number| _ = batch.remove(key(number).as_bytes()));
+        });
+        written.expect("written");
+        let held = (0..300_u64).filter(|number| (number % 2 == 0 || number % 3 == 0) && number % 5 != 0);
+        let held = held.collect_vec();
+        for (detail, records, counted) in [
+            (Detail::Nothing, 0, 0),
+            (Detail::Keys, 99, 0),
+            (Detail::Count(Wall(1)), 2, 97),
+        ] {
+            let (bucket, start, end) = (BucketId(2), key(0).to_bytes(), None);
+            let ask = Summarize {
+                range: Range { bucket, start, end },
+                class: StorageClass::Disk,
+                records_max: 100,
+                detail,
+                clears: Vec::new(),
+            };
+            let scan = || Scan::new(ask.range.clone(), Direction::Forwards, 100, &shared);
+            let page = scan().page(usize::MAX, &shared.tombstones_passed).expect("readable");
+            let clocks = page
+                .records
+                .iter()
+                .map(|(key, record)| (key.hash64(), record.as_lww().map(LwwRecord::highest)));
+            let sound = held[..100].iter().filter(|number| **number != 8);
+            assert!(clocks.eq(sound.map(|number| (*number, Some(Hlc(1 + u64::from(number % 3 == 0)))))));
+            let summary = scan().summary(&ask, &shared.tombstones_passed).expect("readable");
+            assert_eq!(
+                (&summary.damaged, &summary.next),
+                (&vec![key(8)], &Some(key(held[100]).to_bytes()))
+            );
+            assert_eq!(summary.records.len(), records);
+            assert_eq!(summary.summary.as_ref().map(|summary| summary.counted), Some(counted));
+            assert_eq!(StoreReply::Page(summary), ask.reduce(StoreReply::Page(page)));
+        }
     }
 }

@@ -176,7 +176,7 @@ fn batches(log: &Log, position: &[u8], bytes_max: u64) -> Result<Scrubbed, Store
 fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
     let mut part = Scrubbed::default();
     let mut next = (!meta::is_fact(from)).then(|| meta::range().start);
-    let mut at = Bytes::copy_from_slice(from);
+    let mut at = from.to_vec();
     for item in tables.entries(from, None, Direction::Forwards, |_| true) {
         let (name, stored) = match item {
             Ok(item) => item,
@@ -187,7 +187,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
                 let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));
                 next = after_prefix(&slice);
                 part.corrupt.push(Corruption {
-                    first: at,
+                    first: at.into(),
                     last: Bytes::from([&slice[..], &[0xff; 16]].concat()),
                     file: format!("records whose names begin with {slice:02x?}"),
                 });
@@ -196,14 +196,14 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
             Err(error) => return Err(error),
         };
         if part.bytes >= bytes_max {
-            next = Some(name);
+            next = Some(Bytes::copy_from_slice(&name));
             break;
         }
-        part.bytes += (name.len() + stored.as_ref().map_or(0, Bytes::len)) as u64;
+        part.bytes += (name.len() + stored.as_deref().map_or(0, <[u8]>::len)) as u64;
         if let Some(stored) = stored {
             verify(&name, &stored, &mut part);
         }
-        at = name;
+        name[..].clone_into(&mut at);
     }
     part.done_per_mille = match &next {
         Some(next) => 500 + per_mille(&tables.files(), |_, file| file.names.iter().all(|names| names.1 < next)) / 2,
@@ -213,17 +213,18 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     Ok(part)
 }
 
-fn verify(name: &Bytes, stored: &Bytes, part: &mut Scrubbed) {
+fn verify(name: &[u8], stored: &[u8], part: &mut Scrubbed) {
     if meta::is_fact(name) {
         if Facts::default().read(name, stored).is_none() {
-            tracing::error!(?name, "a fact about this node is damaged: run `torc serve --rebuild`");
+            let name = name.escape_ascii();
+            tracing::error!(%name, "a fact about this node is damaged: run `torc serve --rebuild`");
         }
         return;
     }
     match RecordKey::from_bytes(name) {
-        Some(key) if codec::read(stored).is_err() => part.damaged.push(key),
+        Some(key) if codec::read_without_values(stored).is_err() => part.damaged.push(key),
         Some(_) => part.records += 1,
-        None => tracing::error!(?name, "not the name of a record: nobody can ask for it"),
+        None => tracing::error!(name = %name.escape_ascii(), "not the name of a record: nobody can ask for it"),
     }
 }
 

@@ -8,7 +8,6 @@ use std::sync::{Arc, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
 use torc_core::base::id::Token;
-use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
@@ -28,6 +27,7 @@ use crate::memory::MemoryRecords;
 use crate::meta;
 use crate::options::{Budget, Faults, StoreOptions};
 use crate::page_cache::Wait;
+use crate::priority::give_way;
 use crate::prober::probe;
 use crate::raft_logs::{FLUSHED, Groups};
 use crate::scan::Scan;
@@ -128,6 +128,7 @@ impl Store {
             records_written: 0,
             directory,
         };
+        store.fit_cache();
         let begun = store.begin_threads(options.clone(), writer, parts);
         begun.map_err(OpenError::io(dir))?;
         Ok(Opened { store, boot })
@@ -145,11 +146,11 @@ impl Store {
         self.spawn("torc-read-ahead", |shared| shared.read_ahead.helper.run(shared))?;
         self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
         self.spawn("torc-background", |shared| {
-            flusher::give_way();
+            give_way();
             shared.background.run(shared);
         })?;
         self.spawn("torc-scrubber", |shared| {
-            flusher::give_way();
+            give_way();
             shared.checker.run(shared);
         })?;
         self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
@@ -213,8 +214,7 @@ impl Store {
                     &self.shared,
                 );
                 self.shared.reader.push(token, move |shared| {
-                    let page = scan.page(PAGE_BYTES_MAX, &shared.tombstones_passed)?;
-                    Ok(ask.reduce(StoreReply::Page(page)))
+                    scan.summary(&ask, &shared.tombstones_passed).map(StoreReply::Page)
                 });
                 None
             }
@@ -353,8 +353,10 @@ impl Store {
     }
 
     /// The cache gives way to what must stay in memory: the records of `memory` buckets, and the filters and indexes of
-    /// tables.
+    /// tables. Filters give way to those records too.
     fn fit_cache(&mut self) {
+        let for_filters = Tables::filter_bytes_max(self.budget.block_cache).saturating_sub(self.memory.bytes);
+        self.shared.tables.keep_filters_within(for_filters);
         let (share, bytes) = (
             self.budget.record_cache,
             self.memory.bytes + self.shared.tables.pinned_bytes(),

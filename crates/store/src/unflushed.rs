@@ -4,7 +4,7 @@
 //! commit, or one that may yet fail. That work is mostly memory-bound, and the node's thread is spared it.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
@@ -39,12 +39,22 @@ impl Found {
 
     /// Reads it; `None` if the name was removed.
     pub(crate) fn read(&self, wait: Wait) -> Result<Option<Bytes>, StoreError> {
-        self.segment.read(self.place, wait).map_err(|error| {
-            if error.kind() != ErrorKind::WouldBlock {
-                tracing::error!(%error, at = ?self.place.at, "the log can't be read");
-            }
-            StoreError::Unreadable
-        })
+        let read = self.segment.read(self.place, wait);
+        read.map_err(|error| self.unreadable(&error))
+    }
+
+    /// The same into a buffer that is used again.
+    pub(crate) fn read_into<'a>(&self, buffer: &'a mut Vec<u8>) -> Result<Option<&'a [u8]>, StoreError> {
+        let read = self.segment.read_into(self.place, buffer, Wait::Always);
+        read.map_err(|error| self.unreadable(&error))?;
+        Ok((!self.place.is_removal()).then_some(&buffer[..]))
+    }
+
+    fn unreadable(&self, error: &io::Error) -> StoreError {
+        if error.kind() != ErrorKind::WouldBlock {
+            tracing::error!(%error, at = ?self.place.at, "the log can't be read");
+        }
+        StoreError::Unreadable
     }
 }
 

@@ -1,25 +1,23 @@
 //! Summaries of ranges, for listings and counts: what a replica sends in place of its records. The store makes them on
 //! the thread that reads the range.
 //!
-//! The digest covers all that a merge and a listing look at: the names, the records but for their values, the clears,
+//! The digest covers all that a merge and a listing look at: the names, the stored forms of the records, the clears,
 //! and where the page ends. So replicas with equal digests hold what their merge would hold. A digest of the visible
 //! keys would not do: two replicas can each show a key that their merge hides, or hide one that it shows.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use twox_hash::XxHash3_128;
+use twox_hash::xxhash3_128::Hasher;
 
 use crate::base::limits::PAGE_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::StorageClass;
-use crate::model::causality::{Payload, Record, Value, codec};
+use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::listed::listed_as;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
-
-type Named = (RecordKey, Arc<Record>);
 
 /// What comes with the digest. The records of a summary have empty values, and must never be stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,21 +62,18 @@ impl Summarize {
         }
     }
 
-    /// Turns a page into its summary. A failure stays what it is.
+    /// Turns a page of decoded records into its summary. A failure stays what it is.
     #[must_use]
-    pub fn reduce(&self, mut reply: StoreReply) -> StoreReply {
-        if let StoreReply::Page(page) = &mut reply {
-            page.records.retain(|named| !self.is_cleared(named));
-            page.records.iter_mut().for_each(|(_, record)| drop_values(record));
-            let (digest, mut counted) = (self.digest(page), 0);
-            match self.detail {
-                Detail::Nothing => page.records = Vec::new(),
-                Detail::Keys => {}
-                Detail::Count(wall) => counted = self.count_inner_keys(&mut page.records, wall),
-            }
-            page.summary = Some(Box::new(Summary { digest, counted }));
+    pub fn reduce(&self, reply: StoreReply) -> StoreReply {
+        let StoreReply::Page(page) = reply else { return reply };
+        let (mut summarizer, mut stored) = (Summarizer::new(self), Vec::new());
+        summarizer.page.damaged = page.damaged;
+        for (name, record) in &page.records {
+            stored.clear();
+            codec::encode_into(record, &mut stored);
+            summarizer.add(name.as_bytes(), &stored);
         }
-        reply
+        StoreReply::Page(summarizer.finish(page.next))
     }
 
     fn cleared_at(&self, name: &RecordKey) -> Hlc {
@@ -87,62 +82,111 @@ impl Summarize {
     }
 
     /// Replicas collect cleared records at different times, so those must not reach the digest.
-    fn is_cleared(&self, (name, record): &Named) -> bool {
+    fn is_cleared(&self, name: &RecordKey, record: &Record) -> bool {
         let is_below_clear = record
             .as_lww()
             .is_some_and(|lww| lww.highest() <= self.cleared_at(name));
         is_below_clear || name.is_partition_head()
     }
-
-    fn digest(&self, page: &ScanPage) -> u128 {
-        let mut bytes = Vec::with_capacity(128 * page.records.len());
-        let push_name = |name: &[u8], bytes: &mut Vec<u8>| {
-            bytes.extend_from_slice(&(name.len() as u32).to_le_bytes());
-            bytes.extend_from_slice(name);
-        };
-        push_name(page.next.as_deref().unwrap_or_default(), &mut bytes);
-        bytes.extend_from_slice(&(self.clears.len() as u32).to_le_bytes());
-        for (from, at) in &self.clears {
-            bytes.extend_from_slice(&from.to_le_bytes());
-            bytes.extend_from_slice(&at.0.to_le_bytes());
-        }
-        for (name, record) in &page.records {
-            push_name(name.as_bytes(), &mut bytes);
-            if !active(Mutant::SummaryOfNamesAlone) {
-                codec::encode_into(record, &mut bytes);
-            }
-        }
-        XxHash3_128::oneshot(&bytes)
-    }
-
-    /// Removes the records of all keys but the first and the last, and returns how many of those keys are visible.
-    fn count_inner_keys(&self, records: &mut Vec<Named>, wall: Wall) -> u32 {
-        let mut keys = records.chunk_by(|one, other| one.0.group() == other.0.group());
-        let first = keys.next().map_or(0, <[Named]>::len);
-        let last = keys.next_back().map_or(0, <[Named]>::len);
-        let counted = keys.filter(|key| self.is_visible(key, wall)).count();
-        records.drain(first..records.len() - last);
-        counted as u32
-    }
-
-    /// Takes all records of one key.
-    fn is_visible(&self, records: &[Named], wall: Wall) -> bool {
-        let (first_name, first) = &records[0];
-        let head = first_name.sort_key().is_empty().then_some(&**first);
-        let cleared_at = self.cleared_at(first_name);
-        let is_listed = |(name, record): &Named| listed_as(name, record, head, cleared_at, wall).is_some();
-        records.iter().any(is_listed)
-    }
 }
 
-fn drop_values(record: &mut Arc<Record>) {
-    let empty = |payload: &mut Payload| {
-        if let Payload::Value(value) = payload {
-            *value = Value::plain(Bytes::new());
+/// Makes a summary from stored forms, one at a time. It allocates nothing for a record that the summary leaves out.
+pub struct Summarizer<'a> {
+    ask: &'a Summarize,
+    page: ScanPage,
+    digest: Hasher,
+    counted: u32,
+    /// For a count: the records of the latest key.
+    latest: Vec<(RecordKey, Record)>,
+}
+
+impl<'a> Summarizer<'a> {
+    #[must_use]
+    pub fn new(ask: &'a Summarize) -> Self {
+        Self {
+            ask,
+            page: ScanPage::default(),
+            digest: Hasher::new(),
+            counted: 0,
+            latest: Vec::new(),
         }
-    };
-    match Arc::make_mut(record) {
-        Record::Lww(record) => empty(&mut record.payload),
-        Record::Siblings(record) => record.siblings.iter_mut().for_each(|one| empty(&mut one.1.payload)),
+    }
+
+    /// Takes the next record of the page.
+    pub fn add(&mut self, name: &[u8], stored: &[u8]) {
+        // Nobody can ask for a malformed name, so it is left out.
+        let Some(key) = RecordKey::from_bytes(name) else { return };
+        let Ok(record) = codec::read_without_values(stored) else {
+            return self.page.damaged.push(key);
+        };
+        if self.ask.is_cleared(&key, &record) {
+            return;
+        }
+        self.hash(
+            name,
+            if active(Mutant::SummaryOfNamesAlone) {
+                &[]
+            } else {
+                stored
+            },
+        );
+        match self.ask.detail {
+            Detail::Nothing => {}
+            Detail::Keys => self.page.records.push((key, Arc::new(record))),
+            Detail::Count(wall) => {
+                if self
+                    .latest
+                    .first()
+                    .is_some_and(|(first, _)| !name.starts_with(first.group()))
+                {
+                    self.end_key(wall);
+                }
+                self.latest.push((key, record));
+            }
+        }
+    }
+
+    /// `next` is where the next page begins.
+    #[must_use]
+    pub fn finish(mut self, next: Option<Bytes>) -> ScanPage {
+        self.keep_latest();
+        let mut clears = Vec::new();
+        for (from, at) in &self.ask.clears {
+            clears.extend_from_slice(&from.to_le_bytes());
+            clears.extend_from_slice(&at.0.to_le_bytes());
+        }
+        self.hash(next.as_deref().unwrap_or_default(), &clears);
+        let (digest, counted) = (self.digest.finish_128(), self.counted);
+        ScanPage {
+            next,
+            summary: Some(Box::new(Summary { digest, counted })),
+            ..self.page
+        }
+    }
+
+    fn hash(&mut self, name: &[u8], stored: &[u8]) {
+        let lengths = (name.len() as u64) << 32 | stored.len() as u64;
+        self.digest.write(&lengths.to_le_bytes());
+        self.digest.write(name);
+        self.digest.write(stored);
+    }
+
+    /// Counts the latest key, unless it is the first: that one may have begun in an earlier page.
+    fn end_key(&mut self, wall: Wall) {
+        if self.page.records.is_empty() {
+            return self.keep_latest();
+        }
+        let (first_name, first) = &self.latest[0];
+        let head = first_name.sort_key().is_empty().then_some(first);
+        let cleared_at = self.ask.cleared_at(first_name);
+        let mut records = self.latest.iter();
+        let is_visible = records.any(|(name, record)| listed_as(name, record, head, cleared_at, wall).is_some());
+        self.counted += u32::from(is_visible);
+        self.latest.clear();
+    }
+
+    fn keep_latest(&mut self) {
+        let records = self.latest.drain(..).map(|(name, record)| (name, Arc::new(record)));
+        self.page.records.extend(records);
     }
 }

@@ -275,6 +275,65 @@ fn a_silent_replica_holds_up_no_count() {
 }
 
 #[test]
+fn a_range_is_read_by_a_quorum_alone_unless_one_of_those_disagrees() {
+    let mut cluster = quiet_cluster(3, 1);
+    plant_strings(&mut cluster, 50);
+    assert_eq!(scan(&mut cluster, REDIS, COUNT, Options::default()).answers, 1);
+    let (name, mut answers) = (cluster.name(REDIS, "k7"), Vec::new());
+    for stale in [cluster.names[1], cluster.names[2]] {
+        plant_strings(&mut cluster, 50);
+        cluster.disks.get_mut(&stale).expect("a disk").records.remove(&name);
+        let count = scan(&mut cluster, REDIS, COUNT, Options::default());
+        assert_eq!((count.counted, count.records_sent), (50, 0));
+        answers.push(count.answers);
+    }
+    answers.sort_unstable();
+    assert_eq!(answers, [1, 2]);
+}
+
+#[test]
+fn a_silent_replica_delays_only_the_first_of_many_ranges() {
+    for silent in 1..3 {
+        let mut cluster = quiet_cluster(3, 1);
+        plant_strings(&mut cluster, 8_000);
+        cluster.silent = vec![cluster.names[silent]];
+        let id = cluster.begin(
+            cluster.names[0],
+            crate::cluster::keys(REDIS, KeysStart::Beginning, COUNT),
+        );
+        cluster.run_for_ms(40);
+        let outcome = cluster.outcome(id);
+        assert!(
+            matches!(&outcome, Some(Outcome::Keys(page)) if page.counted == 8_000),
+            "{outcome:?}"
+        );
+    }
+}
+
+/// The third replica is silent, so the count needs the busy one. That sends records, although it makes no summary.
+#[test]
+fn a_replica_that_is_too_busy_for_a_summary_is_asked_for_its_records() {
+    let mut cluster = quiet_cluster(3, 1);
+    plant_strings(&mut cluster, 50);
+    let (replicas, _) = cluster.preference_list(REDIS, "k0");
+    let [asked, busy, silent] = [0, 1, 2].map(|at| replicas[at]);
+    cluster.nodes.get_mut(&busy).expect("a node").set_backlog_bytes_max(1);
+    cluster.slow_to_load = vec![busy];
+    cluster.get(asked, REDIS, "k0");
+    cluster.silent = vec![silent];
+    let id = cluster.begin(asked, crate::cluster::keys(REDIS, KeysStart::Beginning, COUNT));
+    cluster.deliver();
+    let outcome = cluster.outcome(id);
+    assert!(outcome.is_none(), "a summary was made: {outcome:?}");
+    cluster.run_for_ms(100);
+    let outcome = cluster.outcome(id);
+    assert!(
+        matches!(&outcome, Some(Outcome::Keys(page)) if page.counted == 50),
+        "{outcome:?}"
+    );
+}
+
+#[test]
 fn nodes_of_the_previous_release_are_asked_for_records() {
     let mut cluster = Cluster::with_partitions(3, 4);
     plant_strings(&mut cluster, 700);

@@ -54,3 +54,14 @@ pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
     set.pass_ms(1_000);
     assert_eq!(keys_at(&mut set, A, want, All), Some(1));
 }
+
+/// One of the two is the replica that the lister asks first.
+pub(crate) fn a_replica_hears_nothing(seed: u64) {
+    for deaf in [B, SOURCE] {
+        let mut set = Set::upgraded(seed, &[A, B, SOURCE]);
+        set.put(A, "v", All, &[]);
+        set.world.network.cut(A, deaf);
+        let want = WANTS[seed as usize % WANTS.len()];
+        assert_eq!(keys_at(&mut set, A, want, Quorum), Some(1));
+    }
+}

@@ -6,6 +6,7 @@ mod brake;
 mod damage;
 mod error;
 mod files;
+mod filter;
 mod garbage;
 mod levels;
 mod links;
@@ -29,14 +30,13 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use lsm_tree::compaction::CompactionStrategy;
-use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
+use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, Slice, ValueType};
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;
 use crate::page_cache::Wait;
 use crate::read_errors::ReadErrors;
-use crate::scan::Read;
 use crate::shared::lock;
 pub use error::is_guarded;
 pub(crate) use error::{damaged, is_lost};
@@ -67,6 +67,8 @@ const INDEX_STEPS_MAX: u64 = 3;
 
 /// A name and what is stored under it.
 type Item = io::Result<(Bytes, Option<Bytes>)>;
+/// The same as a scan finds it; `None` is a tombstone. It keeps its whole block in memory.
+pub(crate) type Entry = Result<(Slice, Option<Slice>), StoreError>;
 
 /// Each has tables of its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -104,18 +106,24 @@ pub(crate) struct Tables {
 }
 
 impl Tables {
-    /// Opens or creates the tables in `dir`. `block_cache_bytes` of what is read stays in memory.
+    /// Opens or creates the tables in `dir`. `block_cache_bytes` of what is read stays in memory, and up to
+    /// [`Self::filter_bytes_max`] of filters.
     pub(crate) fn open(dir: &Path, block_cache_bytes: u64) -> Result<Self, OpenError> {
         // A block has a little over 4 KiB, for which the allocator takes 5.
         let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
         let read_errors = Arc::default();
-        let open = |name, open_files_max| {
+        let open = |name, open_files_max, filter_bytes_max| {
             let dir = dir.join(name);
-            Tree::open(&dir, Arc::clone(&cache), open_files_max, &read_errors).map_err(|error| of_open(error, &dir))
+            Tree::open(&dir, Arc::clone(&cache), open_files_max, filter_bytes_max, &read_errors)
+                .map_err(|error| of_open(error, &dir))
         };
         Ok(Self {
-            records: open("records", OPEN_FILES_MAX - 128)?,
-            facts: open("facts", 16)?,
+            records: open(
+                "records",
+                OPEN_FILES_MAX - 128,
+                Self::filter_bytes_max(block_cache_bytes),
+            )?,
+            facts: open("facts", 16, 0)?,
             is_damaged: AtomicBool::new(false),
             merges_fail: AtomicBool::new(false),
             index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
@@ -146,6 +154,16 @@ impl Tables {
         self.records.read().pinned_bytes + self.facts.read().pinned_bytes
     }
 
+    /// The most that resident filters take from the record cache, which is twice as large as the block cache.
+    pub(crate) fn filter_bytes_max(block_cache_bytes: u64) -> u64 {
+        block_cache_bytes / 2 * 3
+    }
+
+    /// Changes how much of the filters stays in memory. [`Self::fit_indexes`] gives up what is too much.
+    pub(crate) fn keep_filters_within(&self, bytes: u64) {
+        self.records.filter_bytes_max.store(bytes, Relaxed);
+    }
+
     /// An index has a name for each block, and a part of it stays in memory: with names of 2 KiB a quarter of all
     /// names. So with each step that indexes grow by, blocks become four times as long. That makes reads slower. One
     /// thread calls it: the one that merges.
@@ -153,6 +171,10 @@ impl Tables {
         let bytes = self.records.read().tree.pinned_block_index_size() as u64;
         let steps = (bytes / self.index_step_bytes).min(INDEX_STEPS_MAX);
         self.records.grow_blocks_to(BLOCK_BYTES << (2 * steps));
+        if self.records.read().kept_filter_bytes > self.records.filter_bytes_max.load(Relaxed) {
+            // If it fails, the merge that follows says why.
+            let _ = self.records.write(|_| Ok(()));
+        }
     }
 
     /// What is stored under a name: a copy of its exact size.
@@ -171,16 +193,16 @@ impl Tables {
     }
 
     /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads
-    /// nothing before it is asked, and leaves out the names that are not wanted.
+    /// nothing before it is asked, and leaves out the names that are not wanted, which it asks in order.
     pub(crate) fn entries<F>(
         &self,
         from: &[u8],
         end: Option<&[u8]>,
         direction: Direction,
         is_wanted: F,
-    ) -> impl Iterator<Item = Read> + use<F>
+    ) -> impl Iterator<Item = Entry> + use<F>
     where
-        F: Fn(&[u8]) -> bool,
+        F: FnMut(&[u8]) -> bool,
     {
         let tree = self.tree_of(from);
         let scan = Arc::clone(&lock(&tree.scans));

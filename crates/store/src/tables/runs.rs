@@ -18,13 +18,14 @@ use lsm_tree::{AbstractTree, AnyTree, BoxedIterator, Guard, InternalValue, KeyRa
 use torc_core::model::storage::Direction;
 
 use super::error::{damaged, guarded, is_lost};
+use super::filter::ResidentFilter;
 use super::lookup::TableReader;
 use super::{NEWEST, values};
 use crate::page_cache::Wait;
 use crate::read_errors::ReadErrors;
 
 /// A name and what is stored under it; `None` is a tombstone.
-type Entry = lsm_tree::Result<(Bytes, Option<Bytes>)>;
+type Entry = lsm_tree::Result<(Slice, Option<Slice>)>;
 
 /// Tables whose names don't overlap, in order.
 type Run = Arc<[Arc<TableReader>]>;
@@ -47,27 +48,41 @@ pub(super) struct Current {
     pub unmerged: usize,
     /// Filters and indexes that stay in memory, in bytes.
     pub pinned_bytes: u64,
+    /// The part of that which could be left to the block cache.
+    pub kept_filter_bytes: u64,
     has_separated_values: bool,
     errors: Arc<ReadErrors>,
 }
 
 impl Current {
-    /// The tables that were in `before` keep their readers, unless the tree was reopened.
-    pub(crate) fn new(tree: AnyTree, before: Option<&Self>, errors: &Arc<ReadErrors>) -> Arc<Self> {
+    /// The tables that were in `before` keep their readers, unless the tree was reopened. Filters stay in memory up to
+    /// `filter_bytes_max`: first those of the upper levels, where a byte of filter is asked most often.
+    pub(crate) fn new(
+        tree: AnyTree,
+        before: Option<&Self>,
+        filter_bytes_max: u64,
+        errors: &Arc<ReadErrors>,
+    ) -> Arc<Self> {
         let before = before.filter(|before| before.tree.id() == tree.id());
         let known = before.iter().flat_map(|before| &before.runs).flat_map(|run| run.iter());
         let known = BTreeMap::from_iter(known.map(|reader| (reader.id(), reader)));
-        let reader = |table: &Table| match known.get(&table.id()) {
-            Some(&reader) => Arc::clone(reader),
-            None => Arc::new(TableReader::new(&tree, table)),
+        let mut filter_bytes = 0;
+        let mut reader = |table: &Table| {
+            filter_bytes += ResidentFilter::bytes_of(table);
+            let keeps_filter = filter_bytes <= filter_bytes_max;
+            match known.get(&table.id()) {
+                Some(&reader) if reader.keeps_filter == keeps_filter => Arc::clone(reader),
+                Some(_) | None => Arc::new(TableReader::new(&tree, table, keeps_filter)),
+            }
         };
         let version = tree.current_version();
         let runs = version.iter_levels().flat_map(|level| level.iter());
-        let runs: Vec<Run> = runs.map(|run| run.iter().map(reader).collect()).collect();
+        let runs: Vec<Run> = runs.map(|run| run.iter().map(&mut reader).collect()).collect();
         let readers = runs.iter().flat_map(|run| run.iter());
         Arc::new(Self {
             unmerged: version.l0().run_count(),
-            pinned_bytes: readers.map(|reader| reader.pinned_bytes()).sum(),
+            pinned_bytes: readers.clone().map(|reader| reader.pinned_bytes()).sum(),
+            kept_filter_bytes: readers.map(|reader| reader.kept_filter_bytes()).sum(),
             has_separated_values: version.blob_file_count() > 0,
             errors: Arc::clone(errors),
             runs,
@@ -143,10 +158,10 @@ impl Current {
         from: &[u8],
         end: Option<&[u8]>,
         direction: Direction,
-        is_wanted: F,
+        mut is_wanted: F,
     ) -> impl Iterator<Item = Entry> + use<F>
     where
-        F: Fn(&[u8]) -> bool,
+        F: FnMut(&[u8]) -> bool,
     {
         let range = (
             Included(Slice::from(from)),
@@ -182,8 +197,7 @@ impl Current {
                     }
                     None => (!entry.is_tombstone()).then_some(entry.value),
                 };
-                let stored = stored.map(|stored| Bytes::copy_from_slice(&stored));
-                Ok((Bytes::copy_from_slice(&entry.key.user_key), stored))
+                Ok((entry.key.user_key, stored))
             })
     }
 

@@ -53,7 +53,7 @@ fn flush(tables: &Tables, text: &str) {
 /// A scan of all records.
 fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<> {
     let entries = tables.entries(b"", None, Direction::Forwards, |_| true);
-    entries.filter_map_ok(|(name, stored)| Some((name, stored?)))
+    entries.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
 }
 
 /// All that is there, in the same form.

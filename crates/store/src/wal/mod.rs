@@ -73,13 +73,18 @@ impl Segment {
 
     /// A stored form; `None` if the name was removed.
     pub(crate) fn read(&self, place: Spot, wait: Wait) -> io::Result<Option<Bytes>> {
-        debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         let mut stored = vec![0; place.bytes as usize];
-        if let Err(error) = page_cache::read_at(&self.file, &mut stored, place.at.offset(), wait) {
-            self.is_damaged.fetch_or(is_of_medium(&error), Ordering::Relaxed);
-            return Err(error);
-        }
+        self.read_into(place, &mut stored, wait)?;
         Ok((!place.is_removal()).then(|| stored.into()))
+    }
+
+    /// The same into a buffer, which is empty afterwards if the name was removed.
+    pub(crate) fn read_into(&self, place: Spot, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
+        debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
+        stored.resize(place.bytes as usize, 0);
+        page_cache::read_at(&self.file, stored, place.at.offset(), wait).inspect_err(|error| {
+            self.is_damaged.fetch_or(is_of_medium(error), Ordering::Relaxed);
+        })
     }
 
     /// Everything in it is in tables, durably.

@@ -1,6 +1,9 @@
 //! Digest read of a range: one replica, the *lister*, sends its keys or their count, and the others only a digest. If
 //! the lister's digest is that of a quorum, its answer is that quorum's merge. Otherwise the caller merges the records,
 //! which also repairs them, and follows a change of the ring.
+//!
+//! A summary costs a replica as much as reading the range, so only a quorum is asked at first. The others are *spares*:
+//! they are asked if one of those fails, disagrees or is late.
 
 use smallvec::SmallVec;
 
@@ -24,6 +27,10 @@ use crate::site::memory_budget::Share;
 const PATIENCE_MS: u64 = 20;
 /// It waits no longer than the time until its deadline, divided by this, so that the merge still fits.
 const PATIENCE_PARTS: u64 = 4;
+/// The spares are asked after so many milliseconds without an agreement.
+const SPARES_AFTER_MS: u64 = 20;
+/// For so many milliseconds after that, rounds ask all replicas at once. Else a slow one would delay every range.
+const ALL_ASKED_MS: u64 = 1_000;
 
 #[derive(Debug)]
 pub(crate) enum Agreement {
@@ -44,6 +51,8 @@ pub(crate) struct DigestRound {
     deadline: Time,
     want: ReadWant,
     lister: NodeId,
+    /// Reachable replicas that have not been asked.
+    spares: SmallVec<[NodeId; 3]>,
     listed: Option<(ReadAnswer, Summary)>,
     digests: SmallVec<[(NodeId, u128); 3]>,
     /// Counts the replicas whose records a merge would count.
@@ -57,7 +66,7 @@ pub(crate) struct DigestRound {
 }
 
 impl DigestRound {
-    /// Asks all reachable replicas. `None` if those are too few, or if there is no memory for the lister's answer.
+    /// Asks a quorum. `None` if too few replicas are reachable, or if there is no memory for the lister's answer.
     #[must_use]
     pub(crate) fn start(
         meta: Meta,
@@ -79,7 +88,15 @@ impl DigestRound {
         } else {
             None
         };
-        let lister = choose_lister(replicas, range, site)?;
+        let mut others = ranked(replicas, range, site);
+        let lister = (!others.is_empty()).then(|| others.remove(0))?;
+        let mut spares = SmallVec::new();
+        if site.now.time >= site.summaries_late_until {
+            spares = take_spares(&mut others, &tally);
+        }
+        if !spares.is_empty() {
+            site.looks.insert(site.now.time.plus_ms(SPARES_AFTER_MS), meta.id);
+        }
         let want = |detail| ReadWant::Range {
             range: range.clone(),
             records_max,
@@ -93,7 +110,6 @@ impl DigestRound {
             number: site.next_attempt(),
             epoch: site.routing.epoch_of(&of_lister),
         };
-        let others: SmallVec<[NodeId; 3]> = tally.waiting().filter(|node| *node != lister).collect();
         site.ask_reads(&[lister], attempt, &of_lister);
         site.ask_reads(&others, attempt, &of_others);
         Some(Self {
@@ -102,6 +118,7 @@ impl DigestRound {
             deadline: meta.deadline,
             want: of_lister,
             lister,
+            spares,
             listed: None,
             digests: SmallVec::new(),
             heard: tally.clone(),
@@ -208,6 +225,7 @@ impl DigestRound {
         } else if now >= self.given_up_at {
             return Agreement::TimedOut;
         }
+        self.ask_spares_if_needed(site);
         if self.given_up_at == Time::NEVER && self.heard.verdict() == Verdict::Reached {
             let wait_ms = PATIENCE_MS + 2 * self.asked_at.ms_until(now);
             self.given_up_at = now.plus_ms(wait_ms.min(now.ms_until(self.deadline) / PATIENCE_PARTS));
@@ -215,20 +233,55 @@ impl DigestRound {
         }
         Agreement::Pending
     }
+
+    fn ask_spares_if_needed(&mut self, site: &mut Site) {
+        if self.spares.is_empty() || active(Mutant::SummarySparesUnasked) {
+            return;
+        }
+        let mut without_spares = self.agreed.clone();
+        self.spares.iter().for_each(|spare| without_spares.fail(*spare));
+        if site.now.time >= self.asked_at.plus_ms(SPARES_AFTER_MS) {
+            site.summaries_late_until = site.now.time.plus_ms(ALL_ASKED_MS);
+        } else if without_spares.verdict() != Verdict::Unreachable {
+            return;
+        }
+        let mut want = self.want.clone();
+        if let ReadWant::Range { summary, .. } = &mut want {
+            *summary = Some(Detail::Nothing);
+        }
+        site.ask_reads(&std::mem::take(&mut self.spares), self.attempt, &want);
+    }
 }
 
-/// This node if it is fit, since its keys then cross no link. Otherwise a near replica that is not slow.
-fn choose_lister(replicas: &Replicas, range: &Range, site: &mut Site) -> Option<NodeId> {
-    let is_replica = replicas.iter().any(|replica| replica.node == site.id);
-    if is_replica && !site.health.slow && site.replica_states.are_complete(range, site.routing.partitions()) {
-        return Some(site.id);
-    }
+/// The reachable replicas, the best to ask first. That is this node if it is fit, since its keys then cross no link,
+/// and otherwise a near replica that is not slow.
+fn ranked(replicas: &Replicas, range: &Range, site: &mut Site) -> SmallVec<[NodeId; 3]> {
     let mut ranked: SmallVec<[_; 3]> = SmallVec::new();
     for (rank, replica) in replicas.iter().enumerate() {
-        if replica.node != site.id && site.is_reachable(replica.node) {
-            let is_slow = site.circuits.is_avoided(replica.node, site.now.time);
-            ranked.push((is_slow, replica.dc != site.routing.own_dc(), rank, replica.node));
+        if !site.is_reachable(replica.node) {
+            continue;
+        }
+        let is_own = replica.node == site.id;
+        let is_unfit =
+            is_own && (site.health.slow || !site.replica_states.are_complete(range, site.routing.partitions()));
+        let is_slow = !is_own && site.circuits.is_avoided(replica.node, site.now.time);
+        let is_far = replica.dc != site.routing.own_dc();
+        ranked.push((is_unfit, is_slow, is_far, !is_own, rank, replica.node));
+    }
+    ranked.sort_unstable();
+    ranked.into_iter().map(|(.., node)| node).collect()
+}
+
+/// Takes out the worst of some ranked replicas, as many as the quorum can do without.
+fn take_spares(ranked: &mut SmallVec<[NodeId; 3]>, tally: &Tally) -> SmallVec<[NodeId; 3]> {
+    let (mut spares, mut rest) = (SmallVec::new(), tally.clone());
+    for at in (0..ranked.len()).rev() {
+        let mut without = rest.clone();
+        without.fail(ranked[at]);
+        if without.verdict() != Verdict::Unreachable {
+            spares.push(ranked.remove(at));
+            rest = without;
         }
     }
-    ranked.into_iter().min().map(|(.., node)| node)
+    spares
 }

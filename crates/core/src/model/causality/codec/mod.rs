@@ -70,10 +70,11 @@ pub fn encode_into(record: &Record, out: &mut Vec<u8>) {
 /// # Errors
 /// [`CodecError`]: the record is unknown, which is not the same as absent.
 pub fn decode(bytes: &Bytes) -> Result<Record, CodecError> {
-    decode_within(bytes, usize::MAX)
+    decode_within(bytes, bytes, usize::MAX)
 }
 
-fn decode_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> {
+/// Values are sliced from `values`, which is either `bytes` or empty.
+fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Record, CodecError> {
     let version = *bytes.first().ok_or(CodecError::Malformed)?;
     if !(VERSION..=VERSION_MARKED).contains(&version) {
         return Err(CodecError::BadVersion(version));
@@ -88,9 +89,9 @@ fn decode_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> 
     }
     let cursor = Cursor::within(&bytes[..end], items_max);
     Ok(match version {
-        VERSION_MARKED => v3::read(bytes, cursor)?,
-        VERSION_TIMED => Record::Siblings(v2::read(bytes, cursor)?),
-        _ => v1::read(bytes, cursor)?,
+        VERSION_MARKED => v3::read(values, cursor)?,
+        VERSION_TIMED => Record::Siblings(v2::read(values, cursor)?),
+        _ => v1::read(values, cursor)?,
     })
 }
 
@@ -109,10 +110,22 @@ pub fn read(bytes: &Bytes) -> Result<Record, CodecError> {
 /// # Errors
 /// As [`decode`]; a longer list is malformed.
 pub fn read_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> {
-    Ok(match decode_within(bytes, items_max)? {
+    decode_within(bytes, bytes, items_max).map(healed)
+}
+
+/// [`read`] that leaves all values and content types empty, and so borrows nothing. The checksum still covers them.
+///
+/// # Errors
+/// As [`decode`].
+pub fn read_without_values(bytes: &[u8]) -> Result<Record, CodecError> {
+    decode_within(bytes, &Bytes::new(), usize::MAX).map(healed)
+}
+
+fn healed(record: Record) -> Record {
+    match record {
         Record::Lww(record) => Record::Lww(record.healed()),
         Record::Siblings(record) => Record::Siblings(record.healed()),
-    })
+    }
 }
 
 /// What a Merkle leaf XORs: XXH3-128 of `bucket id u32 LE ‖ length of the name u32 LE ‖ name ‖ stored form`.

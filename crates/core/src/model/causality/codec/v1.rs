@@ -336,9 +336,9 @@ fn read_content_type(bytes: &Bytes, cursor: &mut Cursor<'_>, is_there: bool) -> 
     }
 }
 
-/// Empty slices hold no reference to the whole.
+/// Empty slices hold no reference to the whole. `bytes` is empty for a read without values.
 fn slice(bytes: &Bytes, range: std::ops::Range<usize>) -> Bytes {
-    if range.is_empty() {
+    if range.is_empty() || bytes.is_empty() {
         Bytes::new()
     } else {
         bytes.slice(range)
