@@ -76,6 +76,12 @@ impl Stream {
         }
     }
 
+    /// True once the other end has reset the connection, or keepalive has given it up. A read does not tell that after
+    /// the end of the stream.
+    pub fn is_broken(&self) -> bool {
+        self.socket().is_some_and(|socket| socket.peer_addr().is_err())
+    }
+
     /// True if the other end has closed its direction, even behind bytes that were not read.
     pub fn is_read_closed(&self, context: &mut Context<'_>) -> bool {
         let ready = self
@@ -135,5 +141,34 @@ impl AsyncWrite for Stream {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
         self.writer().poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_that_is_half_closed_is_broken_only_by_a_reset() -> Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let mut client = TcpStream::connect(listener.local_addr()?).await?;
+        let mut stream = Stream::Tcp(listener.accept().await?.0);
+        client.shutdown().await?;
+        assert_eq!(stream.read(&mut [0]).await?, 0);
+        assert!(!stream.is_broken());
+        drop(client);
+        // Like a keepalive probe, this byte meets no socket.
+        stream.write_all(b"x").await?;
+        let broken = async {
+            while !stream.is_broken() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        Ok(tokio::time::timeout(Duration::from_secs(60), broken).await?)
     }
 }

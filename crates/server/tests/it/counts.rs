@@ -1,5 +1,7 @@
 //! Counts and listings of an available bucket, from the summaries that real stores make.
 
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use crate::harness::{Cluster, Reply, Resp, Settings, eventually};
@@ -41,5 +43,25 @@ fn every_node_counts_and_lists_the_keys_that_are_visible() {
         assert_eq!(done(&mut client, "DBSIZE"), Reply::Integer(keys as i64));
         let listed = done(&mut client, "KEYS *");
         assert!(matches!(&listed, Reply::Array(listed) if listed.len() == keys));
+    }
+}
+
+/// As `echo DBSIZE | nc -N` asks. The delay lets the node see the end of the stream while it walks.
+#[test]
+fn a_client_that_has_closed_its_sending_side_gets_its_count_and_its_keys() {
+    let cluster = Cluster::with_quick_syncs();
+    done(&mut cluster[0].resp(), "SET k v");
+    cluster[0].faults(r#"{"delay_ms":[50,50]}"#);
+    for (command, expected) in [("DBSIZE\r\n", ":1\r\n"), ("KEYS *\r\n", "*1\r\n$1\r\nk\r\n")] {
+        let mut reply = String::new();
+        eventually("the command succeeds", Duration::from_secs(120), || {
+            let mut socket = TcpStream::connect(cluster[0].resp_address()).expect("it listens");
+            socket.write_all(command.as_bytes()).expect("sent");
+            socket.shutdown(Shutdown::Write).expect("closed");
+            reply.clear();
+            socket.read_to_string(&mut reply).expect("read");
+            !reply.starts_with('-')
+        });
+        assert_eq!(reply, expected);
     }
 }

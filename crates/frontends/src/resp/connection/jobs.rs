@@ -9,7 +9,6 @@
 use bytes::Bytes;
 use torc_core::access::Permit;
 use torc_core::base::id::BucketId;
-use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
@@ -58,13 +57,11 @@ impl Connection {
         matches!(self.front_job(), Some((State::Running, run)) if run.may_wait())
     }
 
-    /// True if a command such as `DBSIZE` or `KEYS` has walked over the keys for longer than any request may take.
-    /// If its client has hung up, the caller ends the connection: else each retry would add a walk to those before it.
-    pub fn has_long_walk(&self, now: impl FnOnce() -> Wall) -> bool {
+    /// True while a command such as `DBSIZE` or `KEYS` walks over the keys, which has no deadline. If its client is
+    /// gone, the caller ends the connection: else each retry would add a walk to those before it.
+    pub fn is_walking(&self) -> bool {
         let answer = self.slots.front().map(|slot| &slot.answer);
-        let walk = answer.filter(|answer| matches!(answer, Answer::Walk(_) | Answer::Count(_)));
-        let since = walk.and_then(Answer::scope).map(|scope| scope.since);
-        since.is_some_and(|since| now().0.saturating_sub(since.0) > TIMEOUT_MS_MAX.into())
+        matches!(answer, Some(Answer::Walk(_) | Answer::Count(_)))
     }
 
     /// The caller abandons the blocking command. If it has taken no element, the connection ends there without a reply:

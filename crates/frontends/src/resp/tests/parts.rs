@@ -1,12 +1,10 @@
 //! Tests of multi-key and multi-field commands: how much the core is asked at a time, and that they answer as one.
 
 use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX, VALUE_BYTES_MAX};
-use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::{Update, Want};
 use torc_core::model::outcome::{Cause, Failure, Outcome};
 
-use crate::resp::host::Host;
 use crate::resp::tests::node::{Client, command};
 
 /// More than two parts of fields, and than one of keys.
@@ -160,16 +158,14 @@ fn dbsize_counts_the_slices_of_a_large_bucket_side_by_side() {
     }
     client.give(b"DBSIZE\r\n");
     assert!(client.settle_nth(0));
-    assert!(!client.connection.has_long_walk(|| client.world.now()));
     // The second page fails as a whole, and is asked for again.
     let (ticket, _) = client.world.run_one().expect("a page is asked for");
     let busy = Outcome::Failed(Failure::refused(Cause::Busy { retry_after_ms: 1 }));
     client.connection.on_outcome(ticket, busy, &mut client.world);
-    let later = Wall(client.world.now().0 + 61_000);
-    assert!(client.connection.has_long_walk(|| later));
+    assert!(client.connection.is_walking());
     client.settle();
     assert_eq!(client.taken(), format!(":{KEYS}\r\n"));
-    assert!(!client.connection.has_long_walk(|| later));
+    assert!(!client.connection.is_walking());
 }
 
 /// What was read until then must not be answered as if it were all.

@@ -191,9 +191,9 @@ impl Talk {
         if !self.delivery.is_in_line() {
             self.granted = 0;
         }
-        let now = || self.shard.common.agreed_wall(self.shard.now());
-        if self.connection.has_long_walk(now) && self.has_hung_up(context) {
-            return Poll::Ready(Ok(()));
+        // A client that has only closed its direction still waits for the reply. One that is gone fails the keepalive.
+        if self.connection.is_walking() && self.stream.is_broken() {
+            return Poll::Ready(Err(std::io::ErrorKind::ConnectionReset.into()));
         }
         if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
             self.connection.give_up_wait();
