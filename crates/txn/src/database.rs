@@ -15,9 +15,9 @@ use crate::job::{Job, Replies};
 use crate::language::{Language, LanguageId, Languages};
 use crate::limits::KEY_BYTES_MAX;
 use crate::mutants::{Mutant, active};
-use crate::names;
+use crate::names::{self, Name};
 use crate::root::Root;
-use crate::step::{Done, Ending, Given, Moment, Step};
+use crate::step::{Blocking, Done, Ending, Given, Moment, Step};
 use crate::tx::Tx;
 use crate::{changed, eviction, feed, size, sweep};
 
@@ -35,6 +35,8 @@ pub struct Database {
     running: Option<Coroutine>,
     /// The running call and its language; `None` for the expiry sweep.
     call: Option<(CallId, LanguageId)>,
+    /// The running job, if it is a client's that blocks to take an element.
+    blocking: Option<Job>,
     /// The number of the stored answer for each caller and lane. A higher one is new, and needs no read.
     numbers: BTreeMap<(u64, u32), u64>,
 }
@@ -47,6 +49,7 @@ impl Database {
             languages: languages.with_builtin(),
             running: None,
             call: None,
+            blocking: None,
             numbers: BTreeMap::new(),
         }
     }
@@ -63,6 +66,8 @@ impl Database {
             .expect("a node makes and takes jobs only in its languages");
         let coroutine = language.clone().begin(self.tx.clone(), call, job.clone());
         self.start(Some((call, job.language())), moment, coroutine);
+        let is_blocking = moment.asker.blocking != Blocking::No && job.may_write() && job.language() != GROUP_LANGUAGE;
+        self.blocking = is_blocking.then(|| job.clone());
         let draft = &mut self.tx.state().draft;
         draft.may_write = job.may_write();
         draft.replies_bytes_max = job.replies_bytes_max();
@@ -130,6 +135,11 @@ impl Database {
         }
     }
 
+    /// Called before an abort because the store has found this record corrupt.
+    pub fn note_corrupt(&mut self, name: Name) {
+        self.tx.state().trims.on_corrupt(name);
+    }
+
     /// The name of the key's head, to load it early. It is a guess until the first job has run.
     pub fn name_of(&self, key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
         self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)])
@@ -166,6 +176,10 @@ impl Database {
         let draft = std::mem::take(&mut state.draft);
         if draft.may_write {
             state.trims.writers_work = state.trims.writers_work.saturating_add(draft.work);
+            state.backlog.on_writer(draft.work);
+        } else if self.call.is_none() {
+            let root = state.root;
+            state.backlog.on_piece(draft.work, &root);
         }
         let mut writes = draft.writes.finish();
         signals.extend(draft.plain_signals);
@@ -216,6 +230,9 @@ impl Database {
                 answer.ending()
             }
         };
+        if let Some(((call, _), job)) = self.call.zip(self.blocking.take()) {
+            state.keep_turn((call, &job), &ending, &self.languages, &mut signals);
+        }
         let are_adopted = self.call.is_some_and(|(_, language)| language == GROUP_LANGUAGE);
         // Only the bucket's language can tell clients of the keys that a coordinator's request has evicted.
         let has_untold = are_adopted && !draft.events.is_empty();
@@ -251,12 +268,14 @@ impl fmt::Debug for Database {
 
 async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     open(&tx).await?;
+    let now_ms = tx.moment().time_ms;
+    tx.state().backlog.now_ms = now_ms;
     tx.state().look_at_locks();
     if tx.state().root.restored.is_loading() || tx.state().awaits_slots() || tx.state().has_lost_split() {
         return Ok(None);
     }
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
-    is_more |= !eviction::make_room(&tx).await;
+    is_more |= !eviction::make_room_in_background(&tx).await;
     // A language works by the shared records, such as which items expire.
     if !tx.state().awaits_reconciling() {
         is_more |= languages.sweep(&tx).await;

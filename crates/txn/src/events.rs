@@ -28,6 +28,10 @@ pub struct Deleted {
     pub evicted: u32,
     /// Records of the feed that went before their time, for lack of space.
     pub dropped_changes: u32,
+    /// How often the sweep has left records of a trim behind.
+    pub unswept_trims: u32,
+    /// How often that was for a record that is missing, or can't be decoded. The store knows nothing of those.
+    pub malformed: u32,
 }
 
 impl Tx {

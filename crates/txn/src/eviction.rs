@@ -11,10 +11,10 @@ use bytes::Bytes;
 
 use crate::events::KeyChange;
 use crate::head::Head;
-use crate::limits::{PAGE_RECORDS_MAX, PIPELINE_WORK};
+use crate::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
 use crate::names::{self, Name};
 use crate::slots::SLOTS;
-use crate::sweep::{follow_notes_now, has_notes};
+use crate::sweep::{follow_latest_note, follow_notes_now, has_notes};
 use crate::tx::{Traces, Tx, Walk};
 
 /// One key in so many of a sample may be evicted. Redis takes as many.
@@ -25,6 +25,10 @@ const SAMPLE_KEYS_MAX: u64 = 500;
 const RECENT_KEYS_MAX: usize = 1 << 17;
 /// Counts of uses are halved after this many writes for each key of the bucket.
 const WRITES_PER_HALVING: u64 = 8;
+/// The work and the written bytes that a writer spends on the sweep of trims, before it evicts a collection instead.
+const SWEEP_BUDGET: (usize, usize) = (5 * PIPELINE_WORK, 2 * PIPELINE_BYTES);
+/// The same with that eviction. The writer's own command may need the rest of a job's limit on writes.
+const CATCH_UP_BUDGET: (usize, usize) = (7 * PIPELINE_WORK, 3 * PIPELINE_BYTES);
 
 /// A bucket's limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -152,8 +156,36 @@ impl Tx {
     }
 }
 
-/// Evicts until the bucket or group is within its size. False if it has done a job's work, and more is to do.
+/// How an attempt to make room has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    /// The bucket fits, or nothing more can go.
+    Done,
+    /// A job's work is done, and more is to do.
+    Unfinished,
+    /// The sweep of trims has had its share of the work, and no small key can go.
+    BehindTrims,
+}
+
+/// Evicts for a writer until the bucket or group is within its size. False if it has done a job's work, and more is to
+/// do.
 pub(crate) async fn make_room(tx: &Tx) -> bool {
+    unchecked(tx, async {
+        match evict_to_fit(tx).await {
+            Progress::BehindTrims => catch_up(tx).await,
+            progress => progress == Progress::Done,
+        }
+    })
+    .await
+}
+
+/// The same for the sweep, which can wait for the room that trims will free.
+pub(crate) async fn make_room_in_background(tx: &Tx) -> bool {
+    unchecked(tx, async { evict_to_fit(tx).await == Progress::Done }).await
+}
+
+/// Runs an eviction, unless this job may evict nothing.
+async fn unchecked(tx: &Tx, eviction: impl Future<Output = bool>) -> bool {
     let was_unchecked = {
         let state = &mut *tx.state();
         // A transaction's groups have made room when they granted its locks.
@@ -163,23 +195,28 @@ pub(crate) async fn make_room(tx: &Tx) -> bool {
         }
         std::mem::replace(&mut state.draft.is_unchecked, true)
     };
-    let is_done = evict_to_fit(tx).await;
+    let is_done = eviction.await;
     tx.state().draft.is_unchecked = was_unchecked;
     is_done
 }
 
-async fn evict_to_fit(tx: &Tx) -> bool {
+/// The size, if it is above the limit.
+fn size_above_limit(tx: &Tx) -> Option<u64> {
+    tx.size_bytes().filter(|bytes| *bytes > tx.state().bytes_max())
+}
+
+async fn evict_to_fit(tx: &Tx) -> Progress {
     let eviction = tx.moment().size.eviction;
     let bytes_max = tx.state().bytes_max();
     let trims_work_max = tx.state().draft.trims_work + PIPELINE_WORK / 2;
-    while let Some(bytes) = tx.size_bytes().filter(|bytes| *bytes > bytes_max) {
+    while let Some(bytes) = size_above_limit(tx) {
         tx.settle();
         if tx.should_yield() {
             tx.state().draft.is_out_of_room = eviction == Eviction::Never;
-            return false;
+            return Progress::Unfinished;
         }
         // The sweep of a sorted set frees so little at a time that large writes would outrun it.
-        let is_sweep_slow = eviction != Eviction::Never && tx.state().draft.trims_work >= trims_work_max;
+        let is_sweep_slow = tx.state().draft.trims_work >= trims_work_max;
         // The elements of deleted keys and trimmed ones count until they are swept.
         if has_notes(tx) && !is_sweep_slow {
             if follow_notes_now(tx).await {
@@ -192,8 +229,7 @@ async fn evict_to_fit(tx: &Tx) -> bool {
             }
         }
         let keys = tx.state().own_keys();
-        let keys_over = (bytes - bytes_max).div_ceil((bytes / keys.max(1)).max(1));
-        let mut victims = victims(tx, eviction, keys_over).await;
+        let mut victims = victims(tx, eviction, bytes).await;
         if has_notes(tx) {
             // The elements of a collection would wait behind that note, so evicting it would free nothing.
             victims.keys.retain(|(_, head)| head.id.is_none());
@@ -201,8 +237,38 @@ async fn evict_to_fit(tx: &Tx) -> bool {
         evict(tx, victims.keys, bytes - bytes_max);
         if tx.state().own_keys() == keys {
             if is_sweep_slow {
-                return false;
+                return Progress::BehindTrims;
             }
+            tx.state().draft.is_out_of_room = !victims.are_more_to_come;
+            break;
+        }
+    }
+    Progress::Done
+}
+
+/// Keeps a writer from outrunning the sweep of trims. It sweeps for longer than a job usually may. If that frees too
+/// little, it evicts collections, and deletes their elements ahead of what was trimmed.
+async fn catch_up(tx: &Tx) -> bool {
+    let has_spent = |(work, bytes): (usize, usize)| {
+        let draft = &tx.state().draft;
+        draft.work >= work || draft.written_bytes() >= bytes
+    };
+    while size_above_limit(tx).is_some() && has_notes(tx) && !has_spent(SWEEP_BUDGET) && follow_notes_now(tx).await {
+        tx.settle();
+    }
+    let (eviction, bytes_max) = (tx.moment().size.eviction, tx.state().bytes_max());
+    while let Some(bytes) = size_above_limit(tx) {
+        tx.settle();
+        if has_spent(CATCH_UP_BUDGET) {
+            tx.state().draft.is_out_of_room = eviction == Eviction::Never;
+            return false;
+        } else if follow_latest_note(tx).await {
+            continue;
+        }
+        let keys = tx.state().own_keys();
+        let victims = victims(tx, eviction, bytes).await;
+        evict(tx, victims.keys, bytes - bytes_max);
+        if tx.state().own_keys() == keys {
             tx.state().draft.is_out_of_room = !victims.are_more_to_come;
             break;
         }
@@ -210,7 +276,10 @@ async fn evict_to_fit(tx: &Tx) -> bool {
     true
 }
 
-async fn victims(tx: &Tx, eviction: Eviction, keys_over: u64) -> Victims {
+/// For a bucket that has grown to so many bytes.
+async fn victims(tx: &Tx, eviction: Eviction, bytes: u64) -> Victims {
+    let keys = tx.state().own_keys();
+    let keys_over = (bytes - tx.state().bytes_max()).div_ceil((bytes / keys.max(1)).max(1));
     let sample_keys = keys_over
         .saturating_mul(SAMPLES_PER_KEY)
         .clamp(SAMPLE_KEYS_MIN, SAMPLE_KEYS_MAX);

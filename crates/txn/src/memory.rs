@@ -1,6 +1,6 @@
 //! A driver for tests: a database over a map in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -27,6 +27,8 @@ pub struct Memory {
     pub pauses: usize,
     /// The next job is aborted after so many steps, with [`Memory::ABORT`].
     pub abort_after: Option<usize>,
+    /// A get of one of these records aborts its job.
+    pub corrupt: BTreeSet<Name>,
     pub(crate) database: Database,
     calls: u64,
 }
@@ -49,6 +51,7 @@ impl Memory {
             reads: 0,
             pauses: 0,
             abort_after: None,
+            corrupt: BTreeSet::new(),
             database: Database::new(languages),
             calls: 0,
         }
@@ -94,6 +97,11 @@ impl Memory {
         self.drive()
     }
 
+    /// For what it tells of the sweep.
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
     fn drive(&mut self) -> Done {
         self.moment.seed = self.moment.seed.wrapping_add(1);
         let (abort_after, mut steps, mut given) = (self.abort_after.take(), 0, Given::Nothing);
@@ -104,6 +112,11 @@ impl Memory {
             }
             steps += 1;
             given = match self.database.go_on(given) {
+                Step::Get(name) if self.corrupt.contains(&name) => {
+                    self.database.note_corrupt(name);
+                    self.database.abort(Error::Unreadable);
+                    Given::Nothing
+                }
                 Step::Get(name) => Given::Record(self.records.get(&name).cloned()),
                 Step::Scan(range) => Given::Page(self.page(&range)),
                 Step::Pause => Given::Nothing,

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use crate::answers::Answer;
+use crate::backlog::TimeIndex;
 use crate::codec::{Reader, put_number};
 use crate::limits::{ANSWER_KEPT_MS, PAGE_RECORDS_MAX};
 use crate::names::{self, Name};
@@ -95,13 +96,15 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     // An abort takes the deletions back, so the progress counts only at the end.
     let mut progress = tx.state().sweep.clone();
     let may_expire = !tx.keeps_expired();
-    let mut is_more = false;
+    let (mut is_more, mut expired) = (false, 0);
     if may_expire && progress.expiries_from.0 < now_ms {
-        let next = expire_keys(tx, &progress.expiries_from, now_ms, keys_max).await;
+        let next = expire_keys(tx, &progress.expiries_from, now_ms, keys_max, &mut expired).await;
         // It stands still at a locked key.
         is_more = next.0 < now_ms && (next != progress.expiries_from || !tx.is_split());
         progress.expiries_from = next;
     }
+    let lag_ms = now_ms.saturating_sub(progress.expiries_from.0);
+    tx.note_swept(TimeIndex::Keys, expired, (may_expire && lag_ms > 0).then_some(lag_ms));
     let trims_work = tx.state().trims.take_work();
     if tx.is_split() {
         // Expired keys may have added notes.
@@ -119,14 +122,17 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
             progress.answers_due_ms = now_ms.saturating_add(ANSWER_KEPT_MS / 4);
         }
     }
-    let mut state = tx.state();
     is_more |= !progress.answers_from.is_empty();
-    state.sweep = progress;
+    tx.state().sweep = progress;
+    let has_notes = has_notes(tx);
+    let state = &mut *tx.state();
+    let has_flushes = state.root.flushes_swept < state.root.flushes;
+    state.backlog.on_orphans(has_notes, has_flushes);
     is_more || state.root.notes_swept < state.root.notes
 }
 
-/// Answers where to go on.
-async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32) -> (u64, Bytes) {
+/// Answers where to go on, and counts the keys in `expired`.
+async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32, expired: &mut u64) -> (u64, Bytes) {
     let generation = tx.state().root.generation();
     // Renewed ttls leave deleted names in the future, so the scan does not look far ahead.
     let end_ms = now_ms.saturating_add(LOOK_AHEAD_MS);
@@ -139,12 +145,16 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32
         match names::split_expiry(&name) {
             Some((at_ms, _)) if at_ms >= now_ms => return (at_ms, Bytes::new()),
             Some(_) if tx.has_left(&name) => continue,
-            Some((at_ms, key)) if !tx.may_clean(&name) => return (at_ms, Bytes::copy_from_slice(key)),
+            Some((at_ms, key)) if !tx.may_clean(&name) => {
+                tx.note_left_due(TimeIndex::Keys, 0, now_ms - at_ms);
+                return (at_ms, Bytes::copy_from_slice(key));
+            }
             // Reading the key deletes it. A head that can't be decoded stays, and must not hold up the others.
             Some((_, key)) => drop(tx.head(key).await),
             None => {}
         }
         tx.delete(name);
+        *expired += 1;
     }
     match page.next.as_deref().map(names::split_expiry) {
         Some(Some((at_ms, key))) => (at_ms, Bytes::copy_from_slice(key)),
@@ -176,6 +186,25 @@ pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
     goes_on
 }
 
+/// Deletes a piece of the records of a key that was deleted lately, ahead of its note's turn. False if there is none.
+pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
+    let Some(name) = tx.state().trims.latest_notes.pop_back() else {
+        return false;
+    };
+    let record = if tx.may_clean(&name) { tx.get(&name).await } else { None };
+    let Some(note) = record.as_ref().and_then(Note::decode).filter(|note| note.id.is_some()) else {
+        return true;
+    };
+    let page = tx.scan(note.rest(PAGE_RECORDS_MAX)).await;
+    delete_orphans(tx, page.records);
+    // A finished note stays for the sweep, which keeps count of them.
+    if let Some(from) = page.next {
+        tx.state().trims.on_note_of_key(&name);
+        tx.put(name, Note { from, ..note }.encode());
+    }
+    true
+}
+
 async fn follow_notes(tx: &Tx, trims_work: usize) {
     let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
     for _ in 0..NOTES_PER_PIECE {
@@ -193,7 +222,7 @@ async fn follow_notes(tx: &Tx, trims_work: usize) {
         } else if let Some(note) = Note::decode(&record) {
             let page = tx.scan(note.rest(records_left)).await;
             records_left -= page.records.len() as u32;
-            page.records.into_iter().for_each(|(name, _)| tx.delete(name));
+            delete_orphans(tx, page.records);
             if let Some(from) = page.next {
                 return tx.put(name, Note { from, ..note }.encode());
             }
@@ -218,7 +247,7 @@ async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usiz
         }
         if let Some(trim) = Trim::decode(&record) {
             // The next note may have the same name.
-            tx.delete(name.clone());
+            delete_slotted_note(tx, name.clone());
             if let Some(next) = trim.follow(tx, work_max).await {
                 *from = Some(name.min(next));
                 return true;
@@ -230,16 +259,30 @@ async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usiz
         if let Some(note) = Note::decode(&record) {
             let page = tx.scan(note.rest(records_left)).await;
             records_left -= page.records.len() as u32;
-            page.records.into_iter().for_each(|(name, _)| tx.delete(name));
+            delete_orphans(tx, page.records);
             if let Some(from) = page.next {
                 tx.put(name, Note { from, ..note }.encode());
                 return true;
             }
         }
-        tx.delete(name);
+        delete_slotted_note(tx, name);
     }
     *from = notes.next;
     from.is_some()
+}
+
+fn delete_slotted_note(tx: &Tx, name: Name) {
+    tx.delete(name);
+    let backlog = &mut tx.state().backlog;
+    backlog.notes = backlog.notes.saturating_sub(1);
+}
+
+/// Only a flush leaves heads among these records.
+fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
+    let heads = records.iter().filter(|(name, _)| names::is_head(name)).count();
+    records.into_iter().for_each(|(name, _)| tx.delete(name));
+    let backlog = &mut tx.state().backlog;
+    backlog.flushed_keys = backlog.flushed_keys.saturating_sub(heads as u64);
 }
 
 /// Each group of a split bucket empties its flushed generations in turn. True if more is due.
@@ -250,7 +293,7 @@ async fn empty_flushed(tx: &Tx, from: &mut Name) -> bool {
     }
     let generation = (root.flushes_swept % GENERATIONS) as u16 + 1;
     let page = (tx.scan(rest_under(&generation.to_be_bytes(), from, PAGE_RECORDS_MAX))).await;
-    page.records.into_iter().for_each(|(name, _)| tx.delete(name));
+    delete_orphans(tx, page.records);
     tx.state().root.flushes_swept += u64::from(page.next.is_none());
     *from = page.next.unwrap_or_default();
     true

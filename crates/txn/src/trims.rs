@@ -4,7 +4,7 @@
 //! These notes lie among those of deleted keys, so splits, backups and eviction treat both alike. One that is not
 //! finished in a piece goes to the end of the queue, and so holds up no other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
@@ -17,9 +17,13 @@ use crate::tx::{State, Tx};
 pub(crate) const PIECE_WORK_MIN: usize = 2_000;
 /// The work of a piece under any load. What it writes stays well within the limit of a job.
 const PIECE_WORK_MAX: usize = 20_000;
-/// A record that can't be read aborts the whole piece. After so many aborts its note is dropped, or nothing would
-/// expire any more. The key's next trim tries again.
+/// A read that fails aborts the whole piece. After so many aborts its note is dropped, or nothing would expire any
+/// more. The key's next trim tries again.
 const ABORTS_MAX: u8 = 3;
+/// The most corrupt records that a leader remembers. One that it forgets costs another abort.
+const CORRUPT_MAX: usize = 1_024;
+/// The most notes of deleted keys that eviction can follow ahead of their turn.
+const LATEST_NOTES_MAX: usize = 32;
 
 /// `0 | id | number`. A note of a deleted key begins with a generation, which is never 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +43,30 @@ pub(crate) struct Trims {
     aborts: BTreeMap<u64, u8>,
     /// The last attempt has not come to its end.
     was_aborted: bool,
+    /// The records at which the store has failed an attempt, and always will.
+    corrupt: BTreeSet<Name>,
+    /// The names of the latest notes of deleted keys, which may wait behind those of trims. Some may be gone.
+    pub latest_notes: VecDeque<Name>,
 }
 
 impl Trims {
+    pub(crate) fn on_note_of_key(&mut self, name: &Name) {
+        if self.latest_notes.len() == LATEST_NOTES_MAX {
+            self.latest_notes.pop_front();
+        }
+        self.latest_notes.push_back(name.clone());
+    }
+
+    /// The running job is aborted at a corrupt record. The next attempt may pass over that, so the abort is forgiven.
+    pub(crate) fn on_corrupt(&mut self, name: Name) {
+        if self.corrupt.len() == CORRUPT_MAX {
+            self.corrupt.clear();
+        }
+        if self.was_aborted && self.corrupt.insert(name) {
+            self.aborts.clear();
+        }
+    }
+
     /// How much work the next piece may do. It grows with that of the writers, to keep up with them.
     pub(crate) fn take_work(&mut self) -> usize {
         let writers_work = std::mem::take(&mut self.writers_work);
@@ -72,6 +97,7 @@ impl Trim {
     pub(crate) async fn follow(self, tx: &Tx, work_max: usize) -> Option<Name> {
         let aborts = tx.state().trims.aborts.remove(&self.id).unwrap_or(0);
         if aborts >= ABORTS_MAX {
+            tx.state().draft.deleted.unswept_trims += 1;
             return None;
         }
         tx.state().trims.aborts.insert(self.id, aborts + 1);
@@ -87,10 +113,32 @@ impl Trim {
 }
 
 impl Tx {
-    /// Leaves a note for the sweep. Only with [`Moment::has_split_recovery`](crate::Moment::has_split_recovery): an
-    /// older leader would drop it.
-    pub fn note_trim(&self, trim: Trim) {
-        self.state().note_trim(trim);
+    /// Leaves a note for the sweep, of a trim of so many elements. Only with
+    /// [`Moment::has_split_recovery`](crate::Moment::has_split_recovery): an older leader would drop it.
+    pub fn note_trim(&self, trim: Trim, elements: u64) {
+        let mut state = self.state();
+        state.backlog.trimmed_elements += elements;
+        state.note_trim(trim);
+    }
+
+    /// Reads a record that a trim has cut off, and deletes it. `None` if it is missing, corrupt, or refused by
+    /// `decode`: then the operator is told that the records which it names stay behind.
+    pub async fn take_trimmed<T>(&self, name: Name, decode: impl FnOnce(&Bytes) -> Option<T>) -> Option<T> {
+        let is_corrupt = self.state().trims.corrupt.contains(&name);
+        let record = if is_corrupt { None } else { self.get(&name).await };
+        self.delete(name);
+        let decoded = record.as_ref().and_then(decode);
+        let deleted = &mut self.state().draft.deleted;
+        deleted.unswept_trims += u32::from(decoded.is_none());
+        deleted.malformed += u32::from(decoded.is_none() && !is_corrupt);
+        decoded
+    }
+
+    /// Tells the operator that the sweep gives a trim up, because a record of its key is missing or can't be decoded.
+    pub fn note_malformed_trim(&self) {
+        let deleted = &mut self.state().draft.deleted;
+        deleted.unswept_trims += 1;
+        deleted.malformed += 1;
     }
 
     /// How much [work](Tx::work) the job has done.
@@ -103,7 +151,7 @@ impl State {
     fn note_trim(&mut self, trim: Trim) -> Name {
         let name = if self.root.is_split {
             let name = names::trim_note_at(self.root.revision, trim.id);
-            self.sweep.on_note(&name);
+            self.on_slotted_note(&name);
             name
         } else {
             self.root.notes += 1;

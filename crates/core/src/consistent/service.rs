@@ -26,6 +26,7 @@ use crate::consistent::shortage::Shortage;
 use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
+use crate::protocol::effect::Notice;
 use crate::site::Site;
 
 /// The most rounds in flight. Meanwhile the next one is batched.
@@ -38,6 +39,8 @@ const LOOK_AHEAD: usize = 64;
 const LONG_JOB_MS: u64 = 100;
 /// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
 const LONG_LOG_GAP_MS: u64 = 10;
+/// What writers owe the sweep begins no piece once it has held up the next job for so many milliseconds.
+const OWED_MS_MAX: u64 = 20;
 
 /// Answers that leave together.
 #[derive(Debug, Default)]
@@ -106,6 +109,8 @@ pub(crate) struct Service {
     running: Option<Running>,
     steps_left: usize,
     has_swept: bool,
+    /// See [`OWED_MS_MAX`].
+    owed_until: Time,
     /// The last arrival whose first record was loaded into the store's cache.
     looked_ahead: u64,
     /// The same for the processor's cache.
@@ -136,6 +141,7 @@ impl Service {
             running: None,
             steps_left: TURN_STEPS,
             has_swept: false,
+            owed_until: Time::NEVER,
             looked_ahead: 0,
             prefetched: 0,
             gathering: Round::default(),
@@ -273,6 +279,10 @@ impl Service {
                 site.stats.expired_keys += u64::from(done.deleted.expired);
                 site.stats.evicted_keys += u64::from(done.deleted.evicted);
                 site.stats.dropped_changes += u64::from(done.deleted.dropped_changes);
+                site.stats.damaged_records += u64::from(done.deleted.malformed);
+                if done.deleted.unswept_trims > 0 {
+                    site.notice(Notice::TrimUnswept { bucket: self.bucket });
+                }
                 let (task, may_end_wide_lock) = (running.task.take(), running.may_end_wide_lock);
                 self.running = None;
                 self.end(task, done, share, site.now.time);
@@ -301,10 +311,10 @@ impl Service {
             return None;
         }
         let now = site.now.time;
-        // The expiry sweep gets one piece of each round, and all the time that clients leave.
+        // The expiry sweep gets one piece of each round, what writers owe it, and all the time that clients leave.
         let task = if !self.may_write(journal) {
             Some(self.queue.pop_read(now)?)
-        } else if self.is_sweep_due && !self.has_swept {
+        } else if self.is_sweep_due && (!self.has_swept || (now < self.owed_until && self.database.is_sweep_owed())) {
             None
         } else {
             self.queue.pop(now)
@@ -312,8 +322,13 @@ impl Service {
         if task.is_none() && !self.is_sweep_due {
             return None;
         }
+        self.owed_until = match task {
+            Some(_) => Time::NEVER,
+            None => self.owed_until.min(now.plus_ms(OWED_MS_MAX)),
+        };
         let moment = Moment {
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
+            asker: task.as_ref().map(Task::asker).unwrap_or_default(),
             majority_has_room: !self.shortage.has_lasted(now),
             ..moment(journal, site)?
         };
@@ -379,6 +394,7 @@ impl Service {
             }
             (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
                 site.note_damage(key);
+                self.database.note_corrupt(records::name_of(key));
                 None
             }
             (State::Scanning(_, range), reply) => {

@@ -162,6 +162,8 @@ pub enum Notice {
     DamagedRecord { key: crate::model::key::RecordKey },
     /// The only copy of a record was damaged and has been replaced by a client's write: what it held is lost.
     LostRecord { key: crate::model::key::RecordKey },
+    /// The sweep could not read what a trim has cut off a collection, and has left some of its records behind.
+    TrimUnswept { bucket: crate::base::id::BucketId },
     /// A client put dropped the oldest entries of a context that had grown too long: what they had replaced may
     /// come back.
     ContextPruned {

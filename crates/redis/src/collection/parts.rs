@@ -38,6 +38,11 @@ impl Parts<'_> {
         self.tx.put(self.name(id, part), record);
     }
 
+    /// See [`Tx::take_trimmed`](torc_txn::Tx::take_trimmed).
+    pub(crate) async fn take_trimmed<T>(&self, part: u64, decode: impl FnOnce(&Bytes) -> Option<T>) -> Option<T> {
+        self.tx.take_trimmed(self.name(self.id.get()?, part), decode).await
+    }
+
     pub(crate) fn delete(&self, part: u64) {
         if let Some(id) = self.id.get() {
             self.tx.delete(self.name(id, part));

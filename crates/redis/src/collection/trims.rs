@@ -40,6 +40,12 @@ enum Chore {
 }
 
 impl Chore {
+    const ALL_MEMBERS: Self = Self::Members {
+        from: 0,
+        low: 0,
+        high: u64::MAX,
+    };
+
     fn entry(self) -> Entry {
         let numbers = match self {
             Self::Subtree(Subtree { part, count }) => [0, part, count, 0],
@@ -67,8 +73,12 @@ impl Chore {
 impl Body {
     /// The body of a head that [has it apart](has_body_apart).
     pub(super) async fn load(tx: &Tx, id: u64) -> Result<(Kind, Self)> {
-        let record = tx.get(&tx.name(id, &[&BODY_PART.to_be_bytes()])).await;
+        let record = Self::read(tx, id).await;
         record.as_ref().and_then(Self::decode_apart).ok_or(Error::DAMAGED)
+    }
+
+    async fn read(tx: &Tx, id: u64) -> Option<Bytes> {
+        tx.get(&tx.name(id, &[&BODY_PART.to_be_bytes()])).await
     }
 
     pub(super) fn decode_apart(record: &Bytes) -> Option<(Kind, Self)> {
@@ -111,6 +121,7 @@ impl Collection<'_> {
             let high = self.sequence.at(ranks.end - 1).await?.order;
             chores.push(Chore::Members { from: 0, low, high });
         }
+        let elements = ranks.end - ranks.start;
         let subtrees = self.sequence.detach(ranks).await?.into_iter();
         if is_sorted_set && !is_large_share {
             chores.extend(subtrees.map(Chore::SubtreeAndMembers));
@@ -123,7 +134,7 @@ impl Collection<'_> {
         let id = self.parts.id.get().expect("a detached subtree is a part");
         self.last_trim = self.parts.last.get();
         let number = self.last_trim;
-        self.tx.note_trim(Trim { id, number });
+        self.tx.note_trim(Trim { id, number }, elements);
         Ok(())
     }
 
@@ -190,21 +201,24 @@ impl Collection<'_> {
     async fn do_chore(&mut self, work_max: usize) -> Result<()> {
         let chore = Chore::of(&self.chores.at(0).await?).ok_or(Error::DAMAGED)?;
         let left = match chore {
-            Chore::Subtree(subtree) => {
-                let node = self.delete_root(subtree).await?;
-                for entry in node.elements().ok_or(Error::DAMAGED)? {
-                    self.release(&entry);
+            Chore::Subtree(subtree) => match self.delete_root(subtree).await {
+                Some((node, entries)) => {
+                    entries.iter().for_each(|entry| self.release(entry));
+                    Vec::from_iter(node.subtrees().map(Chore::Subtree))
                 }
-                Vec::from_iter(node.subtrees().map(Chore::Subtree))
-            }
-            Chore::SubtreeAndMembers(subtree) => {
-                let node = self.delete_root(subtree).await?;
-                for entry in node.elements().ok_or(Error::DAMAGED)? {
-                    self.remove_if_trimmed(&entry.key).await?;
-                    self.release(&entry);
+                None => Vec::new(),
+            },
+            Chore::SubtreeAndMembers(subtree) => match self.delete_root(subtree).await {
+                Some((node, entries)) => {
+                    for entry in entries {
+                        self.remove_if_trimmed(&entry.key).await?;
+                        self.release(&entry);
+                    }
+                    Vec::from_iter(node.subtrees().map(Chore::SubtreeAndMembers))
                 }
-                Vec::from_iter(node.subtrees().map(Chore::SubtreeAndMembers))
-            }
+                // Nothing names its members, and they would be visible again once the chores are done.
+                None => vec![Chore::ALL_MEMBERS],
+            },
             // The chore of an earlier trim may have removed this one's members too.
             Chore::Members { .. } if !self.has_trimmed_members() => Vec::new(),
             Chore::Members { from, low, high } => {
@@ -219,12 +233,20 @@ impl Collection<'_> {
         Ok(())
     }
 
-    async fn delete_root(&self, subtree: Subtree) -> Result<Node> {
-        let record = self.parts.get(subtree.part).await?;
+    /// Answers the node and its elements. A damaged node is passed over, or it would hold up all later trims of its
+    /// key. The records below it stay until the key is deleted.
+    async fn delete_root(&self, subtree: Subtree) -> Option<(Node, Vec<Entry>)> {
+        let decode = |record: &Bytes| {
+            let node = Node::decode(&mut Reader::new(record)).filter(|node| node.count() == subtree.count)?;
+            let entries = node.elements()?;
+            Some((node, entries))
+        };
+        let root = self.parts.take_trimmed(subtree.part, decode).await;
         self.tx.work(TRIMMED_NODE_WORK).await;
-        self.parts.delete(subtree.part);
-        let node = Node::decode(&mut Reader::new(&record));
-        node.filter(|node| node.count() == subtree.count).ok_or(Error::DAMAGED)
+        if root.as_ref().is_none_or(|(node, _)| node.subtrees().next().is_none()) {
+            self.tx.note_trimmed_swept(subtree.count);
+        }
+        root
     }
 
     /// The member may have been added again since its trim, and even be gone again.
@@ -261,11 +283,15 @@ impl Collection<'_> {
 /// See [`Language::sweep_trim`](torc_txn::Language::sweep_trim). A key that is gone has no body, and a damaged one must
 /// not hold up the others: for both the answer is false.
 pub(crate) async fn sweep(tx: &Tx, trim: Trim, work_max: usize) -> bool {
-    tx.attempt(do_chores(tx, trim, work_max)).await.unwrap_or(false)
+    let Some(body) = Body::read(tx, trim.id).await else {
+        return false;
+    };
+    let swept = tx.attempt(do_chores(tx, &body, trim, work_max)).await;
+    swept.inspect_err(|_| tx.note_malformed_trim()).unwrap_or(false)
 }
 
-async fn do_chores(tx: &Tx, trim: Trim, work_max: usize) -> Result<bool> {
-    let (kind, body) = Body::load(tx, trim.id).await?;
+async fn do_chores(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> Result<bool> {
+    let (kind, body) = Body::decode_apart(body).ok_or(Error::DAMAGED)?;
     let no_key = Bytes::new();
     let mut collection = Collection::of(tx, &no_key, kind, None, body);
     collection.parts.id.set(Some(trim.id));

@@ -316,6 +316,47 @@ fn a_cache_keeps_its_size_while_large_writes_outrun_the_sweep_of_a_trim() {
     }
 }
 
+/// A sorted set with a long sweep before it, and six lists of 300 kB, in a bucket that is full.
+fn full_of_collections(eviction: Eviction) -> Memory {
+    let mut memory = sorted_set(30_000);
+    (0..6).for_each(|number| drop(memory.run(&["RPUSH", &format!("old{number}"), &"v".repeat(300_000)])));
+    let bytes_max = bytes_of_keys(&memory) + 1_000;
+    memory.moment.size = Size { bytes_max, eviction };
+    memory.sweep();
+    ask(&mut memory, "ZREMRANGEBYRANK k 0 24999");
+    memory
+}
+
+/// Pushes a value, and checks that the bucket exceeds its size by no more than that.
+fn push_within_size(memory: &mut Memory, key: &str, bytes: usize) {
+    let reply = memory.run(&["RPUSH", key, &"v".repeat(bytes)]);
+    assert!(matches!(reply, Reply::Integer(_)), "{reply:?}");
+    let over = bytes_of_keys(memory).saturating_sub(memory.moment.size.bytes_max);
+    assert!(over <= bytes as u64 + 1_000, "{over} bytes too many");
+}
+
+#[test]
+fn a_full_bucket_of_collections_lets_its_writers_sweep_a_trim_and_loses_no_key() {
+    for eviction in [Eviction::AllKeysLru, Eviction::Never] {
+        let mut memory = full_of_collections(eviction);
+        (0..5).for_each(|_| push_within_size(&mut memory, "old0", 60_000));
+        tell(&mut memory, "DBSIZE; ZCARD k -> 7 5000");
+    }
+}
+
+#[test]
+fn a_cache_of_collections_evicts_them_for_writes_that_no_sweep_of_a_trim_keeps_up_with() {
+    let mut memory = full_of_collections(Eviction::AllKeysLru);
+    for number in 0..3 {
+        ask(&mut memory, "ZCARD k");
+        push_within_size(&mut memory, &format!("new{number}"), 600_000);
+    }
+    tell(&mut memory, "EXISTS old0; ZCARD k -> 0 5000");
+    memory.moment.size = Size::default();
+    ask(&mut memory, "DEL old1 old2 old3 old4 old5 new0 new1 new2");
+    assert_nothing_is_left(&mut memory, "k", "ZPOPMIN k 7");
+}
+
 /// The sweep gets one piece for each round of the clients.
 #[test]
 fn the_sweep_keeps_up_with_a_writer_that_trims_as_much_as_it_adds() {
@@ -344,6 +385,73 @@ fn a_long_trim_holds_up_no_other_note() {
     assert_eq!((ids(&memory), records_in(&memory, b'N')), (1, 1));
 }
 
+/// Sweeps until no note is left. Answers how often records were left behind, and how often for a malformed one.
+fn unswept_by_sweep(memory: &mut Memory) -> (u32, u32) {
+    let (mut unswept, mut malformed) = (0, 0);
+    for _ in 0..1_000 {
+        let deleted = memory.sweep_once().deleted;
+        unswept += deleted.unswept_trims;
+        malformed += deleted.malformed;
+    }
+    assert_eq!(records_in(memory, b'N'), 0);
+    (unswept, malformed)
+}
+
+/// The nodes that hold a member. With a score it stands in one of each tree.
+fn leaves_with(memory: &Memory, member: &str) -> Vec<Bytes> {
+    let has_member = |record: &Bytes| record.windows(member.len()).any(|bytes| bytes == member.as_bytes());
+    let leaves = memory
+        .records
+        .iter()
+        .filter(|(name, record)| name[2] == b'E' && has_member(record));
+    leaves.map(|(name, _)| name.clone()).collect()
+}
+
+/// The first trim has its members looked up, and the second has the sweep go through all of them.
+#[test]
+fn a_damaged_node_of_a_trim_is_reported_and_holds_up_neither_that_trim_nor_the_next() {
+    for (last, damage) in [1_499, 2_999]
+        .into_iter()
+        .flat_map(|last| ["corrupt", "missing", "malformed"].map(|it| (last, it)))
+    {
+        let mut memory = sorted_set(9_000);
+        ask(&mut memory, &format!("ZREMRANGEBYRANK k 1000 {last}"));
+        for member in ["m1105", "m1205", "m1305", "m1405"] {
+            let neighbour = |name: &Bytes| {
+                let number: usize = member[1..].parse().unwrap();
+                [number - 1, number + 1]
+                    .iter()
+                    .any(|it| leaves_with(&memory, &format!("m{it}")).contains(name))
+            };
+            let leaf = leaves_with(&memory, member).into_iter().find(neighbour).unwrap();
+            match damage {
+                "corrupt" => drop(memory.corrupt.insert(leaf)),
+                "missing" => drop(memory.records.remove(&leaf)),
+                _ => drop(memory.records.insert(leaf, Bytes::from_static(b"\xff"))),
+            }
+        }
+        let malformed = if damage == "corrupt" { 0 } else { 4 };
+        assert_eq!(unswept_by_sweep(&mut memory), (4, malformed), "{damage}");
+        tell(&mut memory, "ZSCORE k m1105; ZREMRANGEBYRANK k 0 4999 -> nil 5000");
+        assert_eq!(unswept_by_sweep(&mut memory), (0, 0), "{damage}");
+        while ask(&mut memory, "EXISTS k") == "1" {
+            ask(&mut memory, "ZPOPMIN k 7");
+        }
+        // Each of those leaves has named one long member at most.
+        assert!(parts_in(&memory) <= 4, "{damage}: {} records", parts_in(&memory));
+    }
+}
+
+#[test]
+fn a_trim_that_a_missing_node_of_its_set_stops_is_reported() {
+    let mut memory = sorted_set(3_000);
+    ask(&mut memory, "ZREMRANGEBYRANK k 0 1999");
+    for leaf in leaves_with(&memory, "m2505") {
+        memory.records.remove(&leaf);
+    }
+    assert_eq!(unswept_by_sweep(&mut memory), (1, 1));
+}
+
 #[test]
 fn a_trim_that_can_not_be_read_is_given_up_until_the_next_one() {
     let mut memory = sorted_set(3_000);
@@ -353,7 +461,7 @@ fn a_trim_that_can_not_be_read_is_given_up_until_the_next_one() {
         memory.sweep_once();
     }
     let records = records_in(&memory, b'E');
-    memory.sweep();
+    assert_eq!(unswept_by_sweep(&mut memory), (1, 0));
     assert_eq!((records_in(&memory, b'E'), records_in(&memory, b'N')), (records, 0));
     tell(&mut memory, "ZSCORE k m5; ZREMRANGEBYRANK k 0 99 -> nil 100");
     assert_nothing_is_left(&mut memory, "k", "ZPOPMIN k 7");

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
+use crate::backlog::Backlog;
 use crate::changed::Changed;
 use crate::events::{Deleted, KeyChange, KeyEvent};
 use crate::eviction::Uses;
@@ -33,6 +34,7 @@ pub(crate) struct State {
     pub deletions: Deletions,
     pub sweep: Progress,
     pub trims: Trims,
+    pub backlog: Backlog,
     pub expiring: Option<Expiring>,
     pub count: Option<Count>,
     pub estimated_bytes: u64,
@@ -335,6 +337,7 @@ impl State {
     pub(crate) fn flush_to(&mut self, flushes: u64, revision: u64) {
         self.end_passing_locks();
         self.deletions.any = self.deletions.any.max(revision);
+        self.backlog.flushed_keys += self.root.keys;
         (self.root.flushes, self.root.keys) = (flushes, 0);
         self.root.bytes = self.counts_bytes().then_some(0);
     }
@@ -343,12 +346,21 @@ impl State {
     pub(crate) fn discard(&mut self, id: Option<u64>) {
         let note = Note::new(self.root.generation(), id);
         if !self.root.is_split {
-            self.draft.write(names::note(self.root.notes), Some(note.encode()));
+            let name = names::note(self.root.notes);
+            self.trims.on_note_of_key(&name);
+            self.draft.write(name, Some(note.encode()));
             self.root.notes += 1;
         } else if let Some(id) = id {
             let name = names::note_at(self.root.revision, id);
-            self.sweep.on_note(&name);
+            self.trims.on_note_of_key(&name);
+            self.on_slotted_note(&name);
             self.draft.write(name, Some(note.encode()));
         }
+    }
+
+    /// Tells the sweep of a split bucket of a new note.
+    pub(crate) fn on_slotted_note(&mut self, name: &Name) {
+        self.sweep.on_note(name);
+        self.backlog.notes += 1;
     }
 }

@@ -36,6 +36,13 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another replica \
                 repairs it");
         }
+        Notice::TrimUnswept { bucket } => {
+            tracing::error!(
+                bucket = name_of(*bucket),
+                "the sweep could not read what was trimmed from a collection: \
+                some of that may take space until the key is deleted"
+            );
+        }
         Notice::LostRecord { key } => {
             tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held \
                 is lost");

@@ -107,6 +107,7 @@ fn notice_name(notice: &Notice) -> &'static str {
         Notice::Rebuilt { .. } => "rebuilt",
         Notice::DamagedRecord { .. } => "damaged_record",
         Notice::LostRecord { .. } => "lost_record",
+        Notice::TrimUnswept { .. } => "trim_unswept",
         Notice::Corruption { .. } => "spoiled_file",
         Notice::Contradiction { .. } => "contradiction",
         Notice::ScrubEnded { .. } => "scrub_ended",
