@@ -132,6 +132,9 @@ pub(crate) const PEER_STALL_MS: u64 = 250;
 /// A read that still has too few replies after this long also asks the replicas that it held back, in milliseconds. It
 /// equals the stall time, so that replicas which are merely busy don't make every read ask a stalled one.
 pub const HOLD_BACK_MS_MAX: u64 = 250;
+
+/// A pass of the scrub begins this long after the one before began, in milliseconds.
+pub const SCRUB_PERIOD_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost
 /// or is late. With more the lowest is closed, and what was missing there is not run any more.
 pub(crate) const FORWARD_GAPS_MAX: usize = 1 << 14;

@@ -151,6 +151,11 @@ impl Node {
         self.site.gc_grace_ms = age_ms;
     }
 
+    /// Changes the time within which a pass of the scrub ends and the next begins, in milliseconds. For tests.
+    pub fn set_scrub_period_ms(&mut self, period_ms: u64) {
+        self.scrub.set_period_ms(period_ms, &self.site);
+    }
+
     /// For tests of the fences: this node lets no updates end before a partition gets another primary replica.
     pub fn skip_handovers(&mut self) {
         self.site.handovers.patience_ms = 0;
@@ -201,6 +206,7 @@ impl Node {
     pub fn in_flight(&self) -> usize {
         self.operations.len()
             + self.postponed.len()
+            + self.bulk.waiting()
             + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting
             + self.hints.in_flight()
@@ -314,12 +320,6 @@ impl Node {
     pub fn peers_wall_at_start(&self) -> Option<Wall> {
         let (agreed, now) = (self.site.agreed_wall(), self.site.now);
         (agreed != now.wall).then(|| Wall(agreed.0.saturating_sub(Time(0).ms_until(now.time))))
-    }
-
-    /// How long a bucket's rebuild will take at the pace so far, in milliseconds; `None` while that is not known.
-    #[must_use]
-    pub fn rebuild_eta_ms(&self, bucket: BucketId) -> Option<u64> {
-        self.rebuild.eta_ms(bucket, self.site.now.time)
     }
 
     /// The replicas without which a bucket's rebuild can't end, and what they lack.

@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::base::id::{Place, Token};
+use crate::base::limits::SCRUB_PERIOD_MS;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Time, Wall};
 use crate::model::bucket::StorageClass;
 use crate::model::storage::{Corruption, Meta, ScrubMemory, Scrubbed, StoreOp, StoreReply};
@@ -21,22 +23,22 @@ use crate::site::Site;
 use crate::site::background::deadline::Deadline;
 use crate::site::background::{Runs, ScrubNeeds};
 
-/// A pass begins this long after the one before began, in milliseconds.
-const PASS_PERIOD_MS: u64 = 24 * 60 * 60 * 1_000;
-/// A pass is paced to end within this long, in milliseconds. The rest of the period is for what the estimate misses.
-const PASS_MS: u64 = 20 * 60 * 60 * 1_000;
+/// A pass is paced to end within so many hours of a day. The rest of the period is for what the estimate misses.
+const PASS_HOURS: u64 = 20;
 /// Nothing is read this soon after a boot, when recovery, rebuilds and clients need the disk, in milliseconds.
 const BOOT_PAUSE_MS: u64 = 60_000;
 /// A pass that damage calls for begins at most this often, in milliseconds.
 const CALLED_PERIOD_MS: u64 = 60_000;
 /// How often the pass's position is persisted, in milliseconds.
 const SAVE_PERIOD_MS: u64 = 30_000;
+/// The pause after a boot, and that between saves, is at most the period divided by this.
+const PERIOD_PARTS: u64 = 100;
 /// A part takes about this long at the rate in force, in milliseconds.
 const PART_MS: u64 = 250;
 /// Least bytes of a part.
 const PART_BYTES_MIN: u64 = 4 << 10;
-/// Most bytes of a part.
-const PART_BYTES_MAX: u64 = 1 << 20;
+/// Most bytes of a part. For each part the store lists all its files, so a large store needs large parts.
+const PART_BYTES_MAX: u64 = 16 << 20;
 /// The delay before a failed read of the store is retried, in milliseconds.
 const RETRY_MS: u64 = 5_000;
 
@@ -70,6 +72,8 @@ enum Discard {
 
 #[derive(Debug)]
 pub(crate) struct Scrub {
+    /// A pass begins this long after the one before began.
+    period_ms: u64,
     memory: ScrubMemory,
     progress: ScrubProgress,
     deadline: Deadline,
@@ -83,28 +87,47 @@ pub(crate) struct Scrub {
 impl Scrub {
     /// Resumes where the last boot stopped.
     #[must_use]
-    pub(crate) fn new(memory: ScrubMemory, site: &Site) -> Self {
-        let since_begun = site.now.wall.0.saturating_sub(memory.begun.0);
-        let wait_ms = match memory.position {
-            Some(_) => 0,
-            None => PASS_PERIOD_MS.saturating_sub(since_begun),
-        };
+    pub(crate) fn new(mut memory: ScrubMemory, site: &Site) -> Self {
+        if active(Mutant::ScrubBeginsAnew) && memory.position.is_some() {
+            memory.position = Some(Bytes::new());
+        }
         let progress = ScrubProgress {
             begun: (memory.begun != Wall(0)).then_some(memory.begun),
             ended: memory.ended,
             is_running: memory.position.is_some(),
             ..ScrubProgress::default()
         };
-        Self {
+        let mut scrub = Self {
+            period_ms: SCRUB_PERIOD_MS,
             memory,
             progress,
             deadline: Deadline::default(),
             asked: None,
-            due: site.now.time.plus_ms(wait_ms.max(BOOT_PAUSE_MS)),
+            due: Time::NEVER,
             saved_at: site.now.time,
             runs: Runs::default(),
             discards: BTreeMap::new(),
+        };
+        scrub.plan(site);
+        scrub
+    }
+
+    pub(crate) fn set_period_ms(&mut self, period_ms: u64, site: &Site) {
+        if std::mem::replace(&mut self.period_ms, period_ms) != period_ms {
+            self.plan(site);
         }
+    }
+
+    /// Sets when the pass goes on, or the next one begins.
+    fn plan(&mut self, site: &Site) {
+        // A pass may have begun in what is now the future. A node that restarts often would never wait that out.
+        let since_begun = site.now.wall.0.abs_diff(self.memory.begun.0);
+        let wait_ms = match self.memory.position {
+            Some(_) => 0,
+            None => self.period_ms.saturating_sub(since_begun),
+        };
+        let pause_ms = BOOT_PAUSE_MS.min(self.period_ms / PERIOD_PARTS);
+        self.due = site.now.time.plus_ms(wait_ms.max(pause_ms));
     }
 
     /// True while an operator's run is in progress.
@@ -247,9 +270,12 @@ impl Scrub {
             site.note_damage(key);
         }
         site.corrupt.extend(part.corrupt);
-        self.deadline.note(part.bytes, part.done_per_mille);
+        if !active(Mutant::ScrubAtLeisure) {
+            self.deadline.note(part.bytes, part.done_per_mille);
+        }
+        let pass_ms = self.period_ms * PASS_HOURS / 24;
         site.background.set_scrub_needs(ScrubNeeds {
-            bytes_per_second: self.deadline.bytes_per_second(self.elapsed_ms(site), PASS_MS),
+            bytes_per_second: self.deadline.bytes_per_second(self.elapsed_ms(site), pass_ms),
             is_awaited: self.runs.is_going(),
         });
         let pause_us = site.background.pace(Work::Scrub).microseconds_for(part.bytes);
@@ -257,7 +283,7 @@ impl Scrub {
         self.memory.position = part.next;
         if self.memory.position.is_none() {
             self.end(site);
-        } else if site.now.time >= self.saved_at.plus_ms(SAVE_PERIOD_MS) {
+        } else if site.now.time >= self.saved_at.plus_ms(SAVE_PERIOD_MS.min(self.period_ms / PERIOD_PARTS)) {
             self.save(site);
         }
     }
@@ -270,7 +296,7 @@ impl Scrub {
         self.progress.is_running = false;
         self.progress.done_per_mille = 1_000;
         site.background.set_scrub_needs(ScrubNeeds::default());
-        let rest_ms = PASS_PERIOD_MS.saturating_sub(self.elapsed_ms(site));
+        let rest_ms = self.period_ms.saturating_sub(self.elapsed_ms(site));
         let wait_ms = if self.runs.needs_pass() { 0 } else { rest_ms };
         self.due = site.now.time.plus_ms(wait_ms);
         let (records, damaged) = (self.progress.records, self.progress.damaged);
@@ -350,6 +376,16 @@ mod tests {
             assert_eq!(places, Ok(Vec::new()));
         }
         [site.now.time, scrub.due()].map(|at| (began.ms_until(at) + 60_000) / 3_600_000)
+    }
+
+    #[test]
+    fn a_pass_that_began_while_the_clock_was_far_ahead_does_not_put_off_the_next() {
+        let site = alone();
+        let memory = ScrubMemory {
+            begun: Wall(site.now.wall.0 + 365 * SCRUB_PERIOD_MS),
+            ..ScrubMemory::default()
+        };
+        assert_eq!(Scrub::new(memory, &site).due(), site.now.time.plus_ms(BOOT_PAUSE_MS));
     }
 
     #[test]

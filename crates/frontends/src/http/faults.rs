@@ -61,6 +61,8 @@ impl FaultSet {
             format!("'fsync_ms' can be 0 to {FAULT_MS_MAX}")
         } else if self.running_max == Some(0) {
             "'running_max' is 0; it can be 1 or more".to_owned()
+        } else if self.scrub_period_ms.is_some_and(|ms| ms < 1_000) {
+            "'scrub_period_ms' can be 1000 or more".to_owned()
         } else {
             return Ok(());
         };

@@ -111,6 +111,8 @@ pub(crate) struct Disk {
     pub failing_reads: u64,
     /// A page of a scan ends after so many records, as if they were large.
     pub page_records_max: u32,
+    /// If set, a scrub reads so many bytes of files, and no records.
+    pub file_bytes: Option<u64>,
     /// Something on it has ever been damaged.
     pub was_damaged: bool,
     /// It lied, and some of what it lied about is still not durable.
@@ -138,6 +140,7 @@ impl Default for Disk {
             waiting_bytes: 0,
             is_busy: false,
             mode: SyncMode::Honest,
+            file_bytes: None,
             bytes_per_second: None,
             space: DiskSpace::Enough,
             is_full: false,

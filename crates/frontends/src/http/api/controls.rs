@@ -29,6 +29,8 @@ pub struct PaceView {
     pub bytes_per_second: u64,
     /// A run that an operator asked for is not over.
     pub run_going: bool,
+    #[serde(flatten)]
+    pub backlog: super::BacklogView,
 }
 
 /// The fault injected into syncs: none, they fail, they report success without syncing, or they take long.
@@ -73,6 +75,10 @@ pub struct FaultSet {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "reap_age_ms")]
     pub gc_grace_ms: Option<u32>,
+    /// Overrides the day within which a pass of the scrub ends and the next begins, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1_000))]
+    pub scrub_period_ms: Option<u32>,
     /// Findings are judged as if so many more seconds had passed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub age_seconds: Option<u32>,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torc_core::base::limits::GC_GRACE_MS;
+use torc_core::base::limits::{GC_GRACE_MS, SCRUB_PERIOD_MS};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::http::{FaultSet, FsyncFault, Problem};
 use torc_store::FsyncFault as StoreFault;
@@ -32,6 +32,7 @@ pub fn set(shell: &Shell, faults: FaultSet) -> Result<(), Problem> {
         ..usual
     });
     engine.set_gc_grace_ms(faults.gc_grace_ms.map_or(GC_GRACE_MS, u64::from));
+    engine.set_scrub_period_ms(faults.scrub_period_ms.map_or(SCRUB_PERIOD_MS, u64::from));
     engine.links.set_faults(links);
     let mut disk = engine.store().faults();
     disk.fsync = match faults.fsync {

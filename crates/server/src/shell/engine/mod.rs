@@ -365,6 +365,10 @@ impl Engine {
         self.node.set_gc_grace_ms(age_ms);
     }
 
+    pub fn set_scrub_period_ms(&mut self, period_ms: u64) {
+        self.node.set_scrub_period_ms(period_ms);
+    }
+
     /// A store effect is answered.
     pub fn stored(&mut self, token: Token, reply: StoreReply) {
         for other in self.store.answered(token, &reply) {

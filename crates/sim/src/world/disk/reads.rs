@@ -102,6 +102,16 @@ impl Disk {
 
     /// A part of a scrub: so many bytes' worth of records in their order.
     fn scrub(&self, from: &[u8], bytes_max: u64) -> Scrubbed {
+        if let Some(all) = self.file_bytes {
+            let start = from.try_into().map_or(0, u64::from_be_bytes);
+            let end = all.min(start + bytes_max);
+            return Scrubbed {
+                bytes: end - start,
+                next: (end < all).then(|| end.to_be_bytes().to_vec().into()),
+                done_per_mille: (end * 1_000 / all) as u16,
+                ..Scrubbed::default()
+            };
+        }
         let mut part = Scrubbed::default();
         if from.is_empty() {
             part.corrupt = self.corrupt.clone();

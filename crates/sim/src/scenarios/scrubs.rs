@@ -1,0 +1,51 @@
+//! The scrub's period, shortened to a minute: a pass ends within it whatever the disk holds, under any load.
+
+use std::collections::BTreeMap;
+
+use torc_core::model::quorum::QuorumSize;
+
+use crate::scenarios::set::Set;
+use crate::world::lifecycle::Death;
+
+const HOST: usize = 1;
+const PERIOD_MS: u64 = 60_000;
+const STEP_MS: u64 = 100;
+const DOWN_MS: u64 = 1_000;
+
+/// At its leisurely rate the scrub would need eight periods.
+pub(crate) fn clients_leave_no_time(seed: u64) {
+    assert_passes_end_in_time(seed, u64::MAX);
+}
+
+/// No run of the node is as long as a pass.
+pub(crate) fn a_node_restarts_in_every_pass(seed: u64) {
+    assert_passes_end_in_time(seed, 25_000 + seed % 20 * 1_000);
+}
+
+fn assert_passes_end_in_time(seed: u64, restart_every_ms: u64) {
+    let mut set = Set::founded(seed, 3, 3);
+    set.world.hosts[HOST].disk.file_bytes = Some(2 << 30);
+    let mut passes = BTreeMap::new();
+    for ms in (STEP_MS..2 * PERIOD_MS + 5_000).step_by(STEP_MS as usize) {
+        if ms % restart_every_ms == 0 {
+            set.world.kill(HOST, Death::Process, DOWN_MS * 1_000);
+        }
+        if let Some(node) = set.world.hosts[HOST].node.as_mut() {
+            node.set_scrub_period_ms(PERIOD_MS);
+            node.note_delay(STEP_MS * 1_000);
+            let scrub = node.scrub();
+            if !scrub.is_running {
+                passes.extend(scrub.begun.zip(scrub.ended));
+            }
+        }
+        set.world.request(0, set.to_read(QuorumSize::Quorum));
+        set.pass_ms(STEP_MS);
+    }
+    let times_ms = Vec::from_iter(passes.iter().map(|(begun, ended)| ended.0 - begun.0));
+    // A pass that ends early has taken more from the clients than it needed.
+    let is_paced = |ms: &u64| (PERIOD_MS * 2 / 3..PERIOD_MS).contains(ms);
+    assert!(
+        times_ms.len() == 2 && times_ms.iter().all(is_paced),
+        "the passes of two periods took {times_ms:?} ms"
+    );
+}
