@@ -11,6 +11,7 @@
 #![cfg_attr(any(test, feature = "mutants"), allow(clippy::disallowed_macros))]
 
 mod answers;
+mod backlog;
 mod changed;
 pub mod codec;
 mod database;
@@ -41,6 +42,7 @@ mod tx;
 mod watch;
 
 pub use answers::CallId;
+pub use backlog::{SweepBacklog, TimeIndex};
 pub use changed::ChangeCursor;
 pub use database::Database;
 pub use error::{Error, Result};
@@ -55,6 +57,6 @@ pub use names::Name;
 pub use page::{Direction, Page, Range};
 pub use root::keys_in_root;
 pub use steady_calendar::SteadyDate;
-pub use step::{Done, Ending, Given, Moment, Split, Step};
+pub use step::{Asker, Blocking, Done, Ending, Given, Moment, Split, Step};
 pub use trims::Trim;
 pub use tx::{Heads, Tx, Walk};

@@ -489,6 +489,9 @@ impl BucketGroup {
         }
         if let Some(service) = self.service() {
             service.queue.drop_calls_of(|from| from == node);
+            if !active(Mutant::LocksOutlastConnection) {
+                service.is_sweep_due |= service.database.on_node_lost(node.0);
+            }
         }
     }
 

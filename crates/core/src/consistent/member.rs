@@ -37,6 +37,8 @@ pub(crate) struct GroupMember {
     pub service: Option<Service>,
     pub handover: LeadershipTransfer,
     pub stale_reader: StaleReader,
+    /// At a leader: the followers that have reported the group as quiescent, and when. The latest comes last.
+    pub reporters: Vec<(NodeId, Time)>,
     loader: Loader,
     /// The member ids that other nodes have reported.
     member_ids: BTreeMap<NodeId, MemberId>,
@@ -55,6 +57,7 @@ impl GroupMember {
             journal,
             service: None,
             handover: LeadershipTransfer::default(),
+            reporters: Vec::new(),
             loader: Loader::default(),
             member_ids: BTreeMap::new(),
             is_behind: false,

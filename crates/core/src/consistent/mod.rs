@@ -25,6 +25,7 @@ mod overlay;
 mod pipelines;
 mod queue;
 mod quiescence;
+mod quiescence_reports;
 pub mod records;
 mod requests;
 mod routines;
@@ -33,6 +34,7 @@ mod shortage;
 mod snapshot_transfer;
 mod splits;
 mod stale_reads;
+mod stalls;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -55,6 +57,7 @@ use crate::consistent::index::Index;
 use crate::consistent::member::GroupMember;
 use crate::consistent::pipelines::Pipelines;
 use crate::consistent::quiescence::Circumstances;
+use crate::consistent::quiescence_reports::Reports;
 use crate::consistent::requests::Router;
 use crate::consistent::routines::Routines;
 use crate::consistent::splits::Splits;
@@ -103,6 +106,7 @@ pub struct Groups {
     routines: Routines,
     splits: Splits,
     circumstances: Circumstances,
+    reports: Reports,
     due: Time,
 }
 
@@ -196,6 +200,7 @@ impl Groups {
             routines: Routines::default(),
             splits: Splits::default(),
             circumstances: Circumstances::default(),
+            reports: Reports::default(),
             due: Time::NEVER,
         };
         of_buckets(logs).for_each(|log| groups.add(log.group, Some(log), site));
@@ -311,6 +316,7 @@ impl Groups {
                 self.with(id, site, |group, site| group.on_group_message(from, *message, site));
             }
             ConsistentMessage::Group(..) | ConsistentMessage::Lagging => {}
+            ConsistentMessage::Quiescent(groups) => self.on_quiescent(from, groups, site.now.time),
             ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
         }
     }

@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::{CallId, Job, Kind};
+use torc_txn::{Asker, Blocking, CallId, Job, Kind};
 
 use crate::base::id::NodeId;
 use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::calls::WAIT_MS_MAX;
@@ -44,6 +45,19 @@ pub(crate) struct Task {
     ready_bytes: usize,
     /// It runs because of the first of the queue's signals.
     is_woken: bool,
+    blocking: Blocking,
+    since_wall_ms: u64,
+}
+
+impl Task {
+    pub(crate) fn asker(&self) -> Asker {
+        Asker {
+            node: self.from.0,
+            since_us: if active(Mutant::ClaimsUnranked) { 0 } else { self.rank.0 },
+            since_wall_ms: self.since_wall_ms,
+            blocking: self.blocking,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -83,6 +97,8 @@ impl Queue {
             deadline: now.plus_ms(ask.left_ms.into()),
             rank: (since, self.arrivals),
             is_woken: false,
+            since_wall_ms: site.agreed_wall().0.saturating_sub(ask.waited_ms),
+            blocking: if ask.wait_ms > 0 { Blocking::Yes } else { Blocking::No },
         };
         self.open.insert(task.call, task.rank);
         self.ready_bytes += task.ready_bytes;
@@ -184,6 +200,7 @@ impl Queue {
             // The key is empty again.
             self.signals.pop_front_if(|(signal, _)| Kind::is_taken_once(signal));
         }
+        task.blocking = Blocking::AfterWait;
         let until = task.wait_ends;
         self.park(task, signals, until, share);
     }
@@ -191,6 +208,9 @@ impl Queue {
     /// A task has met a lock. It waits for this signal for as long as its caller does.
     pub(crate) fn block(&mut self, mut task: Task, signal: Bytes, share: &Share) {
         task.is_woken = false;
+        if task.blocking == Blocking::AfterWait {
+            task.blocking = Blocking::Yes;
+        }
         let until = task.deadline.plus_ms(1);
         self.park(task, vec![signal], until, share);
     }

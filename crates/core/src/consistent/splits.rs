@@ -108,6 +108,7 @@ impl Groups {
         }
         self.splits.look_at = now.next_multiple_of_ms(HEARTBEAT_MS);
         self.resume_if_circumstances_change(site);
+        self.report_quiescence(site);
         self.split_pool_if_large(site);
         self.order_lost_splits(site);
         let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());

@@ -16,15 +16,13 @@ use crate::consistent::journal::Journal;
 use crate::consistent::moment::{database_of, moment};
 use crate::consistent::records;
 use crate::consistent::service::TURN_STEPS;
+use crate::consistent::stalls::Stalls;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Answered;
 use crate::model::storage::{StoreError, StoreReply};
 use crate::protocol::consistent::Answer;
-use crate::raft::{HEARTBEAT_MS, PATIENCE_MS};
+use crate::raft::PATIENCE_MS;
 use crate::site::Site;
-
-/// A group has an event with each heartbeat. After a gap this long the process has stood still, in milliseconds.
-const STALL_MS: u64 = 1_000;
 
 #[derive(Debug)]
 struct Running {
@@ -48,11 +46,7 @@ pub(crate) struct StaleReader {
     serves_until: Time,
     /// A leader's commit index that the records have yet to reach, and `serves_until` once they have.
     goal: Option<(u64, Time)>,
-    /// When the group had its last event.
-    awake_at: Time,
-    /// After a stall, messages may have waited in the sockets, and a leader may be deposed without knowing it. Until
-    /// this time they prove nothing.
-    doubts_until: Time,
+    stalls: Stalls,
     /// With the entry that it has read the root at.
     database: Option<(u64, Database)>,
     running: Option<Running>,
@@ -66,8 +60,7 @@ impl StaleReader {
         Self {
             serves_until: Time(0),
             goal: None,
-            awake_at: Time::NEVER,
-            doubts_until: Time(0),
+            stalls: Stalls::default(),
             database: None,
             running: None,
             steps_left: TURN_STEPS,
@@ -84,17 +77,16 @@ impl StaleReader {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX - PATIENCE_MS), now);
     }
 
-    fn aim_at(&mut self, index: u64, until: Time, now: Time) {
-        self.note_awake(now);
-        // Under steady writes the records never reach the newest index, so an older goal stays while it is of use.
-        if now >= self.doubts_until && self.goal.is_none_or(|(_, until)| until <= now) {
-            self.goal = Some((index, until));
-        }
+    /// This member is quiescent, and so was its leader at this time. Their logs were equal, and all stored.
+    pub(crate) fn on_quiescent(&mut self, at: Time) {
+        self.serves_until = self.serves_until.max(at.plus_ms(STALE_MS_MAX));
     }
 
-    fn note_awake(&mut self, now: Time) {
-        if std::mem::replace(&mut self.awake_at, now).ms_until(now) > STALL_MS {
-            self.doubts_until = now.plus_ms(PATIENCE_MS + HEARTBEAT_MS);
+    fn aim_at(&mut self, index: u64, until: Time, now: Time) {
+        self.stalls.note_awake(now);
+        // Under steady writes the records never reach the newest index, so an older goal stays while it is of use.
+        if !self.stalls.is_in_doubt(now) && self.goal.is_none_or(|(_, until)| until <= now) {
+            self.goal = Some((index, until));
         }
     }
 
@@ -116,10 +108,10 @@ impl StaleReader {
         n: u8,
         site: &mut Site,
     ) {
-        self.note_awake(site.now.time);
+        self.stalls.note_awake(site.now.time);
         if journal.raft.is_quiescent() {
-            // That is a stall of the whole group, whatever events this member has meanwhile.
-            self.awake_at = Time(0);
+            // A leader that resumes sends heartbeats before it knows whether it still has a majority.
+            self.stalls.begin();
         }
         if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= journal.stored()) {
             self.serves_until = until;

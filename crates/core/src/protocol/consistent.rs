@@ -18,6 +18,9 @@ pub enum ConsistentMessage {
     /// The receiver's bytes reach the sender, but its recent messages wait behind older ones. It concerns all groups.
     /// Needs [`SPLIT_RECOVERY`](crate::base::features::SPLIT_RECOVERY).
     Lagging,
+    /// The groups in which the sender is still quiescent, each with its era and last entry. Leaders tell their
+    /// followers, and followers their leaders. Needs [`UPKEEP`](crate::base::features::UPKEEP).
+    Quiescent(Vec<(GroupId, u64, Position)>),
 }
 
 /// A message about one Raft group.
@@ -152,7 +155,7 @@ impl ConsistentMessage {
         let message = match self {
             Self::Group(_, message) => message,
             Self::Published(..) => return Urgency::Client,
-            Self::Lagging => return Urgency::Control,
+            Self::Lagging | Self::Quiescent(_) => return Urgency::Control,
         };
         match **message {
             GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
@@ -176,7 +179,12 @@ structs! {
 }
 
 enums! {
-    ConsistentMessage { 1 Group { 0 group 1 message } 2 Published { 0 channel 1 message } 3 Lagging {} }
+    ConsistentMessage {
+        1 Group { 0 group 1 message }
+        2 Published { 0 channel 1 message }
+        3 Lagging {}
+        4 Quiescent { 0 groups }
+    }
     GroupMessage {
         1 Raft { 0 header 1 message }
         2 StatusRequest { is_needed is_needed }
@@ -250,15 +258,17 @@ mod tests {
             at_most: 9,
         };
         let answers = vec![(call, Answer::Done(Replies("x".into())))];
-        for message in [
+        let of_groups = [
             GroupMessage::Calls(vec![ask]),
             GroupMessage::Answers(answers),
             GroupMessage::Status(status),
             GroupMessage::Compared(7, page.clone(), "bits".into()),
             GroupMessage::Pulled(7, Some(page)),
             GroupMessage::Quiesce(1, Position { term: 2, index: 3 }),
-        ] {
-            let message = ConsistentMessage::Group(GroupId(3), Box::new(message));
+        ];
+        let of_groups = of_groups.map(|message| ConsistentMessage::Group(GroupId(3), Box::new(message)));
+        let report = ConsistentMessage::Quiescent(vec![(GroupId(3), 1, Position { term: 2, index: 3 })]);
+        for message in of_groups.into_iter().chain([report]) {
             let bytes = to_bytes(1, &message);
             assert_eq!(from_bytes(1, &bytes), Some(message));
             for at in 0..bytes.len() {

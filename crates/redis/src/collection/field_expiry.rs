@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 use torc_txn::codec::Reader;
 use torc_txn::names::{Name, TIMED_KEYS, end_of, lasting};
-use torc_txn::{Expiry, Kind, Range};
+use torc_txn::{Expiry, Kind, Range, TimeIndex};
 
 use crate::backup::UNFINISHED;
 use crate::collection::Collection;
@@ -270,11 +270,10 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     if let Some(brought) = tx.take_lowest_timed_key() {
         swept.0.replace_with(|from| from.clone().min(brought));
     }
-    let (from, now) = (
-        swept.0.borrow().clone().max(prefix.clone()),
-        name_of(Clock::of(tx, b"").due_ms, b""),
-    );
+    let due_ms = Clock::of(tx, b"").due_ms;
+    let (from, now) = (swept.0.borrow().clone().max(prefix.clone()), name_of(due_ms, b""));
     if from >= now || tx.keeps_expired() {
+        tx.note_swept(TimeIndex::OfLanguage, 0, None);
         return false;
     }
     let mut page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_PIECE)).await;
@@ -283,6 +282,13 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     let first = page.records.first().map(|(name, _)| name.clone());
     let from = first.or(page.next).unwrap_or_else(|| end_of(&prefix));
     swept.0.replace(from.clone());
+    let lag_ms = time_in(&from)
+        .filter(|_| from < now)
+        .map(|at_ms| due_ms.saturating_sub(at_ms));
+    match lag_ms.filter(|_| !page.records.is_empty()) {
+        Some(lag_ms) => tx.note_left_due(TimeIndex::OfLanguage, 0, lag_ms),
+        None => tx.note_swept(TimeIndex::OfLanguage, 0, lag_ms),
+    }
     for (name, _) in page
         .records
         .into_iter()
@@ -293,6 +299,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         }
         let key = name.slice(name.len().min(now.len())..);
         tx.delete(name);
+        tx.note_swept(TimeIndex::OfLanguage, 1, lag_ms);
         if !key.starts_with(UNFINISHED) {
             // A key of another type, or a damaged one, must not hold up the others.
             if let Ok(hash) = tx.operation(Collection::open(tx, &key, Kind::Hash)).await {
@@ -311,6 +318,10 @@ fn translated(at_ms: u64, from_ms: u64, to_ms: u64) -> u64 {
     } else {
         at_ms.saturating_sub(from_ms - to_ms)
     }
+}
+
+fn time_in(name: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(*name.get(8..)?.first_chunk()?))
 }
 
 fn name_of(at_ms: u64, key: &[u8]) -> Name {

@@ -1,6 +1,7 @@
 //! The commands, driven over records in memory.
 
 mod additions;
+mod backlog;
 mod claims;
 mod collections;
 mod dumps;

@@ -1,25 +1,21 @@
 //! The sweep of a large trim, while the key's group splits and loses its leader.
 
-use torc_core::base::features;
-use torc_core::base::id::{BucketId, GroupId};
+use torc_core::base::id::GroupId;
+use torc_core::cluster;
 use torc_core::cluster::group_view::GroupView;
-use torc_core::cluster::{self, Member};
-use torc_core::model::bucket::Bucket;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::{JobBuilder, RedisReplies, Reply};
 use torc_txn::slots::SLOTS;
 
 use crate::rng::Rng;
-use crate::scenarios::set::{Set, id};
-
-const STRONG: BucketId = BucketId(1);
-const NODES: usize = 5;
+use crate::scenarios::set::Set;
+use crate::scenarios::split_bucket::STRONG;
 
 /// The key's slot is in the upper half. Members 0 and 3,000 are trimmed and added again, so that each of the sweep's
 /// two ways meets one.
 pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
-    let mut set = upgraded(seed);
+    let mut set = Set::with_split_bucket(seed, 3);
     for start in (0..4_000).step_by(500) {
         let pairs = String::from_iter((start..start + 500).map(|number| format!(" {number} {number}")));
         assert_eq!(run(&mut set, &[&format!("ZADD foo{pairs}")]), [Reply::Integer(500)]);
@@ -51,22 +47,6 @@ pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
     let reads = ["ZCARD foo", "ZRANK foo 0", "ZRANK foo 3000", "ZRANK foo 3001"];
     let counts = [902, 0, 901].map(Reply::Integer);
     assert_eq!(run(&mut set, &reads), [&counts[..], &[Reply::Nil]].concat());
-}
-
-fn upgraded(seed: u64) -> Set {
-    let bucket = Bucket {
-        groups: 1,
-        ..Bucket::consistent(STRONG, "strong")
-    };
-    let mut set = Set::with_partitions(seed, NODES, bucket, 16);
-    for id in (0..NODES).map(id) {
-        let member = Member {
-            features: features::ALL,
-            ..set.cluster().member(id).expect("it has founded the cluster").clone()
-        };
-        set.decide(|expected| cluster::Command::Describe { expected, id, member });
-    }
-    set
 }
 
 /// As its leader sees it, once that knows its size.

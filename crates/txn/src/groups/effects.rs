@@ -115,7 +115,7 @@ impl State {
             let expiry_ms = |record: &Option<Bytes>| Some(Head::decode(record.as_ref()?)?.expiry?.at_ms);
             self.replace_expiry(key, expiry_ms(&old), expiry_ms(&record));
         } else if name.starts_with(names::NOTES) {
-            self.sweep.on_note(&name);
+            self.on_slotted_note(&name);
         } else if name.starts_with(names::ANSWERS) {
             // The sweep goes by this group's time.
             let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.moment.time_ms);

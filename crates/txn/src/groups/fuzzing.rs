@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::feed::Checkpoint;
 use crate::groups::checkpoints::Alignment;
+use crate::groups::claims::Rank;
 use crate::groups::effects::Effects;
 use crate::groups::handover::{Handover, Piece};
 use crate::groups::history::Fork;
@@ -11,6 +12,7 @@ use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{Mode, Wanted};
 use crate::groups::requests::{Held, Reads, Reply, Request};
 use crate::groups::scope::Redirect;
+use crate::groups::turns::Place;
 use crate::job::{Job, JobWriter};
 use crate::language::Languages;
 use crate::memory::Memory;
@@ -79,9 +81,13 @@ fn samples(held: Held) -> Vec<Request> {
         },
     };
     let sha = Bytes::from_static(&[b'a'; SHA_BYTES]);
+    let place = Place {
+        rank: Rank::default(),
+        signals: vec!["\x02key".into()],
+    };
     #[rustfmt::skip]
     let all = vec![
-        Request::Lock(wanted, Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
+        Request::Lock(wanted.clone(), Reads { keys: vec!["key".into()], names: vec![head.clone()] }),
         Request::Prepare { held, home: 3, effects: effects.clone() },
         Request::Decide { held, others: vec![4], effects: Effects { writes: of_topics, ..effects } },
         Request::Peek(head.clone()),
@@ -116,9 +122,11 @@ fn samples(held: Held) -> Vec<Request> {
         Request::Reread { slots: upper, from: Bytes::new() },
         Request::Resume { offer, is_copied: true },
         Request::Release(upper.first),
-        Request::AwaitTurn(held, vec!["\x02key".into()]),
+        Request::AwaitTurn(held, place.clone()),
         Request::IsAligned,
         Request::Shared { held, from: names::STAMP, bytes: 100 },
+        Request::LockInTurn { wanted, reads: Reads::default(), place, queues: true },
+        Request::Leave(Rank::default()),
     ];
     all
 }

@@ -98,6 +98,7 @@ impl Ledger {
                         prepared: Some((home, index)),
                         arrival: 0,
                         round: 0,
+                        node: 0,
                     },
                 ),
                 Entry::Decided { txn, others } => {

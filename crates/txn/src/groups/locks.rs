@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::database::Database;
+use crate::groups::claims::{Claim, Claims};
 use crate::groups::map::GroupNumber;
 use crate::groups::turns::Waiter;
 use crate::slots::{SLOTS, SlotRange, Slots};
@@ -60,6 +61,8 @@ pub(super) struct Lock {
     /// The group that decides, and the entry of the ledger.
     pub prepared: Option<(GroupNumber, u32)>,
     pub arrival: u64,
+    /// Its coordinator's. It does not matter once the lock is prepared.
+    pub node: u32,
 }
 
 struct Waiting {
@@ -69,6 +72,7 @@ struct Waiting {
     began_ms: i128,
     arrival: u64,
     until_ms: u64,
+    node: u32,
 }
 
 #[derive(Default)]
@@ -77,6 +81,9 @@ pub(crate) struct Locks {
     waiting: Vec<Waiting>,
     /// The transactions that wait for elements, and are to get their locks back then.
     pub(super) waiters: BTreeMap<TxnId, Waiter>,
+    pub(super) claims: Claims,
+    /// The nodes whose connections have broken since the last sweep.
+    pub(super) lost_nodes: BTreeSet<u32>,
     arrivals: u64,
     /// By slot: how many share it, or `WRITER`. Empty until the first lock.
     holders: Vec<u16>,
@@ -96,6 +103,17 @@ impl Database {
     /// True if a change of the leader would abort a transaction that has locked a range of slots.
     pub fn holds_wide_lock(&self) -> bool {
         (self.tx.state().scope.group()).is_some_and(|group| group.locks.holds_wide())
+    }
+
+    /// The connection to a node has broken, so it has probably died. The next sweep ends what its coordinators hold and
+    /// have not prepared; one that lives begins again. False in a whole bucket.
+    pub fn on_node_lost(&self, node: u32) -> bool {
+        let state = &mut *self.tx.state();
+        let Some(group) = state.scope.group_mut() else {
+            return false;
+        };
+        group.locks.lost_nodes.insert(node);
+        true
     }
 
     /// While the leader is about to hand over, requests for ranges of slots wait for its successor.
@@ -130,7 +148,7 @@ impl Locks {
     }
 
     /// A slot that the request must wait for. It keeps its place until it is granted or withdrawn.
-    pub(super) fn request(&mut self, wanted: &Wanted, now_ms: u64) -> Option<u16> {
+    pub(super) fn request(&mut self, wanted: &Wanted, node: u32, now_ms: u64) -> Option<u16> {
         let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
         let place = self.waiting.iter().position(|waiting| waiting.txn == txn);
         let began_ms = i128::from(now_ms) - i128::from(wanted.age_ms);
@@ -161,6 +179,7 @@ impl Locks {
                 began_ms,
                 arrival,
                 until_ms: now_ms + PATIENCE_MS_MAX + PATIENCE_MS,
+                node,
             });
         }
         obstacle
@@ -199,10 +218,18 @@ impl Locks {
         }
     }
 
-    /// The requests whose callers have long given up.
+    /// Ends some claims, and adds the signals of those who may go on.
+    pub(super) fn end_claims(&mut self, is_over: impl Fn(&Claim) -> bool, signals: &mut Vec<Bytes>) {
+        let slots = self.claims.remove(is_over);
+        if !slots.is_empty() {
+            self.wake(&slots.into_iter().collect(), signals);
+        }
+    }
+
+    /// The requests whose callers have long given up, or are lost.
     pub(super) fn abandoned(&self, now_ms: u64) -> impl Iterator<Item = TxnId> {
-        let late = self.waiting.iter().filter(move |waiting| waiting.until_ms < now_ms);
-        late.map(|waiting| waiting.txn)
+        let is_over = move |waiting: &&Waiting| waiting.until_ms < now_ms || self.lost_nodes.contains(&waiting.node);
+        self.waiting.iter().filter(is_over).map(|waiting| waiting.txn)
     }
 
     /// The signal that a slot may be free. No [`Kind`](crate::Kind) has its first byte.
@@ -264,10 +291,10 @@ mod tests {
             slots: (3..6).collect(),
             ..wanted(2, 0)
         };
-        assert_eq!(locks.request(&wide, 0), Some(3));
-        assert_eq!(locks.request(&wanted(1, 0), 0), None);
+        assert_eq!(locks.request(&wide, 1, 0), Some(3));
+        assert_eq!(locks.request(&wanted(1, 0), 1, 0), None);
         locks.is_draining = false;
-        assert_eq!(locks.request(&wide, 0), None);
+        assert_eq!(locks.request(&wide, 1, 0), None);
     }
 
     #[test]
@@ -282,13 +309,14 @@ mod tests {
             heard_ms: 0,
             prepared: None,
             arrival: 0,
+            node: 1,
         };
         locks.grant(1, lock);
         let (young, old) = (wanted(2, 0), wanted(3, 600));
-        assert_eq!(locks.request(&young, 1_000), Some(7));
-        assert_eq!(locks.request(&old, 1_100), Some(7));
+        assert_eq!(locks.request(&young, 1, 1_000), Some(7));
+        assert_eq!(locks.request(&old, 1, 1_100), Some(7));
         locks.release(1, &mut Vec::new());
-        assert_eq!(locks.request(&young, 1_200), Some(7));
-        assert_eq!(locks.request(&old, 1_200), None);
+        assert_eq!(locks.request(&young, 1, 1_200), Some(7));
+        assert_eq!(locks.request(&old, 1, 1_200), None);
     }
 }

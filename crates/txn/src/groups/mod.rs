@@ -8,6 +8,7 @@
 mod aligning;
 mod backups;
 mod checkpoints;
+mod claims;
 mod coordinator;
 mod directory;
 mod effects;

@@ -109,7 +109,7 @@ fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
 pub(super) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std::result::Result<u64, Reply> {
     let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
     state.draft.is_provisional = true;
-    let (now_ms, floor) = (state.moment.time_ms, state.root.revision);
+    let (now_ms, node, floor) = (state.moment.time_ms, state.moment.asker.node, state.root.revision);
     let mapped_end = state.has_lost_split().then(|| state.mapped_slots().end);
     let group = state.scope.group_mut().expect("the job runs in a group");
     group.locks.waiters.remove(&txn);
@@ -130,7 +130,7 @@ pub(super) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std:
     let obstacle = if own.is_empty() {
         Some(SLOTS)
     } else if own.covers(slots.bounds()) {
-        group.locks.request(wanted, now_ms)
+        group.locks.request(wanted, node, now_ms)
     } else {
         group.locks.release(txn, &mut state.draft.plain_signals);
         // The asker changes its map, so the handover must be committed.
@@ -150,6 +150,7 @@ pub(super) fn take_lock(state: &mut State, wanted: &Wanted, ticket: u64) -> std:
                 heard_ms: now_ms,
                 prepared: None,
                 arrival: 0,
+                node,
             };
             group.locks.grant(txn, lock);
             return Ok(ticket);

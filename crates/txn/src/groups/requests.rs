@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::feed::{Checkpoint, Record, Refusal, Write};
 use crate::groups::checkpoints::{Alignment, Standing};
+use crate::groups::claims::Rank;
 use crate::groups::effects::Effects;
 use crate::groups::granted::{Appendix, Grant};
 use crate::groups::handover::{Handover, Piece};
@@ -15,6 +16,7 @@ use crate::groups::language::GROUP_LANGUAGE;
 use crate::groups::locks::{TxnId, Wanted};
 use crate::groups::map::GroupNumber;
 use crate::groups::shared;
+use crate::groups::turns::Place;
 use crate::job::{Job, JobWriter};
 use crate::limits::PAGE_RECORDS_MAX;
 use crate::names::{self, Home, Name};
@@ -124,7 +126,7 @@ pub(super) enum Request {
     KeepScript(Script),
 
     /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
-    AwaitTurn(Held, Vec<Bytes>),
+    AwaitTurn(Held, Place),
 
     /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
     IsAligned,
@@ -132,6 +134,12 @@ pub(super) enum Request {
     Shared { held: Held, from: Name, bytes: usize },
     /// Like `Activate`, but the group serves only once it has been reconciled.
     ActivateUnaligned(Handover),
+
+    /// Like `Lock`, for a job that blocks. It claims the keys of its place. While an earlier client claims a key with
+    /// elements in these slots, the reply is `OutOfTurn`; if the job `queues`, only at the end of its wait.
+    LockInTurn { wanted: Wanted, reads: Reads, place: Place, queues: bool },
+    /// The client blocks no longer, so its claims end.
+    Leave(Rank),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -169,6 +177,7 @@ pub(super) enum Reply {
     Shared(u64, Page),
     /// In place of `Handed`, from a group that has yet to be reconciled.
     HandedUnaligned(Handover),
+    OutOfTurn,
 }
 
 impl Reply {
@@ -193,6 +202,10 @@ impl Reply {
 }
 
 impl Reads {
+    fn is_sound(&self) -> bool {
+        self.names.iter().all(|name| names::is_name(name))
+    }
+
     /// The share of a group. The home gives the records that all groups have.
     pub(super) fn within(&self, slots: &Slots, is_home: bool) -> Self {
         let has_key = |key: &&Bytes| slots.around(slot_of(key)).is_some();
@@ -232,7 +245,10 @@ impl Request {
 
     fn is_sound(&self) -> bool {
         match self {
-            Self::Lock(wanted, reads) => wanted.slots.is_sound() && reads.names.iter().all(|it| names::is_name(it)),
+            Self::Lock(wanted, reads) => wanted.slots.is_sound() && reads.is_sound(),
+            Self::LockInTurn {
+                wanted, reads, place, ..
+            } => wanted.slots.is_sound() && reads.is_sound() && place.is_sound(),
             Self::Get(_, name) | Self::Peek(name) => names::is_name(name),
             Self::Scan(_, range) => {
                 is_bound(&range.start)
@@ -240,7 +256,7 @@ impl Request {
                     && (1..=2 * PAGE_RECORDS_MAX).contains(&range.records_max)
             }
             Self::Await(_, signals) => !signals.is_empty(),
-            Self::AwaitTurn(_, signals) => !signals.is_empty() && signals.iter().all(|signal| !signal.is_empty()),
+            Self::AwaitTurn(_, place) => !place.signals.is_empty() && place.is_sound(),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_sound(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
             Self::Shared { from, bytes, .. } => is_bound(from) && (1..=shared::PAGE_BYTES_MAX).contains(bytes),
@@ -259,7 +275,7 @@ impl Request {
             Self::Renew(_) | Self::Confirm(_) | Self::End { .. } | Self::Outcome(_) | Self::Forget(_) => true,
             Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
             Self::KeepScript(script) => script.is_sound(),
-            Self::GetScript(_) => true,
+            Self::GetScript(_) | Self::Leave(_) => true,
             Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn | Self::IsAligned => true,
         }
     }

@@ -150,7 +150,10 @@ impl State {
 
     pub(crate) fn check_write(&mut self, name: &[u8]) {
         match names::home_of(name) {
-            Home::Slot(slot) => drop(self.note_obstacle(self.scope.obstacle_at(slot, Mode::Exclusive))),
+            Home::Slot(slot) => {
+                let obstacle = self.scope.obstacle_at(slot, Mode::Exclusive);
+                self.note_obstacle(obstacle.or_else(|| self.claim_against(slot, name)));
+            }
             Home::Everywhere => {
                 let is_allowed = self.check_bucket(Need::Bucket).is_ok();
                 // What the sweep writes there is the group's own progress.

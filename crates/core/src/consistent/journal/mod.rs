@@ -6,6 +6,7 @@
 
 mod apply;
 mod compaction;
+mod time_notes;
 
 use std::collections::VecDeque;
 
@@ -24,18 +25,14 @@ use crate::protocol::consistent::{GroupMessage, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
 use crate::site::Site;
 
+pub(crate) use time_notes::QUIESCENT_NOTE_TIME_MS;
+
 const VERSION: u8 = 2;
 /// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
 /// write is stored once.
 const GATHER_MS: u64 = 10;
 /// After so long they get a sync of their own, if no save has come to share one with.
 const APPLY_MS: u64 = 50;
-/// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
-/// that has missed it can't be elected with an older time. So a leader change, or a restart of all members, delays
-/// expiries by about this much at most.
-const NOTE_TIME_MS: u64 = 10_000;
-/// The same in a quiescent group.
-pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
 /// No group gets this old, in milliseconds.
 const TIME_MS_MAX: u64 = 1 << 48;
 
@@ -125,7 +122,9 @@ pub(crate) struct Journal {
     awaited: FastMap<Token, Awaited>,
     /// Commits in order, each with its last entry, and with its token until it is answered.
     commits: VecDeque<(Option<Token>, u64)>,
+    /// When the head was last written, other than only to save the time.
     written_at: Time,
+    time_saved_at: Time,
     /// Since when committed entries wait for a head that announces their commit.
     unannounced_since: Time,
 }
@@ -192,6 +191,7 @@ impl Journal {
             awaited: FastMap::default(),
             commits: VecDeque::new(),
             written_at: site.now.time,
+            time_saved_at: site.now.time,
             unannounced_since: Time::NEVER,
         })
     }
@@ -419,7 +419,8 @@ impl Journal {
         } else if self.owes_commit() {
             self.written_at
         } else {
-            self.raft.deadline().min(self.write_at()).min(self.note_time_at())
+            let of_time = self.note_time_at().min(self.save_time_at());
+            self.raft.deadline().min(self.write_at()).min(of_time)
         }
     }
 
@@ -468,36 +469,11 @@ impl Journal {
         since.plus_ms(APPLY_MS)
     }
 
-    fn note_time_at(&self) -> Time {
-        if self.may_note_time() {
-            // Idle groups share their syncs.
-            let every_ms = if self.raft.is_quiescent() {
-                QUIESCENT_NOTE_TIME_MS
-            } else {
-                NOTE_TIME_MS
-            };
-            let (latest, step_us) = (self.written_at.plus_ms(every_ms), NOTE_TIME_MS * 1_000 / 4);
-            Time(latest.0 - latest.0 % step_us)
-        } else {
-            Time::NEVER
-        }
-    }
-
-    /// Reads wait for the last entry. So none is added that full disks could keep from being committed.
-    fn may_note_time(&self) -> bool {
-        self.is_fit && self.raft.may_propose() && self.raft.has_room()
-    }
-
-    /// A leader logs an empty entry.
-    pub(crate) fn note_time(&mut self, site: &mut Site) {
-        if self.may_note_time() {
-            let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
-            proposed.expect("it may propose");
-        }
-    }
-
     /// Does what waits for time.
     pub(crate) fn go_on(&mut self, site: &mut Site) {
+        if site.now.time >= self.save_time_at() {
+            self.save_time(site);
+        }
         if site.now.time < self.due() {
             return;
         }

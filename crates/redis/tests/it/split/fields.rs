@@ -1,7 +1,7 @@
 //! The ttls of fields follow no step of the calendar.
 
 use super::Bucket;
-use crate::lines::{ask, records_in, tell};
+use crate::lines::{ask, pipeline, records_in, tell};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -20,6 +20,31 @@ fn a_field_lives_for_its_ttl_whatever_the_calendar_does_and_also_after_a_split()
     child.pass(1);
     child.sweep();
     assert_eq!(records_in(child, b'H'), 0);
+}
+
+#[test]
+fn a_sweep_that_stands_at_a_locked_field_or_key_says_how_far_it_lags() {
+    for commands in ["HSET {a}x f 1; HPEXPIRE {a}x 1 FIELDS 1 f", "SET {a}x 1 PX 1"] {
+        let (mut bucket, mut seen) = (Bucket::of_two_groups(), None);
+        ask(&mut bucket.groups[1], commands);
+        bucket.run(pipeline("MSET a 1 b 2"), |groups| {
+            let group = &mut groups[1];
+            if seen.is_none() && group.database().lock_count() > 0 {
+                for ms in [2, 1_000] {
+                    group.pass(ms);
+                    group.sweep();
+                }
+                seen = Some(group.database().sweep_backlog());
+            }
+        });
+        assert_eq!(
+            seen.map(|seen| (seen.records, seen.lag_ms)),
+            Some((1, 1_001)),
+            "{commands}"
+        );
+        bucket.groups[1].sweep();
+        assert_eq!(bucket.groups[1].database().sweep_backlog().records, 0);
+    }
 }
 
 #[test]

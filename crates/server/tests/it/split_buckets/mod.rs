@@ -3,9 +3,11 @@
 mod caches;
 mod commands;
 mod growth;
+mod idle_groups;
 mod isolation;
 mod leaders;
 mod loads;
+mod locks;
 mod pipelines;
 pub mod rescue;
 mod scans;
