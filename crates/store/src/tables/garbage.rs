@@ -14,7 +14,7 @@ use lsm_tree::{AbstractTree, TableId};
 use super::error::guard;
 use super::lookup::TableReader;
 use super::runs::Current;
-use super::space::{FILE_BYTES, index_of, rest_fits};
+use super::space::{index_of, rest_fits};
 use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
 use crate::page_cache::Wait;
 use crate::shared::lock;
@@ -131,7 +131,8 @@ fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
     let index = tree.read().tree.clone();
     let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space, &tree.brake))?;
     drop(index);
-    Ok(fits && merge_by(tree, |tree| tree.major_compact(FILE_BYTES, NEWEST))?)
+    let table_bytes = tree.table_bytes();
+    Ok(fits && merge_by(tree, |tree| tree.major_compact(table_bytes, NEWEST))?)
 }
 
 fn survey(tree: &Tree, until: Instant) -> bool {

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
 
+use super::space::FILE_BYTES;
 use super::{Tables, Tree, merge};
 
 /// The highest level between the first and the last may hold this many tables. `lsm-tree` merges level 0 when that has
@@ -24,18 +25,60 @@ const WHOLE_TABLES_MAX: u64 = 8;
 /// A merge of a range reads at most 50 tables of the size that it writes. Tombstones are short, so one table of them
 /// may cover more. Then larger tables are written.
 const RANGE_TABLE_FACTORS: [u64; 2] = [1, 4];
+/// Merged tables grow to at most this many times their least size.
+const TABLE_FACTOR_MAX: u64 = 16;
+
+/// How large merged tables are. `lsm-tree` compares all tables of a level with one another for each merge, and scans
+/// wait meanwhile. So a large tree gets larger tables instead of more.
+#[derive(Clone, Copy)]
+pub(super) struct TableSizes {
+    least_bytes: u64,
+    /// Their size doubles when a tree would have more.
+    count_max: u64,
+}
+
+impl Default for TableSizes {
+    fn default() -> Self {
+        Self {
+            least_bytes: FILE_BYTES,
+            count_max: 4_096,
+        }
+    }
+}
+
+impl TableSizes {
+    /// A merge reads at most 50 tables of the size that it writes. So in a tree that has shrunk, the size stays at a
+    /// quarter of the largest table until that is gone.
+    fn of(self, tree_bytes: u64, largest_bytes: u64) -> u64 {
+        let for_count = tree_bytes
+            .div_ceil(self.count_max * self.least_bytes)
+            .next_power_of_two();
+        let for_largest = 1 << (largest_bytes / self.least_bytes / 4).max(1).ilog2();
+        self.least_bytes * for_count.max(for_largest).min(TABLE_FACTOR_MAX)
+    }
+}
 
 impl Tree {
+    /// The size of the tables that a merge writes now.
+    pub(crate) fn table_bytes(&self) -> u64 {
+        let version = self.read().tree.current_version();
+        let merged = version.iter_levels().skip(1).flat_map(|level| level.iter());
+        let sizes = merged.flat_map(|run| run.iter()).map(|table| table.metadata.file_size);
+        let (all, largest) = sizes.fold((0, 0), |(all, largest), bytes| (all + bytes, bytes.max(largest)));
+        self.table_sizes.of(all, largest)
+    }
+
     /// The strategy of ordinary merges. The levels grow by equal factors up to the size that the last one has now, as
     /// with RocksDB's dynamic level sizes. With fixed sizes the level above the last may be as large as the last, and
     /// half of the tree garbage.
     pub(crate) fn leveled(&self) -> Leveled {
         let version = self.read().tree.current_version();
         let sizes = Vec::from_iter(version.iter_levels().skip(1).map(|level| level.size()));
+        let table_bytes = self.table_bytes();
         Leveled::default()
-            .with_table_target_size(self.table_bytes)
+            .with_table_target_size(table_bytes)
             .with_l0_threshold(FIRST_TABLES)
-            .with_level_ratio_policy(ratios(&sizes, u64::from(FIRST_TABLES) * self.table_bytes))
+            .with_level_ratio_policy(ratios(&sizes, u64::from(FIRST_TABLES) * table_bytes))
     }
 }
 
@@ -73,14 +116,13 @@ fn ratios(sizes: &[u64], first_bytes: u64) -> Vec<f32> {
 
 fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
     let index = tree.read().tree.clone();
-    let version = index.current_version();
-    if version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * tree.table_bytes {
+    let (version, table_bytes) = (index.current_version(), tree.table_bytes());
+    if version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * table_bytes {
         return None;
     }
     // With a threshold of 0 every level is allowed 0 bytes. Of levels that are equally overfull, the lowest is taken.
     let emptying = Leveled::default().with_l0_threshold(0);
-    let strategies =
-        RANGE_TABLE_FACTORS.map(|factor| emptying.clone().with_table_target_size(factor * tree.table_bytes));
+    let strategies = RANGE_TABLE_FACTORS.map(|factor| emptying.clone().with_table_target_size(factor * table_bytes));
     let fits = |strategy: &Leveled| match strategy.choose(&version, index.tree_config(), &Default::default()) {
         Choice::Merge(input) => {
             let tables = version
@@ -94,7 +136,7 @@ fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
     // No merge takes a table that reaches beyond all of the level below, and such a one would keep the turn for ever.
     // So at last only the first two levels are emptied.
     let from_the_top = Leveled::default()
-        .with_table_target_size(tree.table_bytes)
+        .with_table_target_size(table_bytes)
         .with_l0_threshold(1)
         .with_level_ratio_policy(vec![RATIO_UNBOUNDED]);
     strategies.into_iter().chain([from_the_top]).find(fits)
@@ -103,6 +145,7 @@ fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
+    use std::time::Instant;
 
     use bytes::Bytes;
     use tempfile::TempDir;
@@ -111,6 +154,7 @@ mod tests {
     use super::*;
     use crate::page_cache::Wait;
     use crate::shared::tests::directory;
+    use crate::tables::{NEWEST, merge_by};
 
     const TABLE_BYTES: u64 = 16 << 10;
     /// The names of one flush: about a table.
@@ -119,7 +163,7 @@ mod tests {
     fn small_tables() -> (TempDir, Tables) {
         let dir = directory();
         let mut tables = Tables::open(dir.path(), 1 << 20).expect("new");
-        tables.records.table_bytes = TABLE_BYTES;
+        tables.records.table_sizes.least_bytes = TABLE_BYTES;
         (dir, tables)
     }
 
@@ -161,6 +205,56 @@ mod tests {
         assert_eq!(allowed(&[90, 0, 900, 12_500]), [500, 2_500, 100_000]);
         assert_eq!(allowed(&[0, 90, 900, 50_000]), [1_000, 10_000]);
         assert_eq!(allowed(&[0, 90, 900, 0]), [100, 10_000]);
+    }
+
+    #[test]
+    fn tables_double_with_the_tree_and_shrink_only_as_the_large_ones_go() {
+        let mebibytes =
+            |tree_gib: u64, largest_mib: u64| TableSizes::default().of(tree_gib << 30, largest_mib << 20) >> 20;
+        assert_eq!(
+            [0, 256, 257, 1_000, 100_000].map(|gib| mebibytes(gib, 65)),
+            [64, 64, 128, 256, 1_024]
+        );
+        assert_eq!([1_025, 257].map(|largest_mib| mebibytes(10, largest_mib)), [256, 64]);
+    }
+
+    #[test]
+    fn a_growing_tree_gets_larger_tables_instead_of_more_and_its_merges_keep_up() {
+        let (_dir, mut tables) = small_tables();
+        tables.records.table_sizes.count_max = 32;
+        let flushes = 200;
+        fill(&tables, flushes);
+        let current = tables.records.read();
+        assert!(tables.disk_bytes() > 150 * TABLE_BYTES);
+        assert!(current.tree.table_count() < 64, "{} tables", current.tree.table_count());
+        assert!(current.unmerged < FIRST_TABLES.into());
+        for number in 0..flushes * FLUSHED {
+            assert_eq!(tables.get(&name(number), Wait::Always), Ok(Some(value(number))));
+        }
+    }
+
+    #[test]
+    #[ignore = "a measurement"]
+    fn time_of_many_tables() {
+        for count in [1_000, 4_000, 16_000] {
+            let (dir, tables) = small_tables();
+            write(&tables, 0..count * FLUSHED, 0..0);
+            let cut = |tree: &lsm_tree::AnyTree| tree.major_compact(TABLE_BYTES * 3 / 4, NEWEST);
+            assert!(merge_by(&tables.records, cut).expect("merged"));
+            drop(tables);
+            let began = Instant::now();
+            let tables = Tables::open(dir.path(), 1 << 20).expect("opened");
+            let (opening, count) = (began.elapsed(), tables.records.read().tree.table_count());
+            tables
+                .flush([Ok((name(0), Some(value(1))))].into_iter())
+                .expect("flushed");
+            let began = Instant::now();
+            assert!(merge(&tables.records, Leveled::default().with_l0_threshold(1)).expect("merged"));
+            println!(
+                "{count} tables: {opening:?} to open, {:?} to merge one",
+                began.elapsed()
+            );
+        }
     }
 
     /// A session store: each flush brings as many names as it removes. No merge for garbage gets a turn.

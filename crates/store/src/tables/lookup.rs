@@ -4,7 +4,8 @@
 //!
 //! ```text
 //! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
-//!      resident          block cache                            resident         block cache     page cache
+//!      resident          resident, or                           resident         block cache     page cache
+//!                        block cache
 //! ```
 
 use std::fs::File;
@@ -23,6 +24,7 @@ use lsm_tree::{
 };
 
 use super::NEWEST;
+use super::filter::ResidentFilter;
 use crate::page_cache::{self, Wait};
 
 /// `lsm-tree` keeps the top of each index in memory and does not show it, so this module has a copy. A table whose top
@@ -41,6 +43,8 @@ pub(super) struct TableReader {
     handles: Arc<DescriptorTable>,
     /// Its key among them. Scans need read-ahead, so they have another handle, under `id`.
     handle_id: GlobalTableId,
+    /// Its filter stays in memory, outside the block cache.
+    pub keeps_filter: bool,
     /// Read by the first look-up.
     tops: OnceLock<Tops>,
     /// The offset of the data block that was last read from the file.
@@ -54,16 +58,18 @@ struct Tops {
     index: IndexBlock,
     /// `None` if the filter is one block.
     filter: Option<IndexBlock>,
+    resident_filter: Option<ResidentFilter>,
 }
 
 impl TableReader {
-    pub(crate) fn new(tree: &AnyTree, table: &Table) -> Self {
+    pub(crate) fn new(tree: &AnyTree, table: &Table, keeps_filter: bool) -> Self {
         let handles = tree.tree_config().descriptor_table.clone();
         Self {
             table: table.clone(),
             id: (tree.id(), table.id()).into(),
             handles: handles.expect("every tree is configured with one"),
             handle_id: (!tree.id(), table.id()).into(),
+            keeps_filter,
             tops: OnceLock::new(),
             last_read: AtomicU64::new(u64::MAX),
             found_in_a_row: AtomicU32::new(0),
@@ -74,7 +80,12 @@ impl TableReader {
     pub(crate) fn pinned_bytes(&self) -> u64 {
         let tops = self.pinned_block_index_size() + self.regions.filter_tli.map_or(0, |top| top.size() as usize);
         let copies = if self.has_short_top() { 2 } else { 1 };
-        (self.pinned_filter_size() + copies * tops) as u64
+        (self.pinned_filter_size() + copies * tops) as u64 + self.kept_filter_bytes()
+    }
+
+    /// The part of that which it could do without.
+    pub(crate) fn kept_filter_bytes(&self) -> u64 {
+        u64::from(self.keeps_filter) * ResidentFilter::bytes_of(self)
     }
 
     /// The entry of a name; `hash` is the name's, for filters.
@@ -141,7 +152,13 @@ impl TableReader {
         if let Some(filter) = &self.pinned_filter_block {
             return filter.maybe_contains_hash(hash);
         }
-        match self.tops(wait)?.filter.as_ref().and_then(|top| block_with(top, name)) {
+        let tops = self.tops(wait)?;
+        let search = || tops.filter.as_ref().and_then(|top| block_with(top, name));
+        if let Some(filter) = &tops.resident_filter {
+            let block = filter.block(name, search, |handle| self.read(handle, BlockType::Filter, wait))?;
+            return block.map_or(Ok(true), |block| block.maybe_contains_hash(hash));
+        }
+        match search() {
             Some(handle) => FilterBlock::new(self.cached(handle, BlockType::Filter, wait)?).maybe_contains_hash(hash),
             // A filter of one block that is not resident is skipped: it may be as long as hundreds of data blocks.
             None => Ok(true),
@@ -203,9 +220,11 @@ impl TableReader {
             return Ok(tops);
         }
         let read = |handle| self.read(handle, BlockType::Index, wait).map(IndexBlock::new);
+        let filter = self.regions.filter_tli.map(read).transpose()?;
         let tops = Tops {
             index: read(self.regions.tli)?,
-            filter: self.regions.filter_tli.map(read).transpose()?,
+            resident_filter: filter.as_ref().filter(|_| self.keeps_filter).map(ResidentFilter::new),
+            filter,
         };
         Ok(self.tops.get_or_init(|| tops))
     }
@@ -276,6 +295,7 @@ mod tests {
 
     use bytes::Bytes;
     use lsm_tree::compaction::PullDown;
+    use lsm_tree::table::filter::standard_bloom::Builder;
 
     use super::*;
     use crate::shared::tests::directory;
@@ -318,6 +338,46 @@ mod tests {
         check(&tables);
         assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
         check(&tables);
+        tables.keep_filters_within(0);
+        tables.fit_indexes();
+        check(&tables);
+    }
+
+    /// Half of the names begin alike, as those of one large collection do.
+    #[test]
+    fn a_resident_filter_knows_every_name_and_needs_no_block_cache_until_its_memory_is_wanted() {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), 64 << 20).expect("new");
+        let name = |number: u32| match number < NAMES {
+            true => name(number),
+            false => Bytes::from([&[7; 20][..], &name(number)].concat()),
+        };
+        let items = (0..2 * NAMES)
+            .step_by(2)
+            .map(|number| Ok((name(number), Some("1".into()))));
+        tables.flush(items).expect("flushed");
+        assert!(merge(&tables.records, PullDown(0, 5)).expect("merged"));
+        assert!(merge(&tables.records, PullDown(5, 6)).expect("merged"));
+        let passing = |first| {
+            let table = Arc::clone(&tables.records.read().runs[0][0]);
+            let names = (first..2 * NAMES).step_by(2).map(name);
+            let passes = |name: &Bytes| {
+                table
+                    .may_hold(name, Builder::get_hash(name), Wait::Always)
+                    .expect("sound")
+            };
+            names.filter(passes).count() as u32
+        };
+        let (cached, pinned) = (cached_bytes(&tables), tables.pinned_bytes());
+        assert_eq!(passing(0), NAMES);
+        assert!(passing(1) < NAMES / 50);
+        assert_eq!(cached_bytes(&tables), cached);
+
+        tables.keep_filters_within(0);
+        tables.fit_indexes();
+        assert!(tables.pinned_bytes() < pinned - u64::from(NAMES));
+        assert_eq!(passing(0), NAMES);
+        assert!(cached_bytes(&tables) > cached + u64::from(NAMES));
     }
 
     #[test]

@@ -11,10 +11,10 @@ use super::brake::Brake;
 use super::{NEWEST, Tables, Tree, merge_by};
 use crate::shared::lock;
 
-/// The size of merged tables and of files with separated values.
+/// The size of files with separated values, and the least size of merged tables.
 pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Of merged tables a merge reads one, and the ten or so of the next level that overlap it.
-const MERGED_BYTES_MAX: u64 = 16 * FILE_BYTES;
+const MERGED_TABLES_MAX: u64 = 16;
 /// The most that a record takes in a table beyond its name and value: lengths, filter, index.
 const ENTRY_BYTES: usize = 32;
 /// A merge holds a value and a buffer for each file whose values it moves. Together they take about this much memory at
@@ -37,7 +37,7 @@ impl Tables {
         let of_one = |tree: &Tree| {
             let version = tree.read().tree.current_version();
             let merged: u64 = version.iter_levels().skip(1).map(|level| level.size()).sum();
-            version.l0().size() + merged.min(MERGED_BYTES_MAX)
+            version.l0().size() + merged.min(MERGED_TABLES_MAX * tree.table_bytes())
         };
         of_one(&self.records) + of_one(&self.facts)
     }
@@ -99,11 +99,11 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
         values,
         was_merged_wholly: false,
     });
-    let (reclaimed, brake) = (&tree.reclaimed, &tree.brake);
+    let (reclaimed, brake, table_bytes) = (&tree.reclaimed, &tree.brake, tree.table_bytes());
     let merged = merge_by(tree, |tree| {
         if all_fit || rest_fits(tree, space, brake)? {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
-            return tree.major_compact(FILE_BYTES, NEWEST);
+            return tree.major_compact(table_bytes, NEWEST);
         }
         // That level is empty but in huge stores. Any merge removes the files that are all garbage.
         tree.compact(Arc::new(PullDown(1, 1)), NEWEST)

@@ -24,10 +24,11 @@ use super::brake::Brake;
 use super::error::guard;
 use super::files::numbers_in;
 use super::garbage::Survey;
+use super::levels::TableSizes;
 use super::links::Links;
 use super::manifest::{self, BEFORE, CURRENT};
 use super::runs::Current;
-use super::space::{FILE_BYTES, Reclaimed};
+use super::space::Reclaimed;
 use super::{NEWEST, RUNS_MAX};
 use crate::error::is_for_want_of_space;
 use crate::read_errors::ReadErrors;
@@ -64,8 +65,9 @@ pub(super) struct Tree {
     pub parts: AtomicU64,
     /// The size of the blocks of new tables, uncompressed.
     block_bytes: AtomicU32,
-    /// The size of merged tables.
-    pub table_bytes: u64,
+    pub table_sizes: TableSizes,
+    /// How much of the filters of merged tables may stay in memory, from the next change on.
+    pub filter_bytes_max: AtomicU64,
     /// `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub survey: Mutex<Survey>,
@@ -79,6 +81,7 @@ impl Tree {
         dir: &Path,
         cache: Arc<Cache>,
         open_files_max: usize,
+        filter_bytes_max: u64,
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
         if exists(dir)? {
@@ -101,7 +104,7 @@ impl Tree {
             open: Box::new(open),
             numbers,
             brake,
-            current: RwLock::new(Current::new(tree, None, errors)),
+            current: RwLock::new(Current::new(tree, None, filter_bytes_max, errors)),
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
             looking: Mutex::default(),
@@ -111,7 +114,8 @@ impl Tree {
             last_blobs: AtomicU64::new(0),
             parts: AtomicU64::new(1),
             block_bytes: AtomicU32::new(BLOCK_BYTES),
-            table_bytes: FILE_BYTES,
+            table_sizes: TableSizes::default(),
+            filter_bytes_max: AtomicU64::new(filter_bytes_max),
             reclaimed: Mutex::default(),
             survey: Mutex::default(),
             links: Mutex::new(links),
@@ -167,7 +171,12 @@ impl Tree {
     fn changed(&self, tree: AnyTree) {
         // A flush and a merge may end together. The older list of tables must not replace the newer one.
         let alone = lock(&self.looking);
-        let now = Current::new(tree, Some(&self.read()), &self.errors);
+        let now = Current::new(
+            tree,
+            Some(&self.read()),
+            self.filter_bytes_max.load(Relaxed),
+            &self.errors,
+        );
         lock(&self.links).follow(now.tables());
         self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);

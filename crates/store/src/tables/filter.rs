@@ -1,0 +1,69 @@
+//! The resident filter of a merged table. Every write of a new key asks one filter of each level, so filters are worth
+//! more than any cached record, and they are asked too often for a search through the block cache.
+
+use std::sync::OnceLock;
+
+use lsm_tree::table::block::decoder::ParsedItem;
+use lsm_tree::table::filter::block::FilterBlock;
+use lsm_tree::table::{Block, BlockHandle, IndexBlock};
+use lsm_tree::{Result, Table};
+
+/// The blocks of a filter, in the order of their names. Each is read when it is first asked.
+pub(super) struct ResidentFilter {
+    /// The start of each block's last name.
+    starts: Box<[u128]>,
+    blocks: Box<[(BlockHandle, OnceLock<FilterBlock>)]>,
+}
+
+impl ResidentFilter {
+    /// The memory that a table's filter would take. A block has a little over 4 KiB, for which the allocator takes 5.
+    pub(crate) fn bytes_of(table: &Table) -> u64 {
+        let filter = table.regions.filter.filter(|_| table.regions.filter_tli.is_some());
+        filter.map_or(0, |filter| u64::from(filter.size()) * 5 / 4)
+    }
+
+    /// `top` is the table's list of its filter blocks.
+    pub(crate) fn new(top: &IndexBlock) -> Self {
+        let listed = top.iter().map(|block| {
+            let start = start_of(block.materialize(top.as_slice()).end_key());
+            (start, (BlockHandle::new(block.offset, block.size), OnceLock::new()))
+        });
+        let (starts, blocks): (Vec<_>, Vec<_>) = listed.unzip();
+        Self {
+            starts: starts.into(),
+            blocks: blocks.into(),
+        }
+    }
+
+    /// The block in whose range a name lies. Where its start does not tell, as within one large collection, `search`
+    /// finds the block by the whole name.
+    pub(crate) fn block(
+        &self,
+        name: &[u8],
+        search: impl FnOnce() -> Option<BlockHandle>,
+        read: impl FnOnce(BlockHandle) -> Result<Block>,
+    ) -> Result<Option<&FilterBlock>> {
+        let start = start_of(name);
+        let mut at = self.starts.partition_point(|other| *other < start);
+        if self.starts.get(at) == Some(&start) {
+            let Some(found) = search() else { return Ok(None) };
+            at = (self.blocks).partition_point(|(handle, _)| handle.offset() < found.offset());
+        }
+        let Some((handle, block)) = self.blocks.get(at) else {
+            return Ok(None);
+        };
+        if block.get().is_none() {
+            // Another thread may have read it meanwhile.
+            let _ = block.set(FilterBlock::new(read(*handle)?));
+        }
+        Ok(block.get())
+    }
+}
+
+/// Of two names with different starts, the one with the lower start comes first.
+fn start_of(name: &[u8]) -> u128 {
+    let mut start = [0; 16];
+    let length = name.len().min(start.len());
+    start[..length].copy_from_slice(&name[..length]);
+    u128::from_be_bytes(start)
+}
