@@ -152,10 +152,10 @@ impl Ycsb {
     pub fn append(&self, text: &mut String) {
         let _ = writeln!(
             text,
-            "\n## More data than memory\n\n{}. `torc bench`, 50 connections, Zipf 0.99, synced writes. {} values of \
+            "\n## More data than memory\n\n{}. `torc bench`, 50 connections, synced writes. {} values of \
              {VALUE_BYTES} bytes are {:.1} times the {MEMORY_MAX_MIB} MiB of `memory_max` and of Kvrocks's block \
-             cache. {} A is half updates, B 5 %, and C only reads. Uniform reads all keys equally often. {} \
-             Ratios are over the server beside Torc.",
+             cache. {} A is half updates, B 5 %, and C only reads, all by Zipf 0.99. Uniform reads all keys equally \
+             often. {} Ratios are over the server beside Torc.",
             self.versions.join(", "),
             grouped(self.keys as f64),
             (self.keys * VALUE_BYTES) as f64 / (MEMORY_MAX_MIB << 20) as f64,

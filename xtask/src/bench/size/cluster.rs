@@ -1,5 +1,5 @@
-//! Three nodes through a wiped disk, a join, a backup and a restore. After each, every key is read from all of its
-//! replicas.
+//! Three nodes through a wiped disk, a join, a backup and a restore, with a tenth of the keys and with all. After each
+//! event, every key is read from all of its replicas.
 
 use std::fmt::Write as _;
 use std::time::Instant;
@@ -19,11 +19,20 @@ const FOUNDERS: usize = 3;
 /// One key in this many is overwritten between the backup and the restore.
 const OVERWRITTEN_PART: u64 = 100;
 
-/// Something that happened to the cluster.
+/// What happened to a cluster with so many keys.
 #[derive(Debug, Serialize)]
-pub struct Event {
+pub struct Life {
+    keys: u64,
+    events: Vec<Event>,
+}
+
+#[derive(Debug, Serialize)]
+struct Event {
     name: &'static str,
+    /// Until the cluster has settled.
     seconds: f64,
+    /// Of all nodes.
+    cpu_us: f64,
     /// Of all nodes, afterwards.
     table_bytes: u64,
     backup_bytes: u64,
@@ -31,7 +40,17 @@ pub struct Event {
     peak_memory_bytes: u64,
 }
 
-pub fn measure(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()> {
+pub fn measure(bench: &Bench, count: u64, lives: &mut Vec<Life>) -> anyhow::Result<()> {
+    for keys in [count.div_ceil(10), count] {
+        let mut events = Vec::new();
+        let ended = live(bench, keys, &mut events);
+        lives.push(Life { keys, events });
+        ended?;
+    }
+    Ok(())
+}
+
+fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()> {
     let (folder, base_port) = (bench.fresh("size")?, server::free_base_port()?);
     let backups = server::emptied(folder.join("backups"))?;
     let port = |index: usize| base_port + 10 * index as u16;
@@ -44,57 +63,49 @@ pub fn measure(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Re
     settle(&mut nodes)?;
     let addresses = Vec::from_iter(nodes.iter().map(Node::address));
 
-    let mut note = |name, begun: Instant, nodes: &[Node]| {
-        let peaks = nodes
-            .iter()
-            .map(Node::peak_memory_bytes)
-            .collect::<anyhow::Result<Vec<_>>>()?;
+    let mut time = |name, nodes: &mut Vec<Node>, work: &dyn Fn(&mut Vec<Node>) -> anyhow::Result<()>| {
+        let (begun, cpu_us_before) = (Instant::now(), cpu_us(nodes)?);
+        work(nodes).and_then(|()| settle(nodes)).context(name)?;
+        let peaks = nodes.iter().map(Node::peak_memory_bytes);
         let event = Event {
             name,
             seconds: begun.elapsed().as_secs_f64(),
+            cpu_us: cpu_us(nodes)? - cpu_us_before,
             table_bytes: nodes.iter().map(Node::table_bytes).sum(),
             backup_bytes: bytes_in(&backups),
-            peak_memory_bytes: peaks.into_iter().max().unwrap_or(0),
+            peak_memory_bytes: peaks.collect::<anyhow::Result<Vec<_>>>()?.into_iter().fold(0, u64::max),
         };
         println!("{event:.1?}");
         events.push(event);
         anyhow::Ok(())
     };
 
-    let begun = Instant::now();
-    keys::write(&addresses, 0..count, Version::First)?;
-    settle(&mut nodes)?;
-    note("load", begun, &nodes)?;
+    time("load", &mut nodes, &|_| {
+        keys::write(&addresses, 0..count, Version::First)
+    })?;
     // The check also brings the writes that a quorum has done without to the third replica.
-    let begun = Instant::now();
-    keys::check_all(&addresses, count)?;
-    note("reading every key from all replicas", begun, &nodes)?;
+    time("reading from all replicas", &mut nodes, &|_| {
+        keys::check_all(&addresses, count)
+    })?;
 
     nodes[1].wipe()?;
-    let begun = Instant::now();
-    nodes[1].start()?;
-    settle(&mut nodes)?;
-    note("rebuild of a wiped node", begun, &nodes)?;
+    time("rebuild of a wiped node", &mut nodes, &|nodes| nodes[1].start())?;
     check_copies(&nodes, count).context("after the rebuild")?;
 
-    let (mut fourth, begun) = (node(FOUNDERS)?, Instant::now());
-    fourth.start()?;
-    nodes.push(fourth);
-    settle(&mut nodes)?;
-    note("join of a fourth node", begun, &nodes)?;
+    time("join of a fourth node", &mut nodes, &|nodes| {
+        nodes.push(node(FOUNDERS)?);
+        nodes[FOUNDERS].start()
+    })?;
     let copied = metric(&nodes[FOUNDERS], "torc_copied_bytes_total")?;
     let half_of_all = (count * keys::VALUE_BYTES as u64 / 2) as f64;
     ensure!(copied > half_of_all, "the new node has copied only {copied} bytes");
     check_copies(&nodes, count).context("after the join")?;
 
-    let begun = Instant::now();
-    nodes[0].order("backup now")?;
-    note("backup", begun, &nodes)?;
+    time("backup", &mut nodes, &|nodes| nodes[0].order("backup now"))?;
     keys::write(&addresses, 0..count.div_ceil(OVERWRITTEN_PART), Version::Second)?;
-    let begun = Instant::now();
-    nodes[0].order("restore latest --all --replace --yes")?;
-    settle(&mut nodes)?;
-    note("restore", begun, &nodes)?;
+    time("restore", &mut nodes, &|nodes| {
+        nodes[0].order("restore latest --all --replace --yes")
+    })?;
     // A restore, like any write, may be ahead at a quorum.
     keys::check_all(&addresses, count).context("after the restore")?;
 
@@ -139,23 +150,34 @@ fn metric(node: &Node, name: &str) -> anyhow::Result<f64> {
         .with_context(|| format!("a node has no {name}"))
 }
 
-pub fn append(text: &mut String, count: u64, events: &[Event]) {
-    if events.is_empty() {
-        return;
-    }
+/// The CPU time of those that run.
+fn cpu_us(nodes: &[Node]) -> anyhow::Result<f64> {
+    let running = nodes.iter().filter(|node| node.is_running());
+    running.map(|node| Ok(node.used()?.cpu_us)).sum()
+}
+
+pub fn append(text: &mut String, lives: &[Life]) {
+    let [tenth, all] = lives else { return };
     let _ = writeln!(
         text,
-        "\n| three nodes, {} keys | s | keys/s | all tables, MiB | backups, MiB | peak memory of a node, MiB \
-         |\n|---|--:|--:|--:|--:|--:|",
-        grouped(count as f64)
+        "\nThree nodes. Pairs are of {} keys and of {}.\n\n\
+         | event | µs a key | ratio | µs of CPU a key | ratio | all tables, MiB | backups, MiB | peak memory of a node, \
+         MiB |\n|---|--:|--:|--:|--:|--:|--:|--:|",
+        grouped(tenth.keys as f64),
+        grouped(all.keys as f64)
     );
-    for event in events {
-        let bytes = [event.table_bytes, event.backup_bytes, event.peak_memory_bytes];
+    for (few, many) in tenth.events.iter().zip(&all.events) {
+        let of_a_key = |us: fn(&Event) -> f64| {
+            let (before, after) = (us(few) / tenth.keys as f64, us(many) / all.keys as f64);
+            format!("{before:.1}; {after:.1} | {:.2}", after / before)
+        };
+        let (time, cpu) = (of_a_key(|event| event.seconds * 1e6), of_a_key(|event| event.cpu_us));
+        let bytes = [many.table_bytes, many.backup_bytes, many.peak_memory_bytes];
         let [tables, backups, memory] = bytes.map(|bytes| grouped((bytes >> 20) as f64));
-        let (name, seconds, rate) = (event.name, event.seconds, grouped(count as f64 / event.seconds));
         let _ = writeln!(
             text,
-            "| {name} | {seconds:.1} | {rate} | {tables} | {backups} | {memory} |"
+            "| {} | {time} | {cpu} | {tables} | {backups} | {memory} |",
+            many.name
         );
     }
 }

@@ -31,8 +31,8 @@ pub struct Size {
     memory_mib: u64,
     /// One node, at a tenth of its keys and at all.
     stages: Vec<alone::Stage>,
-    cluster_keys: u64,
-    events: Vec<cluster::Event>,
+    /// Three nodes, likewise.
+    lives: Vec<cluster::Life>,
 }
 
 /// Each result is kept as soon as it is there, since a run takes hours.
@@ -42,14 +42,13 @@ pub fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
     let size = results.size.insert(Size {
         memory_mib: options.node_memory,
         stages: Vec::new(),
-        cluster_keys: options.cluster_keys,
-        events: Vec::new(),
+        lives: Vec::new(),
     });
     if options.node_keys > 0 {
         alone::measure(bench, options.node_keys, &mut size.stages)?;
     }
     if options.cluster_keys > 0 {
-        cluster::measure(bench, options.cluster_keys, &mut size.events)?;
+        cluster::measure(bench, options.cluster_keys, &mut size.lives)?;
     }
     Ok(())
 }
@@ -63,6 +62,6 @@ impl Size {
             self.memory_mib
         ));
         alone::append(text, &self.stages);
-        cluster::append(text, self.cluster_keys, &self.events);
+        cluster::append(text, &self.lives);
     }
 }

@@ -149,6 +149,10 @@ impl Node {
         bytes_in(&self.dir.join("store/tables"))
     }
 
+    pub fn is_running(&self) -> bool {
+        self.process.is_some()
+    }
+
     fn pid(&self) -> anyhow::Result<u32> {
         Ok(self.process.as_ref().context("the node is stopped")?.id())
     }
