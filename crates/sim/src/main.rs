@@ -18,7 +18,7 @@ const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--
 const FAILURES_MAX: usize = 20;
 /// A sweep of so many seeds prints its coverage, and fails if that has a gap.
 const COVERAGE_SEEDS_MIN: u64 = 2_000;
-/// A sweep that names no range runs one seed about access and one about tables for so many others.
+/// A sweep that names no range runs one seed about each special subject for so many others.
 const SEEDS_PER_SPECIAL_SEED: u64 = 5;
 
 fn main() -> ExitCode {
@@ -73,6 +73,10 @@ fn split(arguments: &[String]) -> (Vec<&str>, Vec<(&str, u64)>) {
 
 fn ordinary_sweep_command(seeds: u64) -> ExitCode {
     let mut code = sweep_command(0, seeds);
+    if code == ExitCode::SUCCESS {
+        println!("with upgraded members:");
+        code = sweep_command(torc_sim::setup::UPGRADED_SEEDS.start, seeds.div_ceil(2));
+    }
     for (subject, first) in [
         ("access", access::SEEDS_FROM),
         ("tables", consistent::tables::SEEDS_FROM),

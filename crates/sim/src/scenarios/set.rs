@@ -12,12 +12,14 @@ use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, Plan, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, Value};
-use torc_core::model::command::{Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::model::command::{Call, Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::Work;
+use torc_redis::{RedisJob, RedisReplies, Reply};
+use torc_txn::Job;
 
 use crate::setup::Setup;
 use crate::setup::changes::CALM_SEEDS_FROM;
@@ -264,6 +266,7 @@ impl Set {
             strict: self.is_strict,
             stale: false,
             by_key: false,
+            is_bulk: false,
             timeout_ms: Some(TIMEOUT_MS_MAX),
         };
         (Target { bucket, key, sort }, options)
@@ -312,6 +315,28 @@ impl Set {
             .iter()
             .for_each(|other| self.world.network.repair(host, *other));
         self.outcomes.remove(&request)
+    }
+
+    /// Sends a Redis command to a consistent bucket.
+    pub(crate) fn begin_call(&mut self, host: usize, bucket: BucketId, words: &[&[u8]], options: Options) -> RequestId {
+        let call = Call {
+            bucket,
+            job: Job::of(words),
+            wait_ms: 0,
+            options,
+        };
+        self.world.request(host, Command::Call(call)).expect("the host runs")
+    }
+
+    /// The same, and waits for its reply; `None` if the call fails.
+    #[track_caller]
+    pub(crate) fn call(&mut self, host: usize, bucket: BucketId, words: &[&[u8]], options: Options) -> Option<Reply> {
+        let request = self.begin_call(host, bucket, words, options);
+        self.until(|set| set.outcomes.contains_key(&request));
+        match &self.outcomes[&request] {
+            Outcome::Replies(replies, _) => replies.decode()?.pop(),
+            _ => None,
+        }
     }
 
     #[track_caller]

@@ -2,18 +2,16 @@
 
 use bytes::Bytes;
 use torc_core::base::features;
-use torc_core::base::id::{BucketId, NodeId, RequestId};
+use torc_core::base::id::{BucketId, NodeId};
 use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{self, Member};
 use torc_core::model::bucket::Bucket;
-use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
 use torc_core::node::Node;
 use torc_core::protocol::effect::Input;
-use torc_redis::RedisJob;
-use torc_txn::Job;
 
 use crate::scenarios::set::{Set, id};
 use crate::world::bandwidth::Bandwidth;
@@ -36,7 +34,7 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
     set.decide(|_| creation);
     set.pass_ms(1_000);
     let idle = set.cluster().bucket_named("split").expect("it was created").id;
-    ask(&mut set, 0, idle, &[b"INCR", b"n"]);
+    set.call(0, idle, &[b"INCR", b"n"], patient()).expect("a reply");
     set.pass_ms(30_000);
     assert!(view(&set, 0, idle).copy.is_some_and(|copy| copy.is_quiescent));
     let leaders = |set: &Set| {
@@ -59,12 +57,12 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
 
     set.world.network.bandwidth = Some(Bandwidth::new(BYTES_PER_MS));
     let value = vec![7; VALUE_BYTES];
-    let write = begin(&mut set, follower, STRONG, &[b"MSET", b"a", &value, b"b", &value]);
+    let write = set.begin_call(follower, STRONG, &[b"MSET", b"a", &value, b"b", &value], patient());
     set.pass_ms(25_000);
-    let others = Vec::from_iter((0..HOSTS).map(|host| begin(&mut set, host, idle, &[b"INCR", b"n"])));
+    let others = Vec::from_iter((0..HOSTS).map(|host| set.begin_call(host, idle, &[b"INCR", b"n"], patient())));
     await_calmly(&mut set, write);
     others.into_iter().for_each(|other| await_calmly(&mut set, other));
-    let read = begin(&mut set, follower, STRONG, &[b"MGET", b"a", b"b"]);
+    let read = set.begin_call(follower, STRONG, &[b"MGET", b"a", b"b"], patient());
     await_calmly(&mut set, read);
     set.pass_ms(3_000);
     let sent_bytes = set.world.network.bandwidth.map_or(0, |links| links.sent_bytes);
@@ -101,10 +99,11 @@ pub(crate) fn each_page_of_a_snapshot_takes_long(seed: u64) {
     }
     set.kill(behind);
     for key in [b"a", b"b", b"c"] {
-        ask(&mut set, leader, STRONG, &[b"SET", key, &value]);
+        set.call(leader, STRONG, &[b"SET", key, &value], patient())
+            .expect("a reply");
     }
     for _ in 0..5 {
-        ask(&mut set, leader, STRONG, &[b"INCR", b"n"]);
+        set.call(leader, STRONG, &[b"INCR", b"n"], patient()).expect("a reply");
         set.pass_ms(1_000);
     }
     set.world.network.bandwidth = Some(Bandwidth::new(BYTES_PER_MS));
@@ -124,7 +123,7 @@ fn upgraded(seed: u64) -> Set {
         };
         set.decide(|expected| cluster::Command::Describe { expected, id, member });
     }
-    ask(&mut set, 0, STRONG, &[b"INCR", b"n"]);
+    set.call(0, STRONG, &[b"INCR", b"n"], patient()).expect("a reply");
     set.pass_ms(1_000);
     set
 }
@@ -143,22 +142,10 @@ fn leader(set: &Set) -> usize {
     set.world.index_of(leader)
 }
 
-fn begin(set: &mut Set, host: usize, bucket: BucketId, words: &[&[u8]]) -> RequestId {
-    let call = Call {
-        bucket,
-        job: Job::of(words),
-        wait_ms: 0,
-        options: Options {
-            timeout_ms: Some(TIMEOUT_MS_MAX),
-            ..Options::default()
-        },
-    };
-    set.world.request(host, Command::Call(call)).expect("the host runs")
-}
-
-#[track_caller]
-fn ask(set: &mut Set, host: usize, bucket: BucketId, words: &[&[u8]]) {
-    let request = begin(set, host, bucket, words);
-    set.until(|set| set.outcomes.contains_key(&request));
-    assert!(matches!(set.outcomes[&request], Outcome::Replies(..)));
+/// The options of a call that may take as long as any.
+fn patient() -> Options {
+    Options {
+        timeout_ms: Some(TIMEOUT_MS_MAX),
+        ..Options::default()
+    }
 }

@@ -3,10 +3,8 @@
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster;
 use torc_core::model::bucket::Bucket;
-use torc_core::model::command::{Call, Command, Options};
-use torc_core::model::outcome::Outcome;
-use torc_redis::{RedisJob, RedisReplies, Reply};
-use torc_txn::Job;
+use torc_core::model::command::Options;
+use torc_redis::Reply;
 use torc_txn::slots::SLOTS;
 
 use crate::scenarios::set::Set;
@@ -22,7 +20,10 @@ pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
         ..Bucket::consistent(STRONG, "strong")
     };
     let mut set = Set::with_partitions(seed, 5, bucket, 16);
-    assert_eq!(increment(&mut set), Some(Reply::Integer(1)));
+    assert_eq!(
+        set.call(0, STRONG, &[b"INCR", KEY], Options::default()),
+        Some(Reply::Integer(1))
+    );
     let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
     set.decide(|_| cluster::Command::Split { group, first });
     let (_, child, _) = set.cluster().splits().next().expect("a split takes longer than that");
@@ -38,21 +39,9 @@ pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
     set.propose(|_| cluster::Command::ReassignSplit { child, avoided });
 
     set.pass_ms(5_000);
-    assert_eq!(increment(&mut set), Some(Reply::Integer(2)));
+    assert_eq!(
+        set.call(0, STRONG, &[b"INCR", KEY], Options::default()),
+        Some(Reply::Integer(2))
+    );
     assert_eq!(set.cluster().splits().count(), 0, "the split has ended");
-}
-
-fn increment(set: &mut Set) -> Option<Reply> {
-    let call = Call {
-        bucket: STRONG,
-        job: Job::of(&[b"INCR", KEY]),
-        wait_ms: 0,
-        options: Options::default(),
-    };
-    let request = set.world.request(0, Command::Call(call)).expect("the host runs");
-    set.until(|set| set.outcomes.contains_key(&request));
-    match &set.outcomes[&request] {
-        Outcome::Replies(replies, _) => replies.decode()?.pop(),
-        _ => None,
-    }
 }

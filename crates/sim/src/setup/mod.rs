@@ -4,6 +4,8 @@
 pub(crate) mod changes;
 pub mod delays;
 
+use std::ops::Range;
+
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
@@ -15,6 +17,10 @@ use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
 use crate::setup::changes::{GC_SEEDS, MACHINE_SEEDS, RingPlan};
 use crate::{access, consistent};
+
+/// In these runs the members have the feature `UPKEEP`, and every other one has tombstone GC. Most runs from seed 0 on
+/// stand for a cluster that is being upgraded.
+pub const UPGRADED_SEEDS: Range<u64> = 100_000_000..200_000_000;
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -220,7 +226,9 @@ impl Setup {
         }
         let mut contexts = Rng::new(seed, 11);
         let mut tombstone_gc = Rng::new(seed, 7);
-        let tombstone_gc = (tombstone_gc.percent(15) || GC_SEEDS.contains(&seed)).then(|| GcPlan {
+        let has_upkeep = UPGRADED_SEEDS.contains(&seed);
+        let is_about_gc = GC_SEEDS.contains(&seed) || (has_upkeep && seed.is_multiple_of(2));
+        let tombstone_gc = (tombstone_gc.percent(15) || is_about_gc).then(|| GcPlan {
             every_us: tombstone_gc.pick(&[2_000_000, 10_000_000]),
             faulty_us: tombstone_gc.between(200, 600) * 1_000_000,
             away: tombstone_gc.percent(40).then(|| tombstone_gc.index(nodes)),
@@ -238,7 +246,7 @@ impl Setup {
             nodes,
             dcs: draw_data_centres(seed, nodes),
             nodes_per_machine: if MACHINE_SEEDS.contains(&seed) { 2 } else { 1 },
-            has_upkeep: false,
+            has_upkeep,
             partitions: rng.pick(&[1, 4, 16]),
             buckets: vec![
                 draw_bucket(1, "default", Conflict::Siblings, &mut rng),
