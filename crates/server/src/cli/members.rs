@@ -110,3 +110,29 @@ pub fn on_machine<'a>(cluster: &'a ClusterView, machine: &str) -> Result<Vec<&'a
     }
     Ok(nodes)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Release 0.3.0 shows no machines, and this one shows none until all members are upgraded.
+    #[test]
+    fn a_machine_is_refused_during_an_upgrade() {
+        let cluster = json!({
+            "cluster": "torc", "ring_epoch": 1, "partitions": 16, "state": "settled", "at_rest": true,
+            "nodes_awaited": 0, "databases": {}, "groups": [], "blocked": [],
+            "nodes": [{
+                "id": "1", "name": "n1", "host": "h", "base_port": 7000, "dc": "dc1", "rack": "rack1", "capacity": 1,
+                "liveness": "alive", "state": "serving", "voter": true, "virtual_nodes": 16,
+                "holds": 16, "to_take": 0, "to_give": 0, "to_clear": 0, "bytes_per_second": 0,
+            }],
+        });
+        let mut cluster: ClusterView = serde_json::from_value(cluster).expect("a cluster");
+        let refusal = on_machine(&cluster, "n1").expect_err("no machine is known");
+        assert_eq!(refusal.message(), MACHINES_UNKNOWN);
+        cluster.nodes[0].machine = "n1".into();
+        assert!(on_machine(&cluster, "n1").is_ok_and(|nodes| nodes.len() == 1));
+    }
+}

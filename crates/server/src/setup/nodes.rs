@@ -138,12 +138,20 @@ struct Share {
 impl Share {
     fn of(nodes: usize) -> anyhow::Result<Self> {
         let bytes = memory::cgroup_limit_bytes().or_else(memory::machine_bytes);
+        Self::of_machine(
+            bytes,
+            std::thread::available_parallelism().map_or(1, usize::from),
+            nodes,
+        )
+    }
+
+    /// The nodes get half of the memory, and the page cache the rest.
+    fn of_machine(bytes: Option<u64>, processors: usize, nodes: usize) -> anyhow::Result<Self> {
         let fitting = bytes.map_or(u64::MAX, |bytes| bytes / NODE_BYTES_MIN);
         ensure!(
             nodes as u64 <= fitting,
             "this machine has memory for {fitting} nodes at most"
         );
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(Self {
             memory: bytes.map(|bytes| ByteSize((bytes / 2 / nodes as u64) >> 20 << 20)),
             shards: shards_for(processors / nodes),
@@ -179,5 +187,34 @@ impl Share {
             lower.push(("shards", i64::from(self.shards).into()));
         }
         lower
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nodes_share_half_of_the_memory_and_keep_a_lower_setting() {
+        let lowered = |memory_max: u64| {
+            let mut config = Config::default();
+            config.memory_max = ByteSize(memory_max);
+            let share = Share::of_machine(Some(64 << 30), 24, 3).expect("they fit");
+            let lower = share
+                .lower_than(&config)
+                .into_iter()
+                .find(|lower| lower.0 == "memory_max");
+            lower.map(|lower| lower.1.to_string())
+        };
+        assert_eq!(lowered(32 << 30).as_deref(), Some("\"10922MiB\""));
+        assert_eq!(lowered(1 << 30), None);
+    }
+
+    #[test]
+    fn a_machine_takes_no_more_nodes_than_it_has_memory_for() {
+        assert!(Share::of_machine(Some(1 << 30), 8, 4).is_ok());
+        let refusal = Share::of_machine(Some(1 << 30), 8, 5).expect_err("too many");
+        assert_eq!(refusal.to_string(), "this machine has memory for 4 nodes at most");
+        assert_eq!(Share::of_machine(None, 8, 5).expect("nothing is known").memory, None);
     }
 }

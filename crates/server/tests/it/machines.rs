@@ -80,6 +80,15 @@ fn a_machine_may_stop_and_leaves_as_a_whole() {
         "no member is on a machine named 'd'",
     );
 
+    let [of_machine, of_names] = ["--machine b", "--leave n3,n4"].map(|flags| {
+        let plan = done(&run(&cluster, &format!("cluster plan {flags} --json")));
+        serde_json::from_str::<Value>(&plan).expect("JSON")
+    });
+    assert!(
+        of_machine["copies"] != 0 && of_machine["nodes"] == of_names["nodes"],
+        "{of_machine}"
+    );
+
     let told = done(&run(&cluster, "cluster leave --machine b --yes"));
     assert!(
         told.contains("will share a machine (n1)") && told.contains("n3, n4 left"),

@@ -12,7 +12,10 @@ use torc_core::raft::MemberId;
 use crate::http::tests::documents::held;
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, error, message};
-use crate::http::{BucketView, HttpReply, NodeRequest, Order, PlanView, Problem, RescueView, Route};
+use crate::http::{
+    BucketView, ClusterView, HttpReply, MACHINES_UNKNOWN, NodeRequest, Order, PlanView, Problem, RescueView, Route,
+    machine_may_stop,
+};
 
 fn four_nodes() -> Cluster {
     let members = ["n1", "n2", "n3", "n4"].map(Member::named);
@@ -39,6 +42,16 @@ fn put(cluster: &mut Cluster, name: &str, body: &Value) -> Result<Value, HttpRep
         &BucketView::of(ring.catalog().named(name).expect("it is there"), &ring),
         "Bucket",
     ))
+}
+
+/// Its member lacks the feature `UPKEEP`, as one of release 0.3.0 does. Such a member may be on any machine.
+#[test]
+fn no_machine_may_stop_during_an_upgrade() {
+    let node = Server::new().node;
+    let refusal = machine_may_stop(&node);
+    assert_eq!(refusal.status, 409);
+    assert_eq!(message(&refusal), MACHINES_UNKNOWN);
+    assert_eq!(ClusterView::of("torc", &node).nodes[0].machine, "");
 }
 
 #[test]

@@ -29,6 +29,9 @@ pub struct ChangeArgs {
     /// Running nodes that hand over their data and go
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     leave: Vec<String>,
+    /// Machines whose nodes all hand over their data and go
+    #[arg(long, value_name = "MACHINE,...", value_delimiter = ',')]
+    machine: Vec<String>,
     /// Lost nodes that are removed for good
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     remove: Vec<String>,
@@ -41,14 +44,14 @@ pub struct ChangeArgs {
 }
 
 impl ChangeArgs {
-    pub(super) fn body(&self) -> ChangeBody {
-        ChangeBody {
-            leave: self.leave.clone(),
+    pub(super) fn body(&self, session: &mut Session) -> Result<ChangeBody, Failure> {
+        Ok(ChangeBody {
+            leave: with_nodes_of(&self.machine, &self.leave, session)?,
             remove: self.remove.clone(),
             capacity: BTreeMap::from_iter(self.capacity.clone()),
             expect_nodes: self.expect_nodes.unwrap_or(0),
             ..ChangeBody::default()
-        }
+        })
     }
 }
 
@@ -65,16 +68,21 @@ pub struct Going {
 
 impl Going {
     pub(super) fn names(&self, session: &mut Session) -> Result<Vec<String>, Failure> {
-        let mut names = self.names.clone();
-        for machine in &self.machine {
-            for node in on_machine(&session.cluster()?, machine.trim())? {
-                if !names.contains(&node.name) {
-                    names.push(node.name.clone());
-                }
+        with_nodes_of(&self.machine, &self.names, session)
+    }
+}
+
+/// The names, and after them those of the other nodes of these machines.
+fn with_nodes_of(machines: &[String], names: &[String], session: &mut Session) -> Result<Vec<String>, Failure> {
+    let mut names = names.to_vec();
+    for machine in machines {
+        for node in on_machine(&session.cluster()?, machine.trim())? {
+            if !names.contains(&node.name) {
+                names.push(node.name.clone());
             }
         }
-        Ok(names)
     }
+    Ok(names)
 }
 
 /// Shows what a change request would move, with all that is left to move anyway.

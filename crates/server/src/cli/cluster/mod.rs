@@ -104,13 +104,13 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
     let none = ChangeBody::default();
     match command {
         ClusterCommand::Status => status::run(session),
-        ClusterCommand::Plan(change_request) => change::plan(&change_request.body(), session).map(drop),
+        ClusterCommand::Plan(change_request) => change::plan(&change_request.body(session)?, session).map(drop),
         ClusterCommand::Apply {
             change_request,
             epoch,
             consent,
         } => {
-            let (epoch, body) = (*epoch, change_request.body());
+            let (epoch, body) = (*epoch, change_request.body(session)?);
             change::begin(ChangeBody { epoch, ..body }, consent, session)
         }
         ClusterCommand::Abort(consent) => change::abort(consent, session),
