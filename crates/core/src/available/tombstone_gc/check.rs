@@ -196,6 +196,21 @@ mod tests {
         btree_map(key, record, 0..20)
     }
 
+    fn check_of(asked: &BTreeMap<RecordKey, Arc<Record>>, site: &Site) -> Check {
+        let entries = asked
+            .iter()
+            .map(|(key, record)| (key.clone(), record_hash(key, record)));
+        let question = Question {
+            asker: site.id,
+            op: OpId(1),
+            place: (PartitionId(0), BucketId(1)),
+            generation: 0,
+            is_aged: false,
+            entries: entries.collect(),
+        };
+        Check::new(question, site)
+    }
+
     #[test]
     fn a_field_of_an_expired_hash_is_no_older_than_the_expiry() {
         let at = |hlc| Timestamp {
@@ -218,19 +233,11 @@ mod tests {
         let field = head.with_sort_key(&[FIELD_PREFIX, b'f']);
         let stored = record(Payload::Value(value), Expiry::default());
         let site = alone();
-        let question = Question {
-            asker: site.id,
-            op: OpId(1),
-            place: (PartitionId(0), BucketId(1)),
-            generation: 1,
-            is_aged: true,
-            entries: vec![(field.clone(), record_hash(&field, &stored))],
-        };
+        let mut check = check_of(&BTreeMap::from([(field.clone(), stored.clone())]), &site);
         let page = ScanPage {
             records: vec![(head, record(Payload::HashHead, expiry)), (field, stored)],
             ..ScanPage::default()
         };
-        let mut check = Check::new(question, &site);
         check.on_page(&page, &NoCopies, Wall(1 << 40));
         assert_eq!(check.seen[0].clock, Some(Hlc(9)));
     }
@@ -239,15 +246,7 @@ mod tests {
         #[test]
         fn it_confirms_what_look_ups_of_each_record_would(disk in records(), asked in records(), size in 1..5_usize) {
             let site = alone();
-            let question = Question {
-                asker: site.id,
-                op: OpId(1),
-                place: (PartitionId(0), BucketId(1)),
-                generation: 0,
-                is_aged: false,
-                entries: asked.iter().map(|(key, record)| (key.clone(), record_hash(key, record))).collect(),
-            };
-            let mut check = Check::new(question, &site);
+            let mut check = check_of(&asked, &site);
             while let Some(Range { start, end, .. }) = check.range.clone() {
                 let names = start..end.expect("an end");
                 let mut within = disk.clone().into_iter().filter(|(key, _)| names.contains(&key.to_bytes()));

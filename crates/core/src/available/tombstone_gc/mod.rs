@@ -230,6 +230,10 @@ impl TombstoneGc {
         }
         if self.estimate_at <= now {
             self.estimate_at = now.plus_ms(ESTIMATE_MS);
+            // Each walk does this too, but none may begin for long, and the deaths meanwhile are backlog.
+            if site.background.tombstone_gc.paused || self.walk.walks == 0 {
+                walk::follow_led_places(site);
+            }
             let records = site.deaths.look(now) + self.lead.records() as u64;
             site.background.set_backlog(Work::TombstoneGc, records);
         }

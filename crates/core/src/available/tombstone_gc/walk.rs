@@ -73,8 +73,7 @@ impl Walk {
 
     pub(super) fn begin(&mut self, is_whole: bool, site: &mut Site) {
         let now = site.now.time;
-        self.left = led_places(site);
-        site.deaths.follow(self.left.iter().copied(), now);
+        self.left = follow_led_places(site);
         self.is_whole = is_whole;
         self.is_held = false;
         self.begin_at = now.plus_ms((site.gc_grace_ms / WALKS_PER_GRACE).max(WALK_MS_MIN));
@@ -179,8 +178,8 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     away.is_none()
 }
 
-/// The partitions of all buckets whose primary replica this node is.
-fn led_places(site: &Site) -> VecDeque<Place> {
+/// Answers the partitions of all buckets whose primary replica this node is, and has their deaths estimated.
+pub(super) fn follow_led_places(site: &mut Site) -> VecDeque<Place> {
     let mut places = VecDeque::new();
     for bucket in site.catalog.iter().filter(|bucket| bucket.mode == Mode::Available) {
         for partition in site.routing.partitions().all() {
@@ -191,5 +190,6 @@ fn led_places(site: &Site) -> VecDeque<Place> {
             }
         }
     }
+    site.deaths.follow(places.iter().copied(), site.now.time);
     places
 }

@@ -11,7 +11,7 @@ use torc_core::model::seal::Seals;
 use torc_frontends::findings::table;
 
 use super::{WAIT, come, come_while, restart_with, small};
-use crate::harness::{Cluster, command, eventually};
+use crate::harness::{Cluster, command, done, eventually, torc};
 
 #[test]
 fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
@@ -77,27 +77,26 @@ fn a_scrub_is_overdue_until_one_has_finished() {
 fn a_backlog_is_found_growing_until_it_is_worked_off() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
-    // The estimate of dead records begins with the first walk.
-    node.admin("reaping", r#"{"paused":true,"run_now":true}"#);
-    eventually("a walk is over", WAIT, || {
-        let reaping = &node.json("/v1/status")["reaping"];
-        reaping["walks"] != 0 && reaping["run_going"] == false
-    });
+    node.admin("reaping", r#"{"paused":true}"#);
     node.faults(r#"{"age_seconds":7200,"reap_age_ms":100}"#);
     let (mut client, mut keys) = (node.resp(), 0..);
-    let mut write_thousand = || {
+    let mut write = |count| {
         let set = |key: u32| command(&[b"SET", key.to_string().as_bytes(), b"v", b"PX", b"1"]);
-        let pipeline = Vec::from_iter(keys.by_ref().take(1_000).flat_map(set));
+        let pipeline = Vec::from_iter(keys.by_ref().take(count).flat_map(set));
         client.send_raw(&pipeline).expect("sent");
-        (0..1_000).for_each(|_| drop(client.reply().expect("a reply")));
+        (0..count).for_each(|_| drop(client.reply().expect("a reply")));
     };
     let backlog = || node.json("/v1/status")["background"][3]["backlog"].as_u64();
-    write_thousand();
-    eventually("a backlog is seen", WAIT, || backlog() > Some(0));
-    (0..20).for_each(|_| write_thousand());
+    eventually("a backlog is seen, though nothing was ever scanned", WAIT, || {
+        write(1);
+        backlog() > Some(0)
+    });
+    (0..30).for_each(|_| write(1_000));
     let grows = come(node, &[&table::BACKLOG_GROWS]);
     assert_eq!(grows.findings[0]["subject"]["work"], "reaping");
     assert!(backlog() >= Some(10_000));
+    let told = done(&torc(&cluster, &["admin", "reaping"]));
+    assert!(told.starts_with("paused, without a ceiling; backlog: "), "{told}");
     node.admin("reaping", r#"{"paused":false,"run_now":true}"#);
     grows.go(node);
 }
